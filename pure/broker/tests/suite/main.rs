@@ -2,6 +2,7 @@
 
 mod batches;
 mod brokers;
+mod coordinators;
 mod copies;
 mod directories;
 mod failover;
@@ -16,7 +17,10 @@ mod producers;
 mod refusals;
 mod requests;
 mod rights;
+mod storage;
+mod takeover;
 mod throttles;
 mod tokens;
 mod transactions;
+mod upgrades;
 mod world;

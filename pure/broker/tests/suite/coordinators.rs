@@ -1,0 +1,1 @@
+//! Group and transaction coordinators while they load and change leaders.

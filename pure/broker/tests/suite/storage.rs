@@ -1,0 +1,1 @@
+//! Log directories across restarts: recovery, stale state and stray replicas.

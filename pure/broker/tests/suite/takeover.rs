@@ -1,0 +1,1 @@
+//! Checks on directories that Apache Kafka wrote, before they are changed.

@@ -1,0 +1,1 @@
+//! Clusters with nodes of different releases, and internal topics.
