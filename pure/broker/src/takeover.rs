@@ -270,7 +270,7 @@ fn read_image<D: Disk>(home: &D) -> Result<Image, String> {
     image_of(quorum::read_at_rest(home)?)
 }
 
-fn image_of(encoded: Vec<Bytes>) -> Result<Image, String> {
+pub(crate) fn image_of(encoded: Vec<Bytes>) -> Result<Image, String> {
     let mut records = Vec::new();
     for record in encoded {
         records.push(Record::decode(record).map_err(|error| {

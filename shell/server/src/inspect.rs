@@ -50,7 +50,7 @@ pub fn give_back(config: &Config) -> Result<(), String> {
     broker::give_back(&disks)
 }
 
-fn claim(directories: &[PathBuf]) -> Result<Vec<LocalDisk>, String> {
+pub(crate) fn claim(directories: &[PathBuf]) -> Result<Vec<LocalDisk>, String> {
     let claim = |path: &PathBuf| {
         if !path.is_dir() {
             return Err(format!("there is no folder {}: the file of settings names it", path.display()));
