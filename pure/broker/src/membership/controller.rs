@@ -277,7 +277,7 @@ impl<D: Disk> Controlling<D> {
     }
 
     /// Decides and appends. The reply is `to`'s once it is committed, or at once where nothing stands before it.
-    fn decide(
+    pub(super) fn decide(
         &mut self,
         now: Now,
         command: &Command,
