@@ -2,6 +2,8 @@
 //! from going on with them; and at what its cluster has in a ZooKeeper. Only `begin_from`, `begin_in_zookeeper` and `give_back`
 //! change them.
 
+pub(crate) mod tiered;
+
 use crate::membership::mirror;
 use crate::replicas::{self, CLEAN_SHUTDOWN, META_PROPERTIES, has_metadata_log, was_kafka};
 use bytes::Bytes;
@@ -65,6 +67,15 @@ pub struct Found {
     pub newer_groups: BTreeMap<&'static str, BTreeSet<Text>>,
     /// Topics with records in a format of before Kafka 0.11.
     pub old_formats: BTreeSet<String>,
+    /// Topics that may have records in Kafka's remote tier.
+    pub tiered: BTreeSet<String>,
+}
+
+impl Found {
+    /// Fails if the cluster has tiered topics, and names them.
+    pub fn refuse_tiered(&self) -> Result<(), String> {
+        zookeeper::refuse_tiered(&self.tiered)
+    }
 }
 
 /// Looks at all log directories of a node.
@@ -164,6 +175,7 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
         tokens: image.users().tokens().count(),
         newer_groups: BTreeMap::new(),
         old_formats: BTreeSet::new(),
+        tiered: tiered::topics(image),
     };
     for disk in disks {
         for (topic, folder) in partitions(disk)? {
@@ -209,6 +221,7 @@ fn encoded(cluster: &Cluster) -> impl Iterator<Item = Bytes> {
 /// Gives each directory of a node of this cluster the id that it has from now on; returns the first.
 fn identify<'a, D: Disk>(disks: &'a [D], cluster: &Cluster, rng: &mut Rng) -> Result<&'a D, String> {
     let Some(home) = disks.first() else { return Err("log.dirs names no directory".to_owned()) };
+    zookeeper::refuse_tiered(&tiered::topics(&image_of(encoded(cluster).collect())?))?;
     if has_metadata(disks) {
         return Err(format!("{}: this node has a metadata log of its own already", home.describe("")));
     }

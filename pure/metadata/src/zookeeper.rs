@@ -12,7 +12,7 @@ use crate::snapshot::config_record;
 use base64ct::{Base64, Encoding};
 use bytes::Bytes;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
 use types::{FixedHasher, Rng, Text, Timestamp, Uuid};
 
@@ -41,6 +41,11 @@ const PRODUCER_IDS_APART: i64 = 1 << 40;
 const RANGES: i64 = i64::MAX / PRODUCER_IDS_APART;
 /// What ends a name that stands for all without settings of their own.
 const DEFAULT: &str = "<default>";
+
+/// The topic configuration that enables tiered storage.
+pub const REMOTE_STORAGE: &str = "remote.storage.enable";
+/// The parent of the topics' configuration znodes.
+pub const TOPIC_CONFIGS: &str = "/config/topics";
 
 /// A cluster as ZooKeeper has it.
 #[derive(Clone, Debug, PartialEq)]
@@ -86,6 +91,29 @@ pub fn registration(broker: &Broker, now: Timestamp) -> Bytes {
         value["rack"] = rack.as_str().into();
     }
     Bytes::from(value.to_string())
+}
+
+/// The tiered topics among those below `TOPIC_CONFIGS`.
+#[must_use]
+pub fn tiered_topics(tree: &Tree) -> BTreeSet<String> {
+    let is_tiered = |data: &[u8]| {
+        let known: Value = serde_json::from_slice(data).unwrap_or_default();
+        known["config"][REMOTE_STORAGE].as_str().is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    };
+    children(tree, TOPIC_CONFIGS).filter(|(_, data)| is_tiered(data)).map(|(name, _)| name.to_owned()).collect()
+}
+
+/// Fails unless the set of tiered topics is empty.
+pub fn refuse_tiered(topics: &BTreeSet<String>) -> Result<(), String> {
+    if topics.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "tiered storage is not supported, and these topics have {REMOTE_STORAGE}=true: {}. Their records in the remote tier would \
+         be lost. With Kafka running, copy them into topics without tiered storage and delete them (docs/from-kafka.md, \"Tiered \
+         topics\"); nothing was changed",
+        Vec::from_iter(topics.iter().map(String::as_str)).join(", ")
+    ))
 }
 
 /// Reads the tree of a cluster of which no broker runs.

@@ -4,12 +4,13 @@
 use crate::config::ZooKeeper;
 use crate::session;
 use crate::shard::{Mail, Mailbox};
+use crate::zookeeper::read_below;
 use broker::keeper::{
     Answer, Change, EPOCH, FOLDERS, Failure, Input, LOG, MARK, NODE_BYTES_MAX, Node, Operation, SNAPSHOTS,
     is_overtaken, session_of,
 };
 use broker::types::{Rng, Text, Uuid};
-use broker::zookeeper::Tree;
+use broker::zookeeper::{TOPIC_CONFIGS, Tree, refuse_tiered, tiered_topics};
 use bytes::Bytes;
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Deref;
@@ -221,6 +222,7 @@ pub fn prepare(to: &ZooKeeper) -> Result<Text, String> {
     let told = |error: Error| format!("zookeeper.connect: {to}: {}", session::explain(to, &error));
     runtime.block_on(async {
         let client = connect(to).await.map_err(|why| format!("zookeeper.connect: {to}: {why}"))?;
+        refuse_tiered(&tiered_topics(&read_below(&client, "", &[TOPIC_CONFIGS]).await.map_err(told)?))?;
         let known = own(&client).await.map_err(told)?;
         let is_new = known.is_none();
         match known {

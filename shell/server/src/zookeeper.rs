@@ -4,7 +4,7 @@ use crate::config::ZooKeeper;
 use crate::session;
 use broker::zookeeper::{Tree, WANTED};
 use std::time::Duration;
-use zookeeper_client::Error;
+use zookeeper_client::{Client, Error};
 
 const CONNECT_MAX: Duration = Duration::from_secs(10);
 /// Nodes that are asked for at once.
@@ -17,30 +17,35 @@ pub fn read(at: &ZooKeeper) -> Result<Tree, String> {
     let told = |why: String| format!("ZooKeeper at {}: {why}", at.servers);
     runtime.block_on(async {
         let client = session::open(at, CONNECT_MAX).await.map_err(told)?;
-        let mut tree = Tree::new();
-        let mut left: Vec<String> = WANTED.iter().map(|path| (*path).to_owned()).collect();
-        while !left.is_empty() {
-            let paths = left.split_off(left.len().saturating_sub(AT_ONCE));
-            // All are sent before the first answer is waited for.
-            let asked: Vec<_> = paths
-                .iter()
-                .map(|path| {
-                    let full = format!("{}{path}", at.path);
-                    (client.get_data(&full), client.get_children(&full))
-                })
-                .collect();
-            for (path, (data, children)) in paths.iter().zip(asked) {
-                match (data.await, children.await) {
-                    // Nobody has needed it.
-                    (Err(Error::NoNode), _) | (_, Err(Error::NoNode)) => {}
-                    (Err(error), _) | (_, Err(error)) => return Err(told(session::explain(at, &error))),
-                    (Ok((data, _)), Ok((children, _))) => {
-                        left.extend(children.iter().map(|name| format!("{path}/{name}")));
-                        tree.insert(path.clone(), data);
-                    }
+        read_below(&client, &at.path, &WANTED).await.map_err(|error| told(session::explain(at, &error)))
+    })
+}
+
+/// The znodes at and below `roots`, by their paths relative to `prefix`.
+pub async fn read_below(client: &Client, prefix: &str, roots: &[&str]) -> Result<Tree, Error> {
+    let mut tree = Tree::new();
+    let mut left: Vec<String> = roots.iter().map(|path| (*path).to_owned()).collect();
+    while !left.is_empty() {
+        let paths = left.split_off(left.len().saturating_sub(AT_ONCE));
+        // All are sent before the first answer is waited for.
+        let asked: Vec<_> = paths
+            .iter()
+            .map(|path| {
+                let full = format!("{prefix}{path}");
+                (client.get_data(&full), client.get_children(&full))
+            })
+            .collect();
+        for (path, (data, children)) in paths.iter().zip(asked) {
+            match (data.await, children.await) {
+                // Nobody has needed it.
+                (Err(Error::NoNode), _) | (_, Err(Error::NoNode)) => {}
+                (Err(error), _) | (_, Err(error)) => return Err(error),
+                (Ok((data, _)), Ok((children, _))) => {
+                    left.extend(children.iter().map(|name| format!("{path}/{name}")));
+                    tree.insert(path.clone(), data);
                 }
             }
         }
-        Ok(tree)
-    })
+    }
+    Ok(tree)
 }

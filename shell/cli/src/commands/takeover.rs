@@ -136,6 +136,7 @@ impl Report {
                     .to_owned(),
             ),
         }
+        self.obstacles.extend(found.refuse_tiered().err());
         if !found.old_formats.is_empty() {
             let topics = Vec::from_iter(found.old_formats.iter().cloned()).join(", ");
             self.obstacles.push(format!(
@@ -172,6 +173,13 @@ impl Report {
     fn back(&mut self, config: &Config, found: &Found, file: &Path) {
         if found.last_user == LastUser::Crashed {
             self.notes.push("the last run did not end cleanly: Kafka will check all logs at its start".to_owned());
+        }
+        if !found.tiered.is_empty() && found.last_user != LastUser::Kafka {
+            self.notes.push(format!(
+                "if an earlier release of Vltava has served the tiered topics {}, it has raised their log start offsets and KAFKA \
+                 WILL DELETE THEIR REMOTE SEGMENTS: back up the remote storage first",
+                Vec::from_iter(found.tiered.iter().cloned()).join(", ")
+            ));
         }
         if self.in_zookeeper {
             let mut late = Vec::new();
@@ -211,6 +219,7 @@ impl Report {
             "partitions": found.replicas,
             "size_bytes": found.bytes,
             "newer_groups": groups,
+            "tiered_topics": found.tiered,
             "notes": self.notes,
             "to_change": self.obstacles,
         });
