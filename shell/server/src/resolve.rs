@@ -17,7 +17,8 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(ip) = host.parse::<IpAddr>() {
         return Ok(vec![SocketAddr::new(ip, port)]);
     }
-    let lookup = Lookup::begin().ok_or_else(|| io::Error::other("too many lookups of names wait for an answer"))?;
+    let lookup =
+        Lookup::begin(&LOOKUPS).ok_or_else(|| io::Error::other("too many lookups of names wait for an answer"))?;
     let (tell, found) = oneshot::channel();
     let host = host.to_owned();
     thread::Builder::new().name("resolver".to_owned()).spawn(move || {
@@ -29,17 +30,34 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 }
 
 /// One of the lookups that may wait.
-struct Lookup;
+struct Lookup(&'static AtomicUsize);
 
 impl Lookup {
-    fn begin() -> Option<Lookup> {
+    fn begin(pending: &'static AtomicUsize) -> Option<Lookup> {
         let more = |count| (count < LOOKUPS_MAX).then_some(count + 1);
-        LOOKUPS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).is_ok().then_some(Lookup)
+        // Dropping a `Lookup` frees a slot, so none may be built unless one was taken.
+        pending.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).ok()?;
+        Some(Lookup(pending))
     }
 }
 
 impl Drop for Lookup {
     fn drop(&mut self) {
-        LOOKUPS.fetch_sub(1, Ordering::Relaxed);
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_lookup_frees_no_slot() {
+        static PENDING: AtomicUsize = AtomicUsize::new(0);
+        for _ in 0..2 {
+            let hanging: Vec<Lookup> = (0..3 * LOOKUPS_MAX).filter_map(|_| Lookup::begin(&PENDING)).collect();
+            assert_eq!(hanging.len(), LOOKUPS_MAX);
+        }
+        assert_eq!(PENDING.load(Ordering::Relaxed), 0);
     }
 }
