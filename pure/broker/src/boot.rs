@@ -129,11 +129,14 @@ pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
     let quorum_rng = Rng::new(rng.next_u64());
     let home = Home::open(sites, has_metadata_log(&disk), now, trust, quorum_rng).map_err(metadata)?;
     let mut controlling = Controlling::new(home, node.id, (!start.is_controller_alone).then_some(broker.incarnation));
-    let wants_vote = joins_quorum(&start, &disk, identity.is_new).map_err(|error| BootError(error.message))?;
-    let life = || Lifecycle::new(broker, last_stop, wants_vote);
+    let life = || Lifecycle::new(broker, last_stop, false);
     let mut life = (!start.is_controller_alone).then(life);
     let mut told = Vec::new();
     let alone = controlling.settle_alone(now, &settings, &mut told).map_err(metadata)?;
+    if alone {
+        controlling.fence_after_relocation(now, life.as_ref().map(|life| &life.broker), &mut rng).map_err(metadata)?;
+        controlling.settle_alone(now, &settings, &mut told).map_err(metadata)?;
+    }
     if alone && let Some(life) = &mut life {
         let epoch =
             controlling.register_alone(now, &settings, life.registration_alone(), &mut rng).map_err(metadata)?;
@@ -250,13 +253,25 @@ fn nameless<D: Disk>(disk: &D) -> Vec<String> {
     folders
 }
 
-/// Whether a new node asks to vote by itself: where it joins a cluster, unless the operator says otherwise.
-fn joins_quorum<D: Disk>(start: &Start<D>, home: &D, is_new: bool) -> Result<bool, log::DiskError> {
-    let name = "controller.quorum.auto.join.enable";
-    if is_new && !start.is_controller_alone && !start.join.is_empty() {
+/// Marks a new directory that joins an existing quorum. This comes before `meta.properties`, which makes it an old one.
+fn mark_joining<D: Disk>(start: &Start<D>, home: &D) -> Result<(), log::DiskError> {
+    let Some(joined) = start.join_cluster_id.as_ref().filter(|_| start.in_zookeeper.is_none()) else { return Ok(()) };
+    // The first voters of a new cluster also learn its id from each other.
+    if Some(joined) != derived_cluster_id(&start.voters).as_ref() {
+        home.write_small(quorum::CATCHING_UP, &[], true)?;
+    }
+    let is_listed = start.voters.iter().any(|(id, ..)| *id == start.settings.node_id());
+    let may_vote = !start.is_controller_alone || start.settings.boolean("controller.quorum.auto.join.enable");
+    if is_listed || may_vote && !start.join.is_empty() {
         home.write_small(NEWCOMER, &[], true)?;
     }
-    Ok((!start.settings.is_set(name) || start.settings.boolean(name)) && home.exists(NEWCOMER))
+    Ok(())
+}
+
+/// The listener name under which Kafka looks up the voters' endpoints, if it is configured.
+#[must_use]
+pub fn controller_listener(settings: &Settings) -> Option<Text> {
+    settings.list("controller.listener.names").first().map(|name| Text::from(name.to_uppercase()))
 }
 
 /// The address that other nodes are told to reach this one at.
@@ -283,6 +298,7 @@ fn quorum_config<D: Disk>(start: &Start<D>, node: &Node) -> quorum::Config {
         directory: if *id == node.id { node.directory_id } else { Uuid::ZERO },
         endpoint: quorum::Endpoint { host: host.clone(), port: *port },
     };
+    config.listener = controller_listener(&start.settings);
     config.voters = start.voters.iter().map(voter).collect();
     if config.voters.is_empty() && start.join.is_empty() {
         let endpoint = config.endpoint.clone();
@@ -409,8 +425,6 @@ struct Identity {
     node_id: NodeId,
     cluster_id: Text,
     directory_id: Uuid,
-    /// Made at this start.
-    is_new: bool,
     /// The cluster's metadata is there, from where Kafka may go on: it wants an older form of `meta.properties`.
     in_zookeeper: bool,
 }
@@ -454,7 +468,7 @@ impl Identity {
         }
         let directory_id = property("directory.id").ok().and_then(Uuid::parse).unwrap_or_else(|| Uuid::random(rng));
         let cluster_id = Text::from(property("cluster.id")?);
-        Ok(Identity { node_id, cluster_id, directory_id, is_new: false, in_zookeeper })
+        Ok(Identity { node_id, cluster_id, directory_id, in_zookeeper })
     }
 }
 
@@ -466,9 +480,10 @@ fn identity<D: Disk>(start: &Start<D>, disk: &D, rng: &mut Rng) -> Result<Identi
     if !disk.exists(META_PROPERTIES) {
         let cluster_id = match &start.join_cluster_id {
             Some(joined) => joined.clone(),
-            None => new_cluster_id(&start.voters, rng),
+            None => derived_cluster_id(&start.voters).unwrap_or_else(|| Uuid::random(rng).to_string().into()),
         };
-        let identity = Identity { node_id, cluster_id, directory_id: Uuid::random(rng), is_new: true, in_zookeeper };
+        mark_joining(start, disk).map_err(failed)?;
+        let identity = Identity { node_id, cluster_id, directory_id: Uuid::random(rng), in_zookeeper };
         identity.write(disk).map_err(failed)?;
         return Ok(identity);
     }
@@ -486,15 +501,15 @@ fn identity<D: Disk>(start: &Start<D>, disk: &D, rng: &mut Rng) -> Result<Identi
 
 /// A new cluster's id. The first voters of one start with empty directories and must agree on it before they have said a
 /// word to each other, so it follows from who and where they are.
-fn new_cluster_id(voters: &[(NodeId, Text, u16)], rng: &mut Rng) -> Text {
+fn derived_cluster_id(voters: &[(NodeId, Text, u16)]) -> Option<Text> {
     if voters.len() < 2 {
-        return Uuid::random(rng).to_string().into();
+        return None;
     }
     let mut sorted: Vec<String> = voters.iter().map(|(id, host, port)| format!("{id}@{host}:{port}")).collect();
     sorted.sort();
     let mut hasher = types::FixedHasher::default();
     hasher.write(sorted.join(",").as_bytes());
-    Uuid::random(&mut Rng::new(hasher.finish())).to_string().into()
+    Some(Uuid::random(&mut Rng::new(hasher.finish())).to_string().into())
 }
 
 fn registration<D: Disk>(node: &Node, directories: &[Directory<D>], rng: &mut Rng) -> Broker {

@@ -12,7 +12,9 @@ mod here;
 #[cfg(all(feature = "in-memory", not(test)))]
 pub mod in_memory;
 mod membership;
+mod probe;
 mod raft;
+mod recovery;
 mod replicas;
 mod requests;
 mod seam;
@@ -23,12 +25,13 @@ mod takeover;
 pub use wire::ApiKey;
 pub use {keeper, log, login, types};
 
-pub use boot::{BootError, Booted, Start, between_brokers, boot, is_new};
-pub use membership::voting::{ask_cluster_id, read_cluster_id};
+pub use boot::{BootError, Booted, Start, between_brokers, boot, controller_listener, is_new};
 pub use metadata::acl;
 pub use metadata::config;
 pub use metadata::config::Settings;
 pub use metadata::zookeeper;
+pub use probe::{ask_api_versions, ask_cluster_id, read_cluster_id, refuse_kafka_voter};
+pub use recovery::{PartitionFate, Recovery};
 pub use replicas::Missing;
 pub use seam::audit::{Audited, Deed, LOG as AUDIT_LOG};
 pub use seam::job::{Job, JobDone};

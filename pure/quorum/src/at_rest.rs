@@ -1,5 +1,6 @@
 //! The metadata log of a node that is not running: reading it without changing anything, and beginning one.
 
+use crate::control;
 use crate::journal::FOLDER;
 use crate::message::SnapshotId;
 use crate::snapshot;
@@ -8,14 +9,32 @@ use bytes::Bytes;
 use log::Disk;
 use record::Batches;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
-use types::{LeaderEpoch, Offset, Timestamp};
+use types::{LeaderEpoch, Offset, Text, Timestamp};
 
-/// The controller's records: those of the newest snapshot, and what follows them. The last may not be committed.
+/// The snapshot that metadata imported from ZooKeeper begins with.
+pub(crate) const IMPORTED: SnapshotId = SnapshotId { end_offset: Offset(1), epoch: LeaderEpoch(1) };
+
+/// The metadata log of a stopped node.
+#[derive(Debug)]
+pub struct Stored {
+    /// The controller's records: those of the newest snapshot, and what follows them. The last may not be committed.
+    pub records: Vec<Bytes>,
+    /// The end offset, and the epoch of the last record.
+    pub end: SnapshotId,
+    /// The newest voter set; none in a static quorum.
+    pub voters: Option<VoterSet>,
+}
+
+/// The controller's records in the log of a stopped node.
 pub fn read_at_rest<D: Disk>(disk: &D) -> Result<Vec<Bytes>, String> {
-    let newest = snapshot::list(disk, FOLDER)?.pop();
-    let (mut next, mut records) = match newest {
-        Some(id) => (id.end_offset, snapshot::load(disk, FOLDER, id)?.records),
-        None => (Offset::ZERO, Vec::new()),
+    Ok(read_stored(disk, None)?.records)
+}
+
+/// Reads the whole log. `listener` chooses among the endpoints of voters that have several.
+pub fn read_stored<D: Disk>(disk: &D, listener: Option<&Text>) -> Result<Stored, String> {
+    let (mut end, mut voters, mut records) = match snapshot::list(disk, FOLDER)?.pop() {
+        Some(id) => snapshot::load(disk, FOLDER, id, listener).map(|content| (id, content.voters, content.records))?,
+        None => (SnapshotId { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) }, None, Vec::new()),
     };
     let segments = disk.list(FOLDER).map_err(|error| error.to_string())?;
     for segment in segments.iter().filter(|name| name.ends_with(".log")) {
@@ -24,7 +43,7 @@ pub fn read_at_rest<D: Disk>(disk: &D) -> Result<Vec<Bytes>, String> {
         // What is cut off at the end was never committed.
         for (header, batch) in Batches::new(&bytes).map_while(Result::ok) {
             let corrupt = |why: String| format!("{}: the batch at {}: {why}", disk.describe(&path), header.base_offset);
-            if header.base_offset < next || header.attributes.is_control() {
+            if header.base_offset < end.end_offset {
                 continue;
             }
             if !record::crc_matches(batch) {
@@ -33,12 +52,16 @@ pub fn read_at_rest<D: Disk>(disk: &D) -> Result<Vec<Bytes>, String> {
             let mut read =
                 record::records(batch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(|error| corrupt(error.to_string()))?;
             while let Some(record) = read.next_record().map_err(|error| corrupt(error.to_string()))? {
-                records.push(Bytes::copy_from_slice(record.value.unwrap_or_default()));
+                if header.attributes.is_control() {
+                    voters = control::voters(&record, listener).map_err(|error| corrupt(error.to_string()))?.or(voters);
+                } else {
+                    records.push(Bytes::copy_from_slice(record.value.unwrap_or_default()));
+                }
             }
-            next = header.next_offset();
+            end = SnapshotId { end_offset: header.next_offset(), epoch: header.leader_epoch };
         }
     }
-    Ok(records)
+    Ok(Stored { records, end, voters })
 }
 
 /// Where a log is put together, and where it goes before it is removed: half of one must not be taken for a whole one.
@@ -47,8 +70,7 @@ const ASIDE: &str = "__cluster_metadata.making";
 /// Begins a metadata log with the controller's records of another home, as a snapshot before its first offset. Every voter must
 /// begin with the same ones. Nothing is there before all of it is.
 pub fn begin_with<D: Disk>(disk: &D, records: impl IntoIterator<Item = Bytes>) -> Result<(), String> {
-    let id = SnapshotId { end_offset: Offset(1), epoch: LeaderEpoch(1) };
-    begin_at(disk, id, [], records)
+    begin_at(disk, IMPORTED, [], records)
 }
 
 /// The same for a log that another home had up to here; `voters` go on with it. What was here before is removed.

@@ -10,8 +10,6 @@ use types::{NodeId, Text, Timestamp};
 
 /// The version of the quorum's protocol that has directory ids and voters in the log.
 const KRAFT_VERSION: i16 = 1;
-/// The name under which a voter's endpoint stands in the log.
-const LISTENER: Text = Text::from_static("CONTROLLER");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Control {
@@ -33,7 +31,7 @@ impl Control {
         }
     }
 
-    fn encode(&self) -> Bytes {
+    pub fn encode(&self) -> Bytes {
         let mut writer = Writer::default();
         match self {
             Control::LeaderChange { leader, voters, granting } => {
@@ -60,7 +58,7 @@ impl Control {
             Control::Voters(voters) => {
                 writer.i16(0);
                 writer.length(true, Some(voters.len()));
-                voters.iter().for_each(|voter| encode_voter(&mut writer, voter));
+                voters.iter().for_each(|voter| encode_voter(&mut writer, voter, voters.listener()));
             }
         }
         writer.uvarint(0);
@@ -68,11 +66,11 @@ impl Control {
     }
 }
 
-fn encode_voter(writer: &mut Writer, voter: &Voter) {
+fn encode_voter(writer: &mut Writer, voter: &Voter, listener: &Text) {
     writer.i32(voter.id.0);
     writer.uuid(voter.directory);
     writer.length(true, Some(1));
-    writer.put_text(true, Some(&LISTENER));
+    writer.put_text(true, Some(listener));
     writer.put_text(true, Some(&voter.endpoint.host));
     writer.u16(voter.endpoint.port);
     writer.uvarint(0);
@@ -91,8 +89,9 @@ pub(crate) fn batch(template: Template, timestamp: Timestamp, records: &[Control
     builder.finish()
 }
 
-/// The voter set that a record of a control batch names; none where it is another record.
-pub(crate) fn voters(record: &Record<'_>) -> Result<Option<VoterSet>, DecodeError> {
+/// The voter set that a record of a control batch names; none where it is another record. Kafka's voters have an endpoint
+/// for each controller listener: that of `listener` is taken, or else the first.
+pub(crate) fn voters(record: &Record<'_>, listener: Option<&Text>) -> Result<Option<VoterSet>, DecodeError> {
     if ControlType::of(record) != Some(ControlType::KRaftVoters) {
         return Ok(None);
     }
@@ -101,24 +100,27 @@ pub(crate) fn voters(record: &Record<'_>) -> Result<Option<VoterSet>, DecodeErro
     if version != 0 {
         return Err(DecodeError::UnknownVersion { version });
     }
-    Ok(Some(VoterSet::new(reader.list(true, decode_voter)?)))
+    let (voters, names): (Vec<_>, Vec<_>) =
+        reader.list(true, |reader| decode_voter(reader, listener))?.into_iter().unzip();
+    Ok(Some(VoterSet::new(voters).named(names.iter().flatten().next())))
 }
 
-fn decode_voter(reader: &mut Reader) -> Result<Voter, DecodeError> {
+fn decode_voter(reader: &mut Reader, listener: Option<&Text>) -> Result<(Voter, Option<Text>), DecodeError> {
     let id = NodeId(reader.i32()?);
     let directory = reader.uuid()?;
     let endpoints = reader.list(true, |reader| {
-        let _name = reader.text(true)?;
+        let name = reader.text(true)?;
         let endpoint = Endpoint { host: reader.text(true)?, port: reader.u16()? };
         TaggedFields::decode(reader)?;
-        Ok(endpoint)
+        Ok((name, endpoint))
     })?;
     let _versions = (reader.i16()?, reader.i16()?);
     TaggedFields::decode(reader)?;
     TaggedFields::decode(reader)?;
-    // Kafka's voters have an endpoint for each controller listener; any of them will do.
+    let chosen = endpoints.iter().find(|(name, _)| Some(name) == listener).or(endpoints.first());
+    let (name, endpoint) = chosen.cloned().unzip();
     let nowhere = Endpoint { host: Text::default(), port: 0 };
-    Ok(Voter { id, directory, endpoint: endpoints.into_iter().next().unwrap_or(nowhere) })
+    Ok((Voter { id, directory, endpoint: endpoint.unwrap_or(nowhere) }, name))
 }
 
 #[cfg(test)]
@@ -159,16 +161,18 @@ mod tests {
         assert_eq!(read::<SnapshotFooterRecord>(&Control::SnapshotFooter, 0).version, 0);
         assert_eq!(read::<KRaftVersionRecord>(&Control::KRaftVersion, 0).k_raft_version, 1);
         let endpoint = Endpoint { host: Text::from("n3"), port: 9093 };
-        let voters = VoterSet::new([Voter { id: NodeId(3), directory: Uuid([9; 16]), endpoint }]);
+        let voters = VoterSet::new([Voter { id: NodeId(3), directory: Uuid([9; 16]), endpoint }])
+            .named(Some(&Text::from("CONTROLPLANE")));
         let read_voters: VotersRecord = read(&Control::Voters(voters.clone()), 0);
         assert_eq!(read_voters.voters[0].endpoints[0].host.as_str(), "n3");
+        assert_eq!(read_voters.voters[0].endpoints[0].name.as_str(), "CONTROLPLANE");
         assert_eq!(read_voters.voters[0].endpoints[0].port, 9093);
         assert_eq!(read_voters.voters[0].k_raft_version_feature.max_supported_version, 1);
         let batch = batch(Template::default(), Timestamp(5), &[change, Control::Voters(voters.clone())]);
         let mut records = record::records(&batch, 1 << 20).expect("one batch");
         let mut found = Vec::new();
         while let Some(record) = records.next_record().expect("whole records") {
-            found.push(super::voters(&record).expect("sound voters"));
+            found.push(super::voters(&record, None).expect("sound voters"));
         }
         assert_eq!(found, [None, Some(voters)]);
     }

@@ -7,7 +7,7 @@ use crate::quorum::{Output, Peer, Purpose, Quorum, Sent};
 use crate::role::{Ballot, Role};
 use log::Disk;
 use std::collections::BTreeSet;
-use types::{ErrorCode, NodeId, Now};
+use types::{ErrorCode, NodeId, Now, Offset};
 
 /// How often a node that knows no leader asks for one.
 const PROBE_MS: u64 = 200;
@@ -23,7 +23,8 @@ impl<D: Disk> Quorum<D> {
     }
 
     fn check_vote(&mut self, now: Now, vote: &Vote) -> ErrorCode {
-        if !self.is_me(vote.voter) {
+        let may_have_voted = self.catching_up && vote.voter.directory.is_zero();
+        if !self.is_me(vote.voter) || may_have_voted || self.is_own_duplicate_check(vote) {
             return ErrorCode::INVALID_VOTER_KEY;
         }
         if vote.epoch < self.epoch {
@@ -157,6 +158,7 @@ impl<D: Disk> Quorum<D> {
         }
         let (voters, majority) = (self.journal.voters().len(), self.journal.voters().majority());
         let Some(node) = sent.node else { return };
+        let founds = self.founds_cluster(pre_vote);
         let Some(ballot) = self.ballot_of(pre_vote) else { return };
         ballot.unreached.remove(&node);
         if vote.granted && vote.error.is_ok() {
@@ -164,7 +166,8 @@ impl<D: Disk> Quorum<D> {
         } else {
             ballot.rejected.insert(node);
         }
-        let (won, lost) = (ballot.is_won(majority), ballot.is_lost(voters, majority));
+        let won = ballot.is_won(majority) && (!founds || ballot.is_unopposed(voters));
+        let lost = ballot.is_lost(voters, majority) || founds && !ballot.rejected.is_empty();
         if vote.error == ErrorCode::INCONSISTENT_CLUSTER_ID {
             self.push(Output::Note(format!(
                 "voter {node} belongs to another cluster than this node ({}): check the addresses of the voters",
@@ -177,6 +180,12 @@ impl<D: Disk> Quorum<D> {
             (false, _) if lost => self.lost(now),
             (false, _) => {}
         }
+    }
+
+    /// A node with an empty log needs more than a majority: no reachable voter may reject it. Otherwise voters whose disks were
+    /// replaced would start an empty cluster beside the survivor that holds the metadata.
+    fn founds_cluster(&self, pre_vote: bool) -> bool {
+        pre_vote && self.journal.end() == Offset::ZERO
     }
 
     /// No majority is left to win: the node tries again after a while that grows.
@@ -193,6 +202,7 @@ impl<D: Disk> Quorum<D> {
         let again = now.at.plus_ms(self.config.retry_backoff_ms);
         let Some(node) = sent.node.filter(|_| sent.epoch == self.epoch) else { return };
         let (voters, majority) = (self.journal.voters().len(), self.journal.voters().majority());
+        let founds = self.founds_cluster(pre_vote);
         if let Some(ballot) = self.ballot_of(pre_vote)
             && !ballot.granted.contains(&node)
             && !ballot.rejected.contains(&node)
@@ -200,6 +210,8 @@ impl<D: Disk> Quorum<D> {
             ballot.due.insert(node, again);
             if ballot.unreached.insert(node) && ballot.is_lost(voters, majority) {
                 self.lost(now);
+            } else if founds && ballot.is_won(majority) && ballot.is_unopposed(voters) {
+                self.start_election(now);
             }
         }
     }
@@ -207,6 +219,9 @@ impl<D: Disk> Quorum<D> {
     /// Whether this node may become leader: as a voter; or where its removal is not committed as far as it knows, and others
     /// could need its log. It does not count itself then.
     pub(crate) fn may_stand(&self) -> bool {
+        if self.catching_up && self.journal.is_static() {
+            return false;
+        }
         let key = self.key();
         let was_voter = || self.journal.voters_before().is_some_and(|voters| voters.contains(key));
         self.is_voter() || self.has_uncommitted_voters() && was_voter() && !self.journal.voters().is_empty()

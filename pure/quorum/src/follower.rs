@@ -5,7 +5,7 @@ use crate::journal::Trouble;
 use crate::message::{
     Call, EpochEnd, Fetch, FetchResponse, FetchSnapshot, FetchSnapshotResponse, LeaderView, SnapshotId, UpdateVoter,
 };
-use crate::quorum::{HINT_JITTER_MS, Output, Peer, Purpose, Quorum, Sent};
+use crate::quorum::{CATCHING_UP, HINT_JITTER_MS, Output, Peer, Purpose, Quorum, Sent};
 use crate::role::{Download, Following, Role};
 use crate::snapshot;
 use log::Disk;
@@ -75,7 +75,7 @@ impl<D: Disk> Quorum<D> {
     fn update_voter(&mut self, now: Now, leader: Peer) {
         let key = self.key();
         let moved = |voter: &crate::Voter| voter.directory == key.directory && voter.endpoint != self.config.endpoint;
-        if !self.journal.voters().get(key.id).is_some_and(moved) {
+        if self.journal.is_static() || !self.journal.voters().get(key.id).is_some_and(moved) {
             return;
         }
         let Some(following) = self.following() else { return };
@@ -106,6 +106,9 @@ impl<D: Disk> Quorum<D> {
             // Only here the logs are known to be one up to this one's end, so that the high watermark means the same in both.
             (None, None) => self.journal.append_fetched(now, &fetched.records, self.epoch).map(|()| {
                 self.learn_high_watermark(now, fetched.high_watermark);
+                if self.catching_up && fetched.records.is_empty() {
+                    self.catching_up = self.disk.remove(CATCHING_UP).and_then(|()| self.disk.sync_folder("")).is_err();
+                }
             }),
         };
         if let Err(trouble) = result {
@@ -157,10 +160,11 @@ impl<D: Disk> Quorum<D> {
     /// The logs went different ways: what this one has beyond the common part was never committed.
     fn cut_back(&mut self, now: Now, theirs: EpochEnd) -> Result<(), Trouble> {
         let end = self.journal.common_end(theirs);
-        if end < self.high_watermark {
+        let committed = self.high_watermark.max(self.journal.committed());
+        if end < committed {
             return Err(Trouble::Fatal(format!(
-                "the leader's log differs from this one at offset {end}, below the high watermark {}",
-                self.high_watermark
+                "the leader's log differs from this one at offset {end}, below the committed offset {committed}. The other voters \
+                 have lost metadata that this node holds: stop them and run `vltava cluster recover` here"
             )));
         }
         if end == self.journal.end() {
@@ -248,7 +252,7 @@ impl<D: Disk> Quorum<D> {
 
     fn install(&mut self, now: Now, download: &Download) {
         let id = download.id;
-        let result = match snapshot::decode(id, &download.bytes) {
+        let result = match snapshot::decode(id, &download.bytes, self.config.listener.as_ref()) {
             Err(why) => Err(Trouble::Later(format!("the snapshot that the leader sent cannot be read: {why}"))),
             Ok(_) if id.end_offset < self.high_watermark => Err(Trouble::Later(format!(
                 "the leader sent a snapshot that ends at {}, below the high watermark {}",

@@ -1,8 +1,11 @@
 //! What the quorum keeps on disk: the metadata log with the snapshot that its beginning is gone into, and the voter sets
 //! that both name. Knows offsets and epochs, and nothing of who leads.
 
+use crate::at_rest::IMPORTED;
+use crate::committed;
 use crate::control;
 use crate::message::{EpochEnd, SnapshotId};
+use crate::quorum::Config;
 use crate::reserve::Reserve;
 use crate::snapshot::{self, Content};
 use crate::voters::{History, VoterSet};
@@ -11,7 +14,7 @@ use log::{Disk, DiskFile, Identity, Job, JobDone, Log, Open, Origin, Range, Reco
 use record::{Batches, Header, Rules};
 use std::sync::Arc;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
-use types::{LeaderEpoch, Now, Offset, Uuid};
+use types::{LeaderEpoch, Now, Offset, Text, Uuid};
 
 /// The folder of the one partition of the metadata topic.
 pub(crate) const FOLDER: &str = "__cluster_metadata-0";
@@ -67,6 +70,9 @@ pub(crate) struct Journal<D: Disk> {
     voters: History,
     /// The snapshot says who votes. That of a cluster of Kafka's that had no such records, or was in ZooKeeper, does not.
     names_voters: bool,
+    listener: Option<Text>,
+    /// The committed offset as last checkpointed.
+    committed: Offset,
     syncing: bool,
     /// For what must be written on a full disk, too.
     pub reserve: Reserve<D>,
@@ -80,17 +86,19 @@ pub(crate) struct Opened<D: Disk> {
 }
 
 impl<D: Disk> Journal<D> {
-    /// Opens the log, or begins it. `voters` count where neither log nor snapshot name any. Everything found is durable
+    /// Opens the log, or begins it. The configured voters count where neither log nor snapshot name any. Everything found is durable
     /// afterwards.
-    pub fn open(disk: D, voters: VoterSet, segment_bytes: u32, now: Now, trust: Trust) -> Result<Opened<D>, String> {
+    pub fn open(disk: D, given: &Config, now: Now, trust: Trust) -> Result<Opened<D>, String> {
+        let listener = given.listener.clone();
+        let voters = VoterSet::new(given.voters.iter().cloned()).named(listener.as_ref());
         if !disk.exists(FOLDER) {
             disk.create_folder(FOLDER).map_err(|error| error.to_string())?;
             disk.sync_folder("").map_err(|error| error.to_string())?;
         }
         let newest = snapshot::list(&disk, FOLDER)?.pop();
-        let content = newest.map(|id| snapshot::load(&disk, FOLDER, id)).transpose()?;
+        let content = newest.map(|id| snapshot::load(&disk, FOLDER, id, listener.as_ref())).transpose()?;
         let config = Arc::new(log::Config {
-            segment_bytes,
+            segment_bytes: given.segment_bytes,
             flush_messages: 1,
             retention_ms: None,
             retention_bytes: None,
@@ -113,8 +121,18 @@ impl<D: Disk> Journal<D> {
         reserve.fill();
         let names_voters = content.as_ref().is_some_and(|content| content.voters.is_some());
         let base = content.as_ref().and_then(|content| content.voters.clone()).unwrap_or(voters);
-        let mut journal =
-            Journal { disk, log, snapshot: newest, voters: History::new(base), names_voters, syncing: false, reserve };
+        let committed = committed::load(&disk).min(log.end_offset());
+        let mut journal = Journal {
+            disk,
+            log,
+            snapshot: newest,
+            voters: History::new(base),
+            names_voters,
+            listener,
+            committed,
+            syncing: false,
+            reserve,
+        };
         journal.settle(now)?;
         journal.find_voters().map_err(|trouble| match trouble {
             Trouble::Fatal(why) | Trouble::Later(why) => why,
@@ -200,6 +218,29 @@ impl<D: Disk> Journal<D> {
     pub fn voters_unwritten(&self) -> bool {
         let is_named = self.names_voters && self.snapshot.is_some_and(|id| id.end_offset > Offset::ZERO);
         self.voters.latest_offset().is_none() && !is_named
+    }
+
+    /// Whether the voters come from the configuration alone (`kraft.version` 0).
+    pub fn is_static(&self) -> bool {
+        self.voters.latest_offset().is_none() && !self.names_voters
+    }
+
+    /// Whether no leader has written to this log yet.
+    pub fn is_new(&self) -> bool {
+        self.end() == Offset::ZERO || self.snapshot == Some(IMPORTED) && self.end() == IMPORTED.end_offset
+    }
+
+    /// A lower bound of the committed offset that survives restarts.
+    pub fn committed(&self) -> Offset {
+        self.committed
+    }
+
+    /// A failed write leaves an older bound, which is still true, and is retried at the next call.
+    pub fn checkpoint(&mut self, high_watermark: Offset) {
+        let durable = high_watermark.min(self.synced());
+        if durable > self.committed && committed::store(&self.disk, durable).is_ok() {
+            self.committed = durable;
+        }
     }
 
     /// The epoch of the last record; 0 where there is none.
@@ -307,7 +348,7 @@ impl<D: Disk> Journal<D> {
         let mut records = record::records(batch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(bad)?;
         let mut offset = header.base_offset;
         while let Some(record) = records.next_record().map_err(bad)? {
-            let voters = control::voters(&record).map_err(|error| {
+            let voters = control::voters(&record, self.listener.as_ref()).map_err(|error| {
                 Trouble::Fatal(format!("the voters at offset {offset} of the metadata log cannot be read: {error}"))
             })?;
             if let Some(voters) = voters {
@@ -370,9 +411,13 @@ impl<D: Disk> Journal<D> {
             return Err(Trouble::Later(format!("offset {end} is not the end of a batch of the metadata log")));
         };
         let id = SnapshotId { end_offset: end, epoch };
-        let bytes = snapshot::encode(id, self.voters.below(end), now.wall, records);
+        // Voters in a snapshot would raise a static quorum to `kraft.version` 1.
+        let is_dynamic = self.names_voters || self.voters.changed_below(end);
+        let voters = if is_dynamic { self.voters.below(end).clone() } else { VoterSet::default() };
+        let bytes = snapshot::encode(id, &voters, now.wall, records);
         self.disk.write_small(&snapshot::path(FOLDER, id), &bytes, true)?;
         self.adopt(id);
+        self.names_voters = is_dynamic;
         Ok(id)
     }
 
@@ -390,7 +435,6 @@ impl<D: Disk> Journal<D> {
 
     fn adopt(&mut self, id: SnapshotId) {
         self.snapshot = Some(id);
-        self.names_voters = true;
         self.voters.fold(id.end_offset);
         self.log.set_start_offset(id.end_offset);
         // One that cannot be removed now is at the next snapshot.

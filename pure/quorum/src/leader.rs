@@ -42,7 +42,7 @@ impl Leading {
         own.max_by_key(|(_, progress)| progress.fetched_at).map(|(key, progress)| (*key, progress))
     }
 
-    fn fetched_at(&self, voter: &Voter) -> Instant {
+    pub fn fetched_at(&self, voter: &Voter) -> Instant {
         self.progress_of(voter).map_or(self.since, |(_, progress)| progress.fetched_at)
     }
 }
@@ -58,7 +58,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     /// The election is won. The epoch begins with a record of its own, and with the voters where the log does not name
-    /// them yet.
+    /// them yet, unless the quorum is static.
     pub(crate) fn lead(&mut self, now: Now) {
         let granting = match &self.role {
             Role::Candidate(ballot) => ballot.granted.clone(),
@@ -76,7 +76,7 @@ impl<D: Disk> Quorum<D> {
         let keys: Vec<ReplicaKey> = self.journal.voters().iter().map(Voter::key).collect();
         let granting = keys.iter().copied().filter(|key| granting.contains(&key.id)).collect();
         let mut records = vec![Control::LeaderChange { leader: self.config.node, voters: keys, granting }];
-        if self.journal.voters_unwritten() {
+        if self.journal.voters_unwritten() && !self.is_static() {
             let mut voters = self.journal.voters().clone();
             if let Some(own) = voters.get(self.config.node).cloned() {
                 let (directory, endpoint) = (self.config.directory, self.config.endpoint.clone());

@@ -7,6 +7,7 @@
 //! of the controller says, nor a message of the wire.
 
 mod at_rest;
+mod committed;
 mod control;
 mod election;
 mod follower;
@@ -15,6 +16,8 @@ mod leader;
 mod membership;
 mod message;
 mod quorum;
+mod relocation;
+mod repair;
 mod reserve;
 mod role;
 mod snapshot;
@@ -22,13 +25,14 @@ mod state_file;
 mod view;
 mod voters;
 
-pub use at_rest::{begin_at, begin_with, read_at_rest, remove};
+pub use at_rest::{Stored, begin_at, begin_with, read_at_rest, read_stored, remove};
 pub use journal::Entry;
 pub use message::{
     AddVoter, BeginQuorumEpoch, Call, ChangeResponse, EndQuorumEpoch, Endpoint, EpochEnd, EpochResponse, Fetch,
     FetchResponse, FetchSnapshot, FetchSnapshotResponse, LeaderView, RemoveVoter, ReplicaKey, Request, Response,
     SnapshotId, UpdateVoter, Vote, VoteResponse,
 };
-pub use quorum::{AppendError, Config, Input, Output, Peer, Quorum};
+pub use quorum::{AppendError, CATCHING_UP, Config, Input, Output, Peer, Quorum};
+pub use repair::{force_voter, recorded_listener, rename_listener, voter_ids};
 pub use view::{Description, ReplicaView};
-pub use voters::{Voter, VoterSet};
+pub use voters::{DEFAULT_LISTENER, Voter, VoterSet};

@@ -2,6 +2,7 @@
 //! after. A set counts as soon as it is in the log.
 
 use crate::control::Control;
+use crate::journal::Trouble;
 use crate::message::{
     AddVoter, Call, ChangeResponse, Endpoint, EpochResponse, FetchResponse, FetchSnapshotResponse, RemoveVoter,
     ReplicaKey, Response, UpdateVoter, VoteResponse,
@@ -102,14 +103,20 @@ impl<D: Disk> Quorum<D> {
         let Some(leading) = self.leading() else {
             return Err((ErrorCode::NOT_LEADER_OR_FOLLOWER, String::new()));
         };
-        if !leading.confirmed || leading.change.is_some() || self.has_uncommitted_voters() {
+        let is_busy = !leading.confirmed || leading.change.is_some();
+        if self.is_static() {
+            return Err((ErrorCode::UNSUPPORTED_VERSION, "the quorum is static (kraft.version 0)".to_owned()));
+        }
+        if is_busy || self.has_uncommitted_voters() {
             let message = "another change of the voters is not committed yet; try again";
             return Err((ErrorCode::REQUEST_TIMED_OUT, message.to_owned()));
         }
         Ok(())
     }
 
-    pub(crate) fn has_uncommitted_voters(&self) -> bool {
+    /// Whether the newest voter set may still be truncated.
+    #[must_use]
+    pub fn has_uncommitted_voters(&self) -> bool {
         self.journal.voters_offset().is_some_and(|offset| offset >= self.high_watermark)
     }
 
@@ -123,7 +130,7 @@ impl<D: Disk> Quorum<D> {
             self.reply_change(token, kind, ErrorCode::NONE, "");
             return;
         }
-        let offset = self.journal.end();
+        let (offset, before) = (self.journal.end(), self.journal.voters().clone());
         if when_committed && let Some(leading) = self.leading() {
             leading.change = Some(Change { offset, token, kind, until: now.at.plus_ms(timeout_ms) });
         }
@@ -137,6 +144,11 @@ impl<D: Disk> Quorum<D> {
                 self.reply_change(token, kind, ErrorCode::KAFKA_STORAGE_ERROR, "the metadata log cannot be written");
                 self.trouble(trouble);
             }
+        }
+        // A removed voter is listed as an observer again by its next fetch, if its disk still exists.
+        let voters = self.journal.voters().clone();
+        if let Some(leading) = self.leading() {
+            leading.progress.retain(|key, _| voters.contains(*key) || !before.contains(*key));
         }
         // A set that got smaller may have a majority for more.
         self.advance(now);
@@ -157,9 +169,9 @@ impl<D: Disk> Quorum<D> {
     }
 
     /// Writes down which disks the voters keep their logs on, as soon as they are known: from then on no other disk votes
-    /// for them. Also where this node itself is reached elsewhere now.
+    /// for them. Also records new addresses and the configured listener name.
     pub(crate) fn learn_directories(&mut self, now: Now) {
-        if self.has_uncommitted_voters() {
+        if self.has_uncommitted_voters() || self.is_static() {
             return;
         }
         let (me, own) = (self.key(), self.config.endpoint.clone());
@@ -168,20 +180,40 @@ impl<D: Disk> Quorum<D> {
             return;
         }
         let before = self.journal.voters();
-        let mut after = before.clone();
-        for voter in before.iter() {
+        let mut after = before.clone().named(self.config.listener.as_ref());
+        for voter in before.iter().map(|voter| self.relocation.apply(voter.clone())) {
             if voter.id == me.id {
                 after = after.with(Voter { id: me.id, directory: me.directory, endpoint: own.clone() });
             } else if voter.directory.is_zero()
-                && let Some((key, _)) = leading.progress_of(voter)
+                && let Some((key, _)) = leading.progress_of(&voter)
             {
-                after = after.with(Voter { directory: key.directory, ..voter.clone() });
+                after = after.with(Voter { directory: key.directory, ..voter });
+            } else if before.get(voter.id) != Some(&voter) {
+                after = after.with(voter);
             }
         }
-        if after != *before
-            && let Err(trouble) = self.append_control(now, &[Control::Voters(after)])
-        {
-            self.trouble(trouble);
+        if after != *before {
+            match self.append_control(now, &[Control::Voters(after)]) {
+                Ok(()) => self.relocation.is_recorded = true,
+                Err(trouble) => drop(self.trouble(trouble)),
+            }
+        }
+    }
+
+    /// Whether the voters come from the configuration and cannot change (`kraft.version` 0). Only a quorum that Kafka began is static.
+    #[must_use]
+    pub fn is_static(&self) -> bool {
+        self.journal.is_static() && !self.journal.is_new()
+    }
+
+    /// As the leader of a static quorum, raises it to `kraft.version` 1 by writing the voters to the log.
+    pub fn make_dynamic(&mut self, now: Now) {
+        if self.is_static() && self.leading_epoch().is_some() {
+            let voters = Control::Voters(self.journal.voters().clone());
+            // A full disk is reported by the controller's own appends, and the owner calls again.
+            if let Err(fatal @ Trouble::Fatal(_)) = self.append_control(now, &[Control::KRaftVersion, voters]) {
+                self.trouble(fatal);
+            }
         }
     }
 

@@ -12,6 +12,12 @@ pub struct Endpoint {
     pub port: u16,
 }
 
+impl std::fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}:{}", self.host, self.port)
+    }
+}
+
 /// A node with the disk that it keeps its log on: with another disk it is another replica, which must not vote as the
 /// first one (KIP-853). A directory of zero is not known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,6 +70,32 @@ pub enum Response {
     AddVoter(ChangeResponse),
     RemoveVoter(ChangeResponse),
     UpdateVoter(ChangeResponse),
+}
+
+impl Response {
+    pub(crate) fn error(&self) -> ErrorCode {
+        match self {
+            Response::Vote(response) => response.error,
+            Response::BeginQuorumEpoch(response) | Response::EndQuorumEpoch(response) => response.error,
+            Response::Fetch(response) => response.error,
+            Response::FetchSnapshot(response) => response.error,
+            Response::AddVoter(response) | Response::RemoveVoter(response) | Response::UpdateVoter(response) => {
+                response.error
+            }
+        }
+    }
+
+    pub(crate) fn leader_mut(&mut self) -> &mut LeaderView {
+        match self {
+            Response::Vote(response) => &mut response.leader,
+            Response::BeginQuorumEpoch(response) | Response::EndQuorumEpoch(response) => &mut response.leader,
+            Response::Fetch(response) => &mut response.leader,
+            Response::FetchSnapshot(response) => &mut response.leader,
+            Response::AddVoter(response) | Response::RemoveVoter(response) | Response::UpdateVoter(response) => {
+                &mut response.leader
+            }
+        }
+    }
 }
 
 /// Asks for a vote, or with `pre_vote` whether there would be one (KIP-996).

@@ -2,9 +2,10 @@
 
 use crate::journal::{Entry, FOLDER, Journal, Trouble};
 use crate::message::{Call, Endpoint, LeaderView, ReplicaKey, Request, Response, SnapshotId};
+use crate::relocation::Relocation;
 use crate::role::{Following, Role, Waiting};
 use crate::state_file::{self, Saved};
-use crate::voters::{Voter, VoterSet};
+use crate::voters::Voter;
 use bytes::Bytes;
 use log::{Disk, Job, JobDone, Trust};
 use std::collections::BTreeMap;
@@ -18,7 +19,9 @@ pub struct Config {
     pub cluster_id: Text,
     /// Where the other voters reach this node.
     pub endpoint: Endpoint,
-    /// Who votes as long as the log does not say it.
+    /// The first of `controller.listener.names`. Without it the name in the log is kept.
+    pub listener: Option<Text>,
+    /// The voters, unless the log names them. Their addresses also apply after a relocation.
     pub voters: Vec<Voter>,
     /// Whom to ask for the leader where no voters are known.
     pub bootstrap: Vec<Endpoint>,
@@ -48,6 +51,7 @@ impl Config {
             directory,
             cluster_id,
             endpoint,
+            listener: None,
             voters: Vec::new(),
             bootstrap: Vec::new(),
             election_timeout_ms: 1000,
@@ -133,12 +137,14 @@ pub(crate) enum Purpose {
     /// A fetch of a node that looks for the leader.
     Probe,
     Update,
+    /// A pre-vote to this voter's own former address.
+    DuplicateCheck,
 }
 
 impl Purpose {
     fn is_answered_by(self, response: &Response) -> bool {
         match self {
-            Purpose::Vote { .. } => matches!(response, Response::Vote(_)),
+            Purpose::Vote { .. } | Purpose::DuplicateCheck => matches!(response, Response::Vote(_)),
             Purpose::Begin => matches!(response, Response::BeginQuorumEpoch(_)),
             Purpose::End => matches!(response, Response::EndQuorumEpoch(_)),
             Purpose::Fetch | Purpose::Probe => matches!(response, Response::Fetch(_)),
@@ -184,8 +190,15 @@ pub struct Quorum<D: Disk> {
     pub(crate) doubted_at: Option<Instant>,
     /// Which of the known addresses is asked next for the leader.
     pub(crate) probes: usize,
+    pub(crate) relocation: Relocation,
+    /// The marker `CATCHING_UP` exists.
+    pub(crate) catching_up: bool,
     told: (Option<NodeId>, LeaderEpoch),
 }
+
+/// Marks an empty directory that joined an existing cluster and has not yet replicated the whole metadata log. A static quorum
+/// does not know its voters' directories, so only the node itself knows that it may have lost votes and records.
+pub const CATCHING_UP: &str = ".vltava_catching_up";
 
 /// A follower waits at most so long after its link closed, so that those of one leader do not stand up together.
 pub(crate) const HINT_JITTER_MS: u64 = 40;
@@ -198,15 +211,19 @@ const STEPS_MAX: usize = 8;
 impl<D: Disk> Quorum<D> {
     /// Opens what the disk holds. A node that is the only voter leads at once, and its log is committed and handed out.
     pub fn open(disk: D, config: Config, now: Now, trust: Trust, rng: Rng) -> Result<Quorum<D>, String> {
-        let voters = VoterSet::new(config.voters.iter().cloned());
-        let opened = Journal::open(disk.clone(), voters, config.segment_bytes, now, trust)?;
+        let opened = Journal::open(disk.clone(), &config, now, trust)?;
         let journal = opened.journal;
         let mut saved = state_file::load(&disk, FOLDER)?;
         if saved.epoch < journal.last_epoch() {
             saved = Saved { epoch: journal.last_epoch(), ..Saved::NEW };
         }
+        if journal.is_static() && !journal.is_new() {
+            refuse_lone_static_voter(&disk, &config, saved)?;
+        }
         let start = journal.start();
         let mut quorum = Quorum {
+            relocation: Relocation::detect(&config, journal.voters())?,
+            catching_up: disk.exists(CATCHING_UP),
             config,
             disk,
             journal,
@@ -236,7 +253,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     fn begin(&mut self, now: Now, saved: Saved) {
-        let alone = self.is_voter() && self.journal.voters().len() == 1;
+        let alone = self.is_voter() && self.may_stand() && self.journal.voters().len() == 1;
         if alone {
             self.start_election(now);
             if let Some(at) = self.outputs.iter().position(|output| matches!(output, Output::Job(_)))
@@ -244,6 +261,9 @@ impl<D: Disk> Quorum<D> {
             {
                 self.job_done(now, job.run());
             }
+            return;
+        }
+        if self.begin_relocation(now, saved) {
             return;
         }
         let wait_ms = START_MS + self.rng.below(START_JITTER_MS);
@@ -305,12 +325,19 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    fn on_response(&mut self, now: Now, token: u64, sent: Sent, response: Response) {
+    fn on_response(&mut self, now: Now, token: u64, sent: Sent, mut response: Response) {
         if !sent.purpose.is_answered_by(&response) {
             self.on_failed(now, token, sent);
             return;
         }
+        // The leader and epoch of another cluster mean nothing in this one.
+        if response.error() == ErrorCode::INCONSISTENT_CLUSTER_ID {
+            *response.leader_mut() = LeaderView { leader: None, epoch: LeaderEpoch::NONE, endpoint: None };
+        }
         match response {
+            Response::Vote(vote) if sent.purpose == Purpose::DuplicateCheck => {
+                self.end_duplicate_check(now, Some(&vote))
+            }
             Response::Vote(vote) => self.on_voted(now, sent, &vote),
             Response::BeginQuorumEpoch(told) | Response::EndQuorumEpoch(told) => self.observe(now, &told.leader),
             // A node that looks for the leader follows what it is told, and fetches then.
@@ -327,6 +354,7 @@ impl<D: Disk> Quorum<D> {
         match sent.purpose {
             Purpose::Vote { pre_vote } => self.vote_failed(now, sent, pre_vote),
             Purpose::Fetch | Purpose::Snapshot => self.fetch_failed(now, token),
+            Purpose::DuplicateCheck => self.end_duplicate_check(now, None),
             Purpose::Begin | Purpose::End | Purpose::Probe | Purpose::Update => {}
         }
     }
@@ -352,6 +380,7 @@ impl<D: Disk> Quorum<D> {
         }
         if now.at >= self.tick_at && !self.failed {
             self.tick_at = now.at.plus_ms(TICK_MS);
+            self.journal.checkpoint(self.high_watermark);
             let mut jobs = Vec::new();
             if let Err(trouble) = self.journal.tick(now, &mut jobs) {
                 self.trouble(trouble);
@@ -409,6 +438,7 @@ impl<D: Disk> Quorum<D> {
         let deadline = now.at.plus_ms(timeout_ms);
         self.sent.insert(token, Sent { node: to.node, purpose, epoch: self.epoch, deadline });
         let request = Request { cluster_id: Some(self.config.cluster_id.clone()), call };
+        let to = Peer { endpoint: self.relocation.resolve(to.node, to.endpoint), ..to };
         self.push(Output::Send { to, request, token });
         token
     }
@@ -436,8 +466,10 @@ impl<D: Disk> Quorum<D> {
     pub(crate) fn persist(&mut self) {
         let saved = Saved { epoch: self.epoch, voted: self.voted, leader: self.leader };
         let disk = &self.disk;
-        if let Err(error) = self.journal.reserve.make_room(|| state_file::store(disk, FOLDER, &saved)) {
-            self.fatal(format!("this node cannot write down its vote: {error}"));
+        let voters = self.is_static().then(|| self.journal.voters().clone());
+        if let Err(error) = self.journal.reserve.make_room(|| state_file::store(disk, FOLDER, &saved, voters.as_ref()))
+        {
+            self.fatal(format!("failed to persist the quorum state: {error}"));
         }
     }
 
@@ -459,7 +491,8 @@ impl<D: Disk> Quorum<D> {
     /// What this node knows of the leader.
     #[must_use]
     pub fn view(&self) -> LeaderView {
-        let of_voter = |id| self.journal.voters().get(id).map(|voter| voter.endpoint.clone());
+        let of_voter =
+            |id| self.journal.voters().get(id).map(|voter| self.relocation.resolve(Some(id), voter.endpoint.clone()));
         let endpoint = match self.leader {
             Some(id) if id == self.config.node => Some(self.config.endpoint.clone()),
             Some(id) => self.leader_endpoint.clone().or_else(|| of_voter(id)),
@@ -538,8 +571,22 @@ impl<D: Disk> Quorum<D> {
             return;
         }
         self.resign(now);
+        self.journal.checkpoint(self.high_watermark);
         if let Err(trouble) = self.journal.stop() {
             self.trouble(trouble);
         }
+    }
+}
+
+/// A member of a static quorum that starts without its voter list would elect itself and split the cluster.
+fn refuse_lone_static_voter<D: Disk>(disk: &D, config: &Config, saved: Saved) -> Result<(), String> {
+    let is_alone = matches!(&config.voters[..], [only] if only.id == config.node);
+    let mut known = state_file::static_voters(disk, FOLDER)?.into_iter().chain(saved.leader);
+    match known.find(|id| is_alone && *id != config.node) {
+        None => Ok(()),
+        Some(other) => Err(format!(
+            "it belongs to a static quorum in which node {other} is a voter, but this node is configured as the only voter. List \
+             all voters in --voters (controller.quorum.voters). If the others are lost for good, run `vltava cluster recover`"
+        )),
     }
 }

@@ -119,6 +119,11 @@ impl Ballot {
         self.granted.len() >= majority
     }
 
+    /// Whether every voter has granted it or is unreachable.
+    pub fn is_unopposed(&self, voters: usize) -> bool {
+        self.granted.len() + self.unreached.len() >= voters
+    }
+
     /// Whether the voters that have not refused are too few. Where votes are split, those who cannot be reached decide
     /// nothing: to wait for them is to wait for the election's whole time-out.
     pub fn is_lost(&self, voters: usize, majority: usize) -> bool {

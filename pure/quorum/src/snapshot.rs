@@ -7,7 +7,7 @@ use crate::voters::VoterSet;
 use bytes::Bytes;
 use log::{Disk, ErrorKind};
 use record::{Batches, Builder, ControlType, Template};
-use types::{LeaderEpoch, Offset, Timestamp};
+use types::{LeaderEpoch, Offset, Text, Timestamp};
 
 const SUFFIX: &str = ".checkpoint";
 /// A batch of a snapshot is ended when it has this many bytes.
@@ -82,7 +82,7 @@ pub(crate) fn encode(
 }
 
 /// Reads a snapshot; one without its footer is not whole.
-pub(crate) fn decode(id: SnapshotId, bytes: &[u8]) -> Result<Content, String> {
+pub(crate) fn decode(id: SnapshotId, bytes: &[u8], listener: Option<&Text>) -> Result<Content, String> {
     let mut content = Content { id, voters: None, records: Vec::new() };
     let mut kinds = Vec::new();
     for batch in Batches::new(bytes) {
@@ -98,7 +98,7 @@ pub(crate) fn decode(id: SnapshotId, bytes: &[u8]) -> Result<Content, String> {
                 continue;
             }
             kinds.extend(ControlType::of(&record));
-            if let Some(voters) = control::voters(&record).map_err(|error| error.to_string())? {
+            if let Some(voters) = control::voters(&record, listener).map_err(|error| error.to_string())? {
                 content.voters = Some(voters);
             }
         }
@@ -110,10 +110,15 @@ pub(crate) fn decode(id: SnapshotId, bytes: &[u8]) -> Result<Content, String> {
 }
 
 /// Reads the snapshot of a file.
-pub(crate) fn load<D: Disk>(disk: &D, folder: &str, id: SnapshotId) -> Result<Content, String> {
+pub(crate) fn load<D: Disk>(
+    disk: &D,
+    folder: &str,
+    id: SnapshotId,
+    listener: Option<&Text>,
+) -> Result<Content, String> {
     let path = path(folder, id);
     let bytes = disk.read_small(&path, BYTES_MAX).map_err(|error| error.to_string())?;
-    decode(id, &bytes).map_err(|why| format!("{} is corrupt: {why}", disk.describe(&path)))
+    decode(id, &bytes, listener).map_err(|why| format!("{} is corrupt: {why}", disk.describe(&path)))
 }
 
 /// Removes all snapshots but this one.

@@ -1,7 +1,9 @@
-//! The file `quorum-state`: the epoch that the node is in, whom it voted for there, and who leads. Kafka's JSON, version 1.
+//! The file `quorum-state`: the epoch that the node is in, whom it voted for there, and who leads. Kafka's JSON: version 1,
+//! or version 0 with the voters' ids in a static quorum.
 //! What it says is durable before anybody hears of it, so that no node votes twice in an epoch.
 
 use crate::message::ReplicaKey;
+use crate::voters::VoterSet;
 use log::{Disk, DiskResult, ErrorKind};
 use types::{LeaderEpoch, NodeId, Uuid};
 
@@ -18,8 +20,18 @@ pub(crate) struct Saved {
 impl Saved {
     pub const NEW: Saved = Saved { epoch: LeaderEpoch(0), voted: None, leader: None };
 
-    fn encode(&self) -> String {
+    fn encode(&self, static_voters: Option<&VoterSet>) -> String {
         let id = |node: Option<NodeId>| node.map_or(-1, |node| node.0);
+        if let Some(voters) = static_voters {
+            let voters: Vec<String> = voters.iter().map(|voter| format!(r#"{{"voterId":{}}}"#, voter.id)).collect();
+            return format!(
+                r#"{{"clusterId":"","leaderId":{},"leaderEpoch":{},"votedId":{},"appliedOffset":0,"currentVoters":[{}],"data_version":0}}"#,
+                id(self.leader),
+                self.epoch,
+                id(self.voted.map(|voted| voted.id)),
+                voters.join(","),
+            );
+        }
         let directory = self.voted.map_or(Uuid::ZERO, |voted| voted.directory);
         format!(
             r#"{{"leaderId":{},"leaderEpoch":{},"votedId":{},"votedDirectoryId":"{directory}","data_version":1}}"#,
@@ -73,9 +85,23 @@ pub(crate) fn load<D: Disk>(disk: &D, folder: &str) -> Result<Saved, String> {
     }
 }
 
-pub(crate) fn store<D: Disk>(disk: &D, folder: &str, saved: &Saved) -> DiskResult<()> {
+/// The voters of a static quorum when the file was written.
+pub(crate) fn static_voters<D: Disk>(disk: &D, folder: &str) -> Result<Vec<NodeId>, String> {
+    let bytes = match disk.read_small(&format!("{folder}/{NAME}"), BYTES_MAX) {
+        Err(error) if error.kind == ErrorKind::NotFound => Vec::new(),
+        read => read.map_err(|error| error.to_string())?,
+    };
+    Ok(String::from_utf8_lossy(&bytes).split('{').filter_map(|entry| number(entry, "voterId")).map(NodeId).collect())
+}
+
+pub(crate) fn store<D: Disk>(
+    disk: &D,
+    folder: &str,
+    saved: &Saved,
+    static_voters: Option<&VoterSet>,
+) -> DiskResult<()> {
     let path = format!("{folder}/{NAME}");
-    disk.write_small(&path, saved.encode().as_bytes(), true)
+    disk.write_small(&path, saved.encode(static_voters).as_bytes(), true)
 }
 
 #[cfg(test)]
@@ -86,7 +112,7 @@ mod tests {
     fn the_file_is_kafkas() {
         let voted = Some(ReplicaKey { id: NodeId(3), directory: Uuid([1; 16]) });
         let saved = Saved { epoch: LeaderEpoch(7), voted, leader: None };
-        let text = saved.encode();
+        let text = saved.encode(None);
         assert_eq!(
             text,
             r#"{"leaderId":-1,"leaderEpoch":7,"votedId":3,"votedDirectoryId":"AQEBAQEBAQEBAQEBAQEBAQ","data_version":1}"#

@@ -5,7 +5,7 @@ use crate::quorum::Quorum;
 use crate::role::{Progress, Role};
 use crate::voters::{Voter, VoterSet};
 use log::Disk;
-use types::{LeaderEpoch, NodeId, Now, Offset, Timestamp, Uuid};
+use types::{LeaderEpoch, NodeId, Now, Offset, Text, Timestamp, Uuid};
 
 /// How far one replica of the metadata log is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +27,8 @@ pub struct Description {
     pub observers: Vec<ReplicaView>,
     /// Where the voters are reached.
     pub nodes: Vec<(NodeId, Endpoint)>,
+    /// The listener name of these endpoints.
+    pub listener: Text,
 }
 
 fn replica(id: NodeId, directory: Uuid, progress: Option<&Progress>) -> ReplicaView {
@@ -71,8 +73,18 @@ impl<D: Disk> Quorum<D> {
             high_watermark: self.high_watermark,
             voters: set.iter().map(of_voter).collect(),
             observers,
+            listener: set.listener().clone(),
             nodes: set.iter().map(|voter| (voter.id, voter.endpoint.clone())).collect(),
         })
+    }
+
+    /// The voters that have not fetched for longer than the fetch timeout. Only the leader knows any.
+    #[must_use]
+    pub fn silent_voters(&self, now: Now) -> Vec<NodeId> {
+        let Role::Leader(leading) = &self.role else { return Vec::new() };
+        let limit_ms = self.config.fetch_timeout_ms + self.config.fetch_max_wait_ms;
+        let others = self.journal.voters().iter().filter(|voter| voter.id != self.config.node);
+        others.filter(|voter| now.at.ms_since(leading.fetched_at(voter)) > limit_ms).map(|voter| voter.id).collect()
     }
 
     #[must_use]

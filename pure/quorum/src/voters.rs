@@ -2,7 +2,10 @@
 
 use crate::message::{Endpoint, ReplicaKey};
 use std::collections::BTreeMap;
-use types::{NodeId, Offset, Uuid};
+use types::{NodeId, Offset, Text, Uuid};
+
+/// The name of the controller listener where none is configured or recorded.
+pub const DEFAULT_LISTENER: Text = Text::from_static("CONTROLLER");
 
 /// One voter. A directory of zero is not known yet: any disk of the node is taken for its own, until the first leader
 /// learns which one it is.
@@ -20,15 +23,34 @@ impl Voter {
     }
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoterSet {
     voters: BTreeMap<NodeId, Voter>,
+    listener: Text,
+}
+
+impl Default for VoterSet {
+    fn default() -> VoterSet {
+        VoterSet::new([])
+    }
 }
 
 impl VoterSet {
     #[must_use]
     pub fn new(voters: impl IntoIterator<Item = Voter>) -> VoterSet {
-        VoterSet { voters: voters.into_iter().map(|voter| (voter.id, voter)).collect() }
+        VoterSet { voters: voters.into_iter().map(|voter| (voter.id, voter)).collect(), listener: DEFAULT_LISTENER }
+    }
+
+    /// The listener name of the voters' endpoints. Kafka looks them up by `controller.listener.names`.
+    #[must_use]
+    pub fn listener(&self) -> &Text {
+        &self.listener
+    }
+
+    /// The same voters under another listener name, if one is given.
+    #[must_use]
+    pub fn named(self, listener: Option<&Text>) -> VoterSet {
+        VoterSet { listener: listener.cloned().unwrap_or(self.listener), voters: self.voters }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Voter> {
@@ -67,14 +89,14 @@ impl VoterSet {
     pub fn with(&self, voter: Voter) -> VoterSet {
         let mut voters = self.voters.clone();
         voters.insert(voter.id, voter);
-        VoterSet { voters }
+        VoterSet { voters, listener: self.listener.clone() }
     }
 
     #[must_use]
     pub fn without(&self, id: NodeId) -> VoterSet {
         let mut voters = self.voters.clone();
         voters.remove(&id);
-        VoterSet { voters }
+        VoterSet { voters, listener: self.listener.clone() }
     }
 }
 
@@ -104,6 +126,11 @@ impl History {
     pub fn below(&self, end: Offset) -> &VoterSet {
         let changes = self.changes.iter().rev();
         changes.clone().find(|(offset, _)| *offset < end).map_or(&self.base, |(_, voters)| voters)
+    }
+
+    /// Whether the log has a voter set below `end`.
+    pub fn changed_below(&self, end: Offset) -> bool {
+        self.changes.first().is_some_and(|(offset, _)| *offset < end)
     }
 
     pub fn push(&mut self, offset: Offset, voters: VoterSet) {

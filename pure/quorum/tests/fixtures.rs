@@ -2,6 +2,9 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "fixtures/operations.rs"]
+mod operations;
+
 use bytes::Bytes;
 use expect_test::{Expect, expect};
 use log::{MemoryDisk, Trust};
@@ -31,6 +34,11 @@ struct Cluster {
     next_token: u64,
     cut: BTreeSet<i32>,
     text: String,
+    listener: Option<Text>,
+    /// The host that nodes are started on.
+    host: Text,
+    /// The hosts that requests were sent to.
+    contacted: BTreeSet<Text>,
 }
 
 fn endpoint(id: i32) -> Endpoint {
@@ -48,6 +56,9 @@ impl Cluster {
             next_token: 0,
             cut: BTreeSet::new(),
             text: String::new(),
+            listener: None,
+            host: endpoint(0).host,
+            contacted: BTreeSet::new(),
         }
     }
 
@@ -64,7 +75,9 @@ impl Cluster {
             trust: Trust::Stopped,
             applied: Vec::new(),
         });
+        let endpoint = |id| Endpoint { host: self.host.clone(), ..endpoint(id) };
         let mut config = Config::new(NodeId(id), node.directory, Text::from("c"), endpoint(id));
+        config.listener.clone_from(&self.listener);
         if self.voters.contains(&id) {
             let voter = |id: &i32| Voter { id: NodeId(*id), directory: Uuid::ZERO, endpoint: endpoint(*id) };
             config.voters = self.voters.iter().map(voter).collect();
@@ -99,7 +112,10 @@ impl Cluster {
         for output in outputs {
             let node = self.nodes.get_mut(&id).unwrap();
             match output {
-                Output::Send { to, request, token } => self.send(id, i32::from(to.endpoint.port), request, token),
+                Output::Send { to, request, token } => {
+                    self.contacted.insert(to.endpoint.host);
+                    self.send(id, i32::from(to.endpoint.port), request, token);
+                }
                 Output::Reply { token, response } => match self.asked.remove(&token) {
                     Some((by, _)) if self.cut.contains(&id) || self.cut.contains(&by) => {}
                     Some((by, token)) => self.mail.push_back((by, Input::Response { token, response })),
@@ -160,6 +176,12 @@ impl Cluster {
     fn leader(&self) -> i32 {
         let leads = |id: &i32| self.nodes[id].quorum.as_ref().unwrap().leading_epoch().is_some();
         self.running().into_iter().find(leads).expect("somebody leads")
+    }
+
+    fn play(&mut self, script: &str) {
+        for step in script.split(';') {
+            self.step(&step.split_whitespace().collect::<Vec<_>>());
+        }
     }
 
     fn step(&mut self, words: &[&str]) {
@@ -255,9 +277,7 @@ fn short(response: &Response) -> String {
 #[expect(clippy::needless_pass_by_value, reason = "expect![] is written where it is checked")]
 fn check(voters: &[i32], script: &str, expected: Expect) {
     let mut cluster = Cluster::new(voters);
-    for step in script.split(';') {
-        cluster.step(&step.split_whitespace().collect::<Vec<_>>());
-    }
+    cluster.play(script);
     expected.assert_eq(&cluster.standing());
 }
 

@@ -1,14 +1,13 @@
-//! Before a new node starts: finds out which nodes it is to join, and asks them which cluster they are. Where they want to
-//! know who asks, a client does.
+//! What a node learns from its peers before it starts: the id of the cluster that it joins, and whether they run Apache Kafka.
 
-use crate::config::Address;
+use crate::config::{Address, Config};
 use broker::types::Text;
 use bytes::Bytes;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
 use std::sync::mpsc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use vltava_client::stores::Secret;
 use vltava_client::{AdminConfig, Client};
 
@@ -52,8 +51,7 @@ pub fn cluster_id(nodes: &[Address], security: &[(String, Secret)]) -> Result<Te
     let mut last = String::new();
     for round in 0..ROUNDS_MAX {
         for node in nodes {
-            let asked = if security.is_empty() { ask(node) } else { ask_as_client(node, security) };
-            match asked {
+            match ask(node, security) {
                 Ok(id) => return Ok(id),
                 Err(why) => last = format!("{node}: {why}"),
             }
@@ -67,6 +65,63 @@ pub fn cluster_id(nodes: &[Address], security: &[(String, Secret)]) -> Result<Te
         "no node of the cluster that --join (controller.quorum.bootstrap.servers) names answers; the last one: {last}. Nodes \
          that are to begin a new cluster together are named with --voters (controller.quorum.voters) instead"
     ))
+}
+
+/// The configured voters and bootstrap servers, without this node's own entry among the voters.
+fn peers(config: &Config) -> Vec<Address> {
+    let voters = config.voters.iter().filter(|(id, _)| *id != config.settings.node_id().0);
+    voters.map(|(_, address)| address).chain(&config.join).cloned().collect()
+}
+
+/// The cluster id of the peers that are running, if any is. Call it before binding the listeners: nodes that start together would
+/// otherwise wait for each other's responses.
+pub fn running_cluster_id(config: &Config) -> Result<Option<Text>, String> {
+    let security = config.join_security.clone();
+    let found = in_parallel(peers(config), 2 * TIMEOUT, move |node| Some((node.clone(), ask(node, &security).ok()?)));
+    let Some((first, id)) = found.first() else { return Ok(None) };
+    match found.iter().find(|(_, other)| other != id) {
+        None => Ok(Some(id.clone())),
+        Some((second, other)) => Err(format!(
+            "cannot tell which cluster to join: {first} belongs to {id}, but {second} to {other}. Check --voters \
+             (controller.quorum.voters)"
+        )),
+    }
+}
+
+/// Refuses to start as a voter beside Kafka's, before anything is written. Peers that need TLS, or start later, are checked when
+/// the quorum connects to them.
+pub fn refuse_kafka_voters(config: &Config) -> Result<(), String> {
+    let is_listed = config.voters.iter().any(|(id, _)| *id == config.settings.node_id().0);
+    let is_controller = config.settings.list("process.roles").iter().any(|role| *role == "controller");
+    if !is_listed && !is_controller || config.link_tls.contains_key(&config.security.voters) {
+        return Ok(());
+    }
+    let refusal = |node: &Address| {
+        let response = exchange(connect(node).ok()?, &broker::ask_api_versions()).ok()?;
+        broker::refuse_kafka_voter(&node.to_string(), response).err()
+    };
+    in_parallel(peers(config), LOOKUP_MAX, refusal).pop().map_or(Ok(()), Err)
+}
+
+/// Those of the addresses that accept connections.
+pub fn listening(nodes: Vec<Address>) -> Vec<Address> {
+    in_parallel(nodes, TIMEOUT, |node| connect(node).ok().map(|_| node.clone()))
+}
+
+/// The results that arrive within `limit`. A thread that takes longer ends by its own timeouts.
+fn in_parallel<T: Send + 'static>(
+    nodes: Vec<Address>,
+    limit: Duration,
+    probe: impl Fn(&Address) -> Option<T> + Clone + Send + 'static,
+) -> Vec<T> {
+    let (sender, results) = mpsc::channel();
+    for node in nodes {
+        let (sender, probe) = (sender.clone(), probe.clone());
+        thread::spawn(move || drop(sender.send(probe(&node))));
+    }
+    drop(sender);
+    let end = Instant::now() + limit;
+    std::iter::from_fn(|| results.recv_timeout(end.saturating_duration_since(Instant::now())).ok()).flatten().collect()
 }
 
 fn ask_as_client(node: &Address, security: &[(String, Secret)]) -> Result<Text, String> {
@@ -85,13 +140,31 @@ fn ask_as_client(node: &Address, security: &[(String, Secret)]) -> Result<Text, 
     overview.cluster_id.ok_or_else(|| "it does not say which cluster it is of".to_owned())
 }
 
-fn ask(node: &Address) -> Result<Text, String> {
+fn ask(node: &Address, security: &[(String, Secret)]) -> Result<Text, String> {
+    // A client would retry a refused connection until its timeout.
+    let stream = connect(node)?;
+    if security.is_empty() {
+        return broker::read_cluster_id(exchange(stream, &broker::ask_cluster_id())?);
+    }
+    drop(stream);
+    ask_as_client(node, security)
+}
+
+fn connect(node: &Address) -> Result<TcpStream, String> {
+    let mut last = "the name has no address".to_owned();
+    for address in (node.host.as_str(), node.port).to_socket_addrs().map_err(|error| error.to_string())? {
+        match TcpStream::connect_timeout(&address, TIMEOUT) {
+            Ok(stream) => return Ok(stream),
+            Err(error) => last = error.to_string(),
+        }
+    }
+    Err(last)
+}
+
+fn exchange(mut stream: TcpStream, request: &[u8]) -> Result<Bytes, String> {
     let text = |error: std::io::Error| error.to_string();
-    let mut addresses = (node.host.as_str(), node.port).to_socket_addrs().map_err(text)?;
-    let address = addresses.next().ok_or("the name has no address")?;
-    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT).map_err(text)?;
     stream.set_read_timeout(Some(TIMEOUT)).map_err(text)?;
-    stream.write_all(&broker::ask_cluster_id()).map_err(text)?;
+    stream.write_all(request).map_err(text)?;
     let mut length = [0; 4];
     stream.read_exact(&mut length).map_err(text)?;
     let length = usize::try_from(i32::from_be_bytes(length)).unwrap_or(usize::MAX);
@@ -100,5 +173,5 @@ fn ask(node: &Address) -> Result<Text, String> {
     }
     let mut answer = vec![0; length];
     stream.read_exact(&mut answer).map_err(text)?;
-    broker::read_cluster_id(Bytes::from(answer))
+    Ok(Bytes::from(answer))
 }

@@ -28,6 +28,7 @@ mod outgoing;
 mod pace;
 mod platform;
 mod reading;
+mod recovery;
 mod resolve;
 mod server;
 mod session;
@@ -37,7 +38,8 @@ mod tokens;
 mod watch;
 mod zookeeper;
 
-pub use broker::{Found, LastUser, acl, between_brokers};
+pub use broker::{Found, LastUser, PartitionFate, Recovery, acl, between_brokers};
 pub use inspect::{bring_metadata, give_back, inspect};
+pub use recovery::plan_recovery;
 pub use server::Server;
 pub use tls::try_certificate;

@@ -36,6 +36,10 @@ const TASKS_BETWEEN_EVENTS: u32 = 16;
 /// A node of a cluster first has its leaderships moved away; alone it stops at once.
 const STOP_MAX: Duration = Duration::from_secs(10);
 
+/// How often a starting node checks whether it is ready.
+const READY_POLL_MIN: Duration = Duration::from_millis(10);
+const READY_POLL_MAX: Duration = Duration::from_millis(100);
+
 /// A broker that runs.
 #[derive(Debug)]
 pub struct Server {
@@ -60,9 +64,12 @@ enum News {
 }
 
 impl Server {
-    /// Starts a broker; it serves when this returns. The error is for the operator.
+    /// Starts a broker; it listens when this returns, and a single node also serves. The error is for the operator.
     pub fn start(config: Config) -> Result<Server, String> {
         raise_open_files();
+        join::refuse_kafka_voters(&config)?;
+        let is_empty = !config.data_dirs.iter().any(|path| path.join("__cluster_metadata-0").exists());
+        let running_id = if is_empty && config.voters.len() > 1 { join::running_cluster_id(&config)? } else { None };
         let listeners = bind_all(&config)?;
         let addresses: Vec<SocketAddr> = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
         let peer_listener = config.peer.as_ref().map(|peer| bind(peer, "--peer-listen", &config)).transpose()?;
@@ -83,15 +90,16 @@ impl Server {
         let shards = config.shards.unwrap_or_else(cores);
         let sockets: Vec<SocketAddr> = addresses.iter().copied().chain(peer).collect();
         let join = join::others(&config.join, &sockets);
-        // Several voters agree on the id by who and where they are; a lone one has chosen it.
+        // Several voters derive the id from their addresses unless one of them runs; a lone one has chosen it.
         let asked = match config.voters.as_slice() {
             [(id, address)] if *id != config.settings.node_id().0 => vec![address.clone()],
+            [_, _, ..] => Vec::new(),
             _ => join.clone(),
         };
         let join_cluster_id = match (&zookeeper_id, !asked.is_empty() && broker::is_new(&disks)) {
             (Some(id), _) => Some(id.clone()),
             (None, true) => Some(join::cluster_id(&asked, &config.join_security)?),
-            (None, false) => None,
+            (None, false) => running_id,
         };
         let booted = broker::boot(broker::Start {
             disks,
@@ -183,7 +191,26 @@ impl Server {
 
     /// Waits for the signal to stop, and stops.
     pub fn wait(self) -> Result<(), String> {
-        match self.news.recv() {
+        self.run(|_| ())
+    }
+
+    /// As `wait`. `ready` is called once the node knows a controller and, if it is a broker, is unfenced.
+    pub fn run(self, ready: impl FnOnce(&Server)) -> Result<(), String> {
+        let mut pause = READY_POLL_MIN;
+        let news = loop {
+            if self.is_ready() {
+                ready(&self);
+                break self.news.recv().map_err(threads::RecvTimeoutError::from);
+            }
+            if pause == READY_POLL_MIN {
+                tracing::info!("listening; waiting for a controller and for this node's registration");
+            }
+            match self.news.recv_timeout(pause) {
+                Err(threads::RecvTimeoutError::Timeout) => pause = READY_POLL_MAX.min(2 * pause),
+                news => break news,
+            }
+        };
+        match news {
             Ok(News::Signal(name)) => {
                 tracing::info!("stopping: {name}");
                 self.stop()
@@ -191,6 +218,13 @@ impl Server {
             Ok(News::Died(shard)) => Err(died(shard)),
             Ok(News::Stopped) | Err(_) => Ok(()),
         }
+    }
+
+    fn is_ready(&self) -> bool {
+        let (reply, observed) = tokio::sync::oneshot::channel();
+        let waits = |ailment: &broker::Ailment| matches!(ailment.kind, "no_controller" | "fenced" | "stopping");
+        self.shards[0].send(Mail::Observe { reply }).is_ok()
+            && observed.blocking_recv().is_ok_and(|observed| !observed.ailments.iter().any(waits))
     }
 
     /// Stops in bounded time; the error says what did not end by itself.

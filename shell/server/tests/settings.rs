@@ -188,7 +188,7 @@ fn voters_are_nodes_that_can_be_told_apart_and_reached() {
         (of_three("1@a:0,2@b:1"), "`1@a:0` has port 0"),
         (of_three("1@0.0.0.0:1,2@b:1"), "`1@0.0.0.0:1` names no host"),
         (of_three("1@:1,2@b:1"), "`1@:1` names no host"),
-        (voters("1@a:1").set("controller.quorum.bootstrap.servers=a:1"), "leave out one of them"),
+        (voters("1@a:1").set("controller.quorum.bootstrap.servers=a:0"), "`a:0` has port 0"),
     ] {
         let problems = given.problems();
         assert!(problems.contains(problem), "{problem}\nis missing in\n{problems}");

@@ -3,7 +3,7 @@
 //! 1 tells when replicas fetched (KIP-836), 2 names directories and endpoints (KIP-853).
 
 use super::{Disk, Outcome, Request, Shard, Step, Work};
-use crate::raft::{LISTENER, METADATA_NAME};
+use crate::raft::METADATA_NAME;
 use quorum::{Description, Endpoint, ReplicaView};
 use types::{ErrorCode, NodeId, Text};
 use wire::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
@@ -61,7 +61,12 @@ fn response(view: Description) -> DescribeQuorumResponse {
     };
     let node = |(id, endpoint): (NodeId, Endpoint)| Node {
         node_id: id.0,
-        listeners: vec![Listener { name: LISTENER, host: endpoint.host, port: endpoint.port, ..Default::default() }],
+        listeners: vec![Listener {
+            name: view.listener.clone(),
+            host: endpoint.host,
+            port: endpoint.port,
+            ..Default::default()
+        }],
         ..Default::default()
     };
     let partition = PartitionData {

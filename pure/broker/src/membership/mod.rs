@@ -10,8 +10,10 @@ pub(crate) mod lifecycle;
 pub(crate) mod mirror;
 mod moving;
 mod office;
+mod peer_check;
 pub(crate) mod producer_ids;
 mod quorum;
+mod relocation;
 mod remote;
 mod suspects;
 pub(crate) mod voting;
@@ -25,7 +27,7 @@ use crate::seam::{Level, Office};
 use bytes::Bytes;
 use log::Disk;
 use metadata::{Delta, Image};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use types::Instant;
 
@@ -46,6 +48,8 @@ pub(crate) struct Membership<D: Disk> {
     /// The holder of the office is asked whether it lives.
     probes_holder: bool,
     pub producer_ids: producer_ids::Stock,
+    voting: voting::Voting,
+    peer_kinds: BTreeMap<Address, peer_check::PeerKind>,
     news: VecDeque<News<D>>,
     /// This node stops then at the latest.
     leaves_at: Option<Instant>,
@@ -85,6 +89,8 @@ impl<D: Disk> Membership<D> {
             lifecycle,
             probes_holder: false,
             producer_ids: producer_ids::Stock::default(),
+            voting: voting::Voting::default(),
+            peer_kinds: BTreeMap::new(),
             news: VecDeque::new(),
             leaves_at: None,
         }
@@ -97,7 +103,7 @@ impl<D: Disk> Membership<D> {
         self.drive_quorum(here);
         self.schedule_sessions(here);
         self.tick_lifecycle(here);
-        self.consider_voting(here);
+        self.start_voting(here);
     }
 
     /// Whether this node may stop now; if not, it looks again soon. Its session with a ZooKeeper ends with it, and what it has not
@@ -129,6 +135,11 @@ impl<D: Disk> Membership<D> {
     /// Whether an image of the cluster was seen since the start.
     pub fn knows_image(&self) -> bool {
         self.image_known
+    }
+
+    /// Whether this node has current metadata and, if it is a broker, is unfenced.
+    fn is_serving(&self) -> bool {
+        self.image_known && self.lifecycle.as_ref().is_none_or(|life| !life.fenced)
     }
 
     /// The first image is here.

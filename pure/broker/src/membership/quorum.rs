@@ -83,6 +83,7 @@ impl<D: Disk> Membership<D> {
     pub(crate) fn drive_quorum(&mut self, here: &mut Here<D>) {
         loop {
             self.consider_moving(here);
+            self.apply_kraft_version(here);
             let mut wishes = self.take_wishes();
             if wishes.is_empty() {
                 // It may have the home write something down.
@@ -115,6 +116,16 @@ impl<D: Disk> Membership<D> {
             }
         }
         self.plan_quorum_wake(here);
+    }
+
+    /// A static quorum becomes dynamic only once the operator has raised the feature.
+    fn apply_kraft_version(&mut self, here: &Here<D>) {
+        if let Some(controlling) = &mut self.controlling
+            && controlling.image().feature("kraft.version").is_some_and(|level| level > 0)
+            && let Some(quorum) = controlling.home.quorum()
+        {
+            quorum.make_dynamic(here.now);
+        }
     }
 
     /// Answers who still waits for a quorum that was left: what comes behind a question over the same connection waits for
@@ -154,6 +165,10 @@ impl<D: Disk> Membership<D> {
                 let (now, given) = (here.now, here.given.clone());
                 if let Some(controlling) = &mut self.controlling {
                     controlling.take_office(now, &given, epoch);
+                    let own = self.lifecycle.as_ref().map(|life| &life.broker);
+                    if let Err(reason) = controlling.fence_after_relocation(now, own, &mut here.rng) {
+                        here.out.push(Output::Fatal { reason });
+                    }
                 }
                 here.log(Level::Info, format!("this node is the active controller, in epoch {epoch}"));
                 let office = Office { holder: here.node.id, epoch: epoch.0, address: None };
@@ -191,19 +206,22 @@ impl<D: Disk> Membership<D> {
         let Request { cluster_id: id, call } = request;
         let address =
             Address { host: to.endpoint.host.clone(), port: to.endpoint.port, side: here.node.security.voters };
+        let name = self.quorum().map_or(quorum::DEFAULT_LISTENER, |quorum| quorum.voters().listener().clone());
         let peer = (&address, to.node, token);
         match call {
             Call::Vote(vote) => self.ask_quorum(here, peer, Lane::Election, &raft::vote_request(id, &vote)),
             Call::BeginQuorumEpoch(begin) => {
-                self.ask_quorum(here, peer, Lane::Election, &raft::begin_request(id, &begin))
+                self.ask_quorum(here, peer, Lane::Election, &raft::begin_request(id, &begin, &name))
             }
-            Call::EndQuorumEpoch(end) => self.ask_quorum(here, peer, Lane::Election, &raft::end_request(id, &end)),
+            Call::EndQuorumEpoch(end) => {
+                self.ask_quorum(here, peer, Lane::Election, &raft::end_request(id, &end, &name))
+            }
             Call::Fetch(fetch) => self.ask_quorum(here, peer, Lane::Metadata, &raft::fetch_request(id, &fetch)),
             Call::FetchSnapshot(fetch) => {
                 self.ask_quorum(here, peer, Lane::Metadata, &raft::snapshot_request(id, &fetch))
             }
             Call::UpdateVoter(update) => {
-                self.ask_quorum(here, peer, Lane::Election, &raft::update_request(id, &update))
+                self.ask_quorum(here, peer, Lane::Election, &raft::update_request(id, &update, &name))
             }
             // Only tools add and remove voters.
             Call::AddVoter(_) | Call::RemoveVoter(_) => {}
@@ -217,11 +235,22 @@ impl<D: Disk> Membership<D> {
         lane: Lane,
         request: &C,
     ) {
+        self.check_peer(here, to, lane, TIMEOUT_MS);
+        // The quorum times the request out.
+        if self.is_kafka(to) {
+            return;
+        }
         let question = Question { to, lane, version: C::VERSION, request, timeout_ms: TIMEOUT_MS };
+        let to = to.clone();
         self.ask(here, &question, move |membership, here, answer| {
+            if membership.is_kafka(&to) {
+                return;
+            }
+            if answer.is_err() {
+                membership.peer_kinds.remove(&to);
+            }
             let now = here.now;
-            let home = membership.controlling.as_mut().map(|controlling| &mut controlling.home);
-            let Some(quorum) = home.and_then(|home| home.quorum()) else { return };
+            let Some(quorum) = membership.quorum() else { return };
             let broke = matches!(answer, Err(Unanswered::Closed(_)));
             match answer.ok().and_then(C::read) {
                 Some(response) => quorum.handle(now, Input::Response { token, response }),

@@ -30,6 +30,7 @@ impl<D: Disk> Membership<D> {
     /// A connection to another node broke. Where the metadata is in ZooKeeper, a controller that was killed holds its office until its
     /// session runs out: who cannot reach it gives the office free. One that lives after all loses it and nothing else.
     pub(crate) fn link_closed(&mut self, here: &mut Here<D>, to: &Address) {
+        self.peer_kinds.remove(to);
         let Some(holder) = self.office.as_ref().filter(|office| office.address.as_ref() == Some(to)) else { return };
         let holder = holder.holder;
         // The connection of the question closes, too.

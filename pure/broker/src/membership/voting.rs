@@ -1,113 +1,166 @@
-//! Joining a cluster: a new node learns its id before it starts, and is made a voter of the metadata quorum where the
-//! quorum gains by that.
+//! Becoming a voter of the metadata quorum without an operator's help.
 //!
-//! A cluster that grows from one node should not depend on that one for ever, nobody should have to think of it, and a
-//! quorum of two is worse than one of one. So new nodes ask to vote as soon as two of them are there, until three vote.
-//! Who voted once never asks again: who was removed stays removed.
+//! New nodes add themselves until three vote, two at a time because two voters are worse than one. A voter that was removed stays
+//! removed. A voter that returns on an empty disk is another replica (KIP-853): once it has caught up, it removes its former
+//! directory from the voter set and adds the new one. Swapping them in one step would be unsafe if the old disk came back.
 
-use crate::here::Deadline;
-use crate::here::Here;
+use crate::here::{Deadline, Here};
 use crate::membership::Membership;
-use crate::raft::{LISTENER, METADATA_NAME};
+use crate::raft::METADATA_NAME;
 use crate::seam::Level;
+use crate::seam::observe::Ailment;
 use crate::seam::question::{Address, Lane, Question};
-use bytes::Bytes;
 use log::Disk;
-use types::codec::Reader;
-use types::{ErrorCode, Text};
+use quorum::Quorum;
+use types::{Instant, Uuid};
 use wire::add_raft_voter_request::Listener;
 use wire::describe_quorum_request::{PartitionData, TopicData};
-use wire::{AddRaftVoterRequest, ApiKey, Call, DescribeClusterRequest, DescribeQuorumRequest, ResponseHeader};
+use wire::describe_quorum_response::{PartitionData as Described, ReplicaState};
+use wire::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest};
 
-/// Lies in the home of a node that has joined a cluster and has neither voted in its quorum yet nor been found superfluous.
+/// Marks a node that has joined a cluster and has neither become a voter nor found that enough others vote.
 pub(crate) const NEWCOMER: &str = ".vltava_newcomer";
-const VERSION: i16 = 0;
-/// How often a new node asks whether it is time to vote.
-const ASK_MS: u64 = 1_000;
+/// Marks a node between removing its former directory from the voter set and adding the new one.
+const REPLACING: &str = ".vltava_replacing_voter";
+const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
+const INTERVAL_MS: u64 = 1_000;
 const TIMEOUT_MS: u64 = 5_000;
-/// As many voters as a cluster gets by itself; more are the operator's wish.
+/// The number of voters that a cluster grows to by itself.
 const VOTERS: usize = 3;
 
-/// The request, with its length, that a node of the cluster answers with the cluster's id.
-#[must_use]
-pub fn ask_cluster_id() -> Bytes {
-    wire::encode_request(0, Some(&Text::from_static("vltava-join")), VERSION, &DescribeClusterRequest::default())
+#[derive(Default)]
+pub(crate) struct Voting {
+    is_newcomer: bool,
+    is_replacing: bool,
+    /// The leader of a static quorum counts on this node's vote, but its own configuration does not list it.
+    is_unlisted: bool,
+    /// The last fetch of the former directory, and when that was first seen.
+    former_fetch: Option<(i64, Instant)>,
+    wake_at: Option<Instant>,
 }
 
-/// The cluster's id, out of the answer without its length.
-pub fn read_cluster_id(answer: Bytes) -> Result<Text, String> {
-    let mut reader = Reader::new(answer);
-    let unreadable = |error: types::codec::DecodeError| format!("an answer that cannot be read: {error}");
-    ResponseHeader::decode(&mut reader, ApiKey::DescribeCluster.response_header_version(VERSION))
-        .map_err(unreadable)?;
-    let response = DescribeClusterRequest::decode_response(&mut reader, VERSION).map_err(unreadable)?;
-    match response.error_code {
-        ErrorCode::NONE => Ok(response.cluster_id.detached()),
-        code => Err(format!("it answers {code}")),
-    }
+fn may_join<D: Disk>(here: &Here<D>) -> bool {
+    let is_broker_only = matches!(here.given.list("process.roles"), [role] if *role == "broker");
+    !is_broker_only && (!here.given.is_set(AUTO_JOIN) || here.given.boolean(AUTO_JOIN))
 }
 
 impl<D: Disk> Membership<D> {
+    pub(super) fn quorum(&mut self) -> Option<&mut Quorum<D>> {
+        self.controlling.as_mut()?.home.quorum()
+    }
+
+    pub(super) fn start_voting(&mut self, here: &mut Here<D>) {
+        let Some(disk) = self.controlling.as_ref().map(|controlling| controlling.home.disk()) else { return };
+        self.voting.is_newcomer |= may_join(here) && disk.exists(NEWCOMER);
+        self.voting.is_replacing = may_join(here) && disk.exists(REPLACING);
+        self.consider_voting(here);
+    }
+
     /// A quorum that began while brokers were away may have too few voters.
     pub(crate) fn ask_for_vote(&mut self, here: &mut Here<D>) {
-        if let Some(life) = &mut self.lifecycle {
-            life.wants_vote = true;
+        if self.lifecycle.is_some() {
+            self.voting.is_newcomer = true;
             self.consider_voting(here);
         }
     }
 
-    /// A new node that serves: is it time to vote?
     pub(crate) fn consider_voting(&mut self, here: &mut Here<D>) {
-        let Some(life) = self.lifecycle.as_ref().filter(|life| life.wants_vote) else {
+        here.replan(&mut self.voting.wake_at, here.now.at.plus_ms(INTERVAL_MS), Deadline::Voting);
+        // Until then its voter set may be an old one, and another running node may own its id.
+        if !self.is_serving() {
             return;
-        };
-        // By a log of an earlier quorum it may seem to vote, until it has seen the metadata of today.
-        if !life.fenced && self.controlling.as_ref().is_some_and(|controlling| controlling.home.votes()) {
-            return self.stop_asking_to_vote(here);
         }
-        here.plan(here.now.at.plus_ms(ASK_MS), Deadline::Voting);
-        let (false, Some(to)) = (life.fenced, self.controller_address()) else {
+        let is_pending = self.voting.is_newcomer || self.voting.is_replacing;
+        let Some(quorum) = self.quorum() else { return };
+        if quorum.is_voter() {
+            if is_pending && !quorum.has_uncommitted_voters() {
+                self.stop_asking_to_vote(here);
+            }
             return;
-        };
+        }
+        let is_replaced = quorum.voters().get(here.node.id).is_some() && may_join(here);
+        let Some(to) = self.controller_address().filter(|_| is_pending || is_replaced) else { return };
         let partitions = vec![PartitionData::default()];
         let topics = vec![TopicData { topic_name: METADATA_NAME, partitions, ..Default::default() }];
         let request = DescribeQuorumRequest { topics, ..Default::default() };
         let at = to.clone();
         let question =
             Question { to: &at, lane: Lane::Controller, version: 2, request: &request, timeout_ms: TIMEOUT_MS };
-        self.ask(here, &question, move |membership, here, answer| {
-            let quorum = answer.ok().and_then(|answer| answer.topics.into_iter().next()?.partitions.into_iter().next());
-            let Some(quorum) = quorum.filter(|quorum| quorum.error_code.is_ok()) else {
-                return;
-            };
-            let voters = quorum.current_voters.len();
-            if voters >= VOTERS {
-                membership.stop_asking_to_vote(here);
-            } else if voters % 2 == 0 || quorum.observers.len() >= 2 {
-                membership.ask_to_vote(here, &to);
+        self.ask(here, &question, move |membership, here, response| {
+            let quorum =
+                response.ok().and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
+            if let Some(quorum) = quorum.filter(|quorum| quorum.error_code.is_ok()) {
+                membership.on_described(here, &to, &quorum);
             }
         });
     }
 
-    fn ask_to_vote(&mut self, here: &mut Here<D>, to: &Address) {
-        let home = self.controlling.as_mut().map(|controlling| &mut controlling.home);
-        let Some(endpoint) = home.and_then(|home| home.quorum()).map(|quorum| quorum.endpoint().clone()) else {
-            return;
+    fn on_described(&mut self, here: &mut Here<D>, to: &Address, described: &Described) {
+        let voters = described.current_voters.len();
+        match described.current_voters.iter().find(|voter| voter.replica_id == here.node.id.0) {
+            Some(own) if own.replica_directory_id.is_zero() => self.voting.is_unlisted = true,
+            Some(own) if own.replica_directory_id == here.node.directory_id => {}
+            Some(former) => {
+                if may_join(here) && self.is_gone(here, former) {
+                    self.remove_former(here, to.clone(), former.replica_directory_id);
+                }
+            }
+            None if self.voting.is_replacing => self.add_self(here, to),
+            None if !self.voting.is_newcomer => {}
+            None if voters >= VOTERS => self.stop_asking_to_vote(here),
+            None if voters.is_multiple_of(2) || described.observers.len() >= 2 => self.add_self(here, to),
+            None => {}
+        }
+    }
+
+    /// Whether the former directory has not fetched for a whole fetch timeout: a mistyped node id must not unseat a live voter.
+    fn is_gone(&mut self, here: &Here<D>, former: &ReplicaState) -> bool {
+        let unchanged = self.voting.former_fetch.filter(|(fetch, _)| *fetch == former.last_fetch_timestamp);
+        let (_, since) =
+            *self.voting.former_fetch.insert(unchanged.unwrap_or((former.last_fetch_timestamp, here.now.at)));
+        here.now.at.ms_since(since) >= here.settings.unsigned("controller.quorum.fetch.timeout.ms")
+    }
+
+    fn remove_former(&mut self, here: &mut Here<D>, to: Address, directory: Uuid) {
+        let Some(controlling) = &self.controlling else { return };
+        if let Err(error) = controlling.home.disk().write_small(REPLACING, &[], true) {
+            return here.log(Level::Warn, format!("cannot restore this node's vote: {error}"));
+        }
+        self.voting.is_replacing = true;
+        let request = RemoveRaftVoterRequest {
+            cluster_id: Some(here.node.cluster_id.clone()),
+            voter_id: here.node.id.0,
+            voter_directory_id: directory,
+            ..Default::default()
         };
-        let listener = Listener { name: LISTENER, host: endpoint.host, port: endpoint.port, ..Default::default() };
+        let at = to.clone();
+        let question =
+            Question { to: &at, lane: Lane::Controller, version: 0, request: &request, timeout_ms: 2 * TIMEOUT_MS };
+        self.ask(here, &question, move |membership, here, response| {
+            if response.is_ok_and(|response| response.error_code.is_ok()) {
+                here.log(Level::Info, format!("removed this node's former directory {directory} from the voter set"));
+                membership.add_self(here, &to);
+            }
+        });
+    }
+
+    /// The leader accepts only a replica that has caught up.
+    fn add_self(&mut self, here: &mut Here<D>, to: &Address) {
+        let Some(quorum) = self.quorum().filter(|quorum| !quorum.is_static()) else { return };
+        let (name, endpoint) = (quorum.voters().listener().clone(), quorum.endpoint().clone());
         let request = AddRaftVoterRequest {
             cluster_id: Some(here.node.cluster_id.clone()),
             timeout_ms: i32::try_from(TIMEOUT_MS).unwrap_or(i32::MAX),
             voter_id: here.node.id.0,
             voter_directory_id: here.node.directory_id,
-            listeners: vec![listener],
+            listeners: vec![Listener { name, host: endpoint.host, port: endpoint.port, ..Default::default() }],
             ack_when_committed: true,
             ..Default::default()
         };
         let question =
             Question { to, lane: Lane::Controller, version: 1, request: &request, timeout_ms: 2 * TIMEOUT_MS };
-        self.ask(here, &question, |membership, here, answer| {
-            if answer.is_ok_and(|answer| answer.error_code.is_ok()) {
+        self.ask(here, &question, |membership, here, response| {
+            if response.is_ok_and(|response| response.error_code.is_ok()) {
                 here.log(Level::Info, "this node votes in the metadata quorum now".to_owned());
                 membership.stop_asking_to_vote(here);
             }
@@ -115,12 +168,43 @@ impl<D: Disk> Membership<D> {
     }
 
     fn stop_asking_to_vote(&mut self, here: &mut Here<D>) {
-        if let Some(life) = &mut self.lifecycle {
-            life.wants_vote = false;
-        }
-        let removed = self.controlling.as_ref().map(|controlling| controlling.home.disk().remove(NEWCOMER));
-        if let Some(Err(error)) = removed {
+        self.voting = Voting { wake_at: self.voting.wake_at, ..Voting::default() };
+        let Some(disk) = self.controlling.as_ref().map(|controlling| controlling.home.disk()) else { return };
+        if let Err(error) = disk.remove(NEWCOMER).and_then(|()| disk.remove(REPLACING)) {
             here.log(Level::Warn, error.message);
         }
+    }
+
+    /// Why the quorum tolerates fewer failures than the operator expects, as far as this node knows.
+    pub(crate) fn quorum_warning(&mut self, here: &Here<D>) -> Option<Ailment> {
+        let Voting { is_newcomer, is_replacing, is_unlisted, .. } = self.voting;
+        let (kafka, me) = (self.kafka_voter(), here.node.id);
+        let quorum = self.quorum()?;
+        let (voters, silent) = (quorum.voters().len(), quorum.silent_voters(here.now));
+        let is_replaced = is_replacing || quorum.voters().get(me).is_some();
+        let is_needed = is_newcomer && voters < VOTERS && (voters == 2 || here.image.brokers().count() >= VOTERS);
+        let cause = if let Some(mixed) = kafka {
+            mixed
+        } else if !silent.is_empty() {
+            let silent: Vec<String> = silent.iter().map(ToString::to_string).collect();
+            format!("of {voters} voters, these are not replicating the metadata log: {}", silent.join(", "))
+        } else if quorum.is_voter() {
+            return None;
+        } else if quorum.is_static() && is_unlisted {
+            "this node is a voter of a static quorum but cannot be elected; restart it with controller.quorum.voters"
+                .to_owned()
+        } else if quorum.is_static() && is_needed {
+            "this node cannot become a voter of a static quorum; run `vltava kafka-features upgrade --feature kraft.version=1`".to_owned()
+        } else if is_replaced && !may_join(here) {
+            format!(
+                "this node's vote belongs to its former disk; run `vltava cluster remove-voter {me}`, then `add-voter {me}`"
+            )
+        } else if is_replaced || is_needed {
+            "this node is not a voter yet, and becomes one when it has caught up".to_owned()
+        } else {
+            return None;
+        };
+        let text = format!("the metadata quorum has reduced fault tolerance, so do not stop another voter: {cause}");
+        Some(Ailment::note("quorum_degraded", text))
     }
 }

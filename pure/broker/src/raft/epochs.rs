@@ -1,6 +1,6 @@
 //! BeginQuorumEpoch and EndQuorumEpoch, 0 and 1: 1 names directories and endpoints (KIP-853).
 
-use super::{LISTENER, METADATA_NAME, Question, leader_id, leader_view, node_endpoints};
+use super::{METADATA_NAME, Question, leader_id, leader_view, node_endpoints};
 use quorum::{BeginQuorumEpoch, Call, EndQuorumEpoch, Endpoint, EpochResponse, ReplicaKey, Response};
 use types::{ErrorCode, LeaderEpoch, NodeId, Text};
 use wire::{BeginQuorumEpochRequest, BeginQuorumEpochResponse, EndQuorumEpochRequest, EndQuorumEpochResponse};
@@ -9,13 +9,18 @@ use wire::{
 };
 
 macro_rules! leader_endpoints {
-    ($endpoint:expr) => {{
-        let listener = |Endpoint { host, port }| LeaderEndpoint { name: LISTENER, host, port, ..Default::default() };
+    ($endpoint:expr, $name:expr) => {{
+        let listener =
+            |Endpoint { host, port }| LeaderEndpoint { name: $name.clone(), host, port, ..Default::default() };
         $endpoint.clone().into_iter().map(listener).collect()
     }};
 }
 
-pub(crate) fn begin_request(cluster_id: Option<Text>, begin: &BeginQuorumEpoch) -> BeginQuorumEpochRequest {
+pub(crate) fn begin_request(
+    cluster_id: Option<Text>,
+    begin: &BeginQuorumEpoch,
+    listener: &Text,
+) -> BeginQuorumEpochRequest {
     use begin_quorum_epoch_request::{LeaderEndpoint, PartitionData, TopicData};
     let partition = PartitionData {
         partition_index: 0,
@@ -28,12 +33,12 @@ pub(crate) fn begin_request(cluster_id: Option<Text>, begin: &BeginQuorumEpoch) 
         cluster_id,
         voter_id: begin.voter.id.0,
         topics: vec![TopicData { topic_name: METADATA_NAME, partitions: vec![partition], ..Default::default() }],
-        leader_endpoints: leader_endpoints!(begin.endpoint),
+        leader_endpoints: leader_endpoints!(begin.endpoint, listener),
         ..Default::default()
     }
 }
 
-pub(crate) fn end_request(cluster_id: Option<Text>, end: &EndQuorumEpoch) -> EndQuorumEpochRequest {
+pub(crate) fn end_request(cluster_id: Option<Text>, end: &EndQuorumEpoch, listener: &Text) -> EndQuorumEpochRequest {
     use end_quorum_epoch_request::{LeaderEndpoint, PartitionData, ReplicaInfo, TopicData};
     let candidate = |key: &ReplicaKey| ReplicaInfo {
         candidate_id: key.id.0,
@@ -51,7 +56,7 @@ pub(crate) fn end_request(cluster_id: Option<Text>, end: &EndQuorumEpoch) -> End
     EndQuorumEpochRequest {
         cluster_id,
         topics: vec![TopicData { topic_name: METADATA_NAME, partitions: vec![partition], ..Default::default() }],
-        leader_endpoints: leader_endpoints!(end.endpoint),
+        leader_endpoints: leader_endpoints!(end.endpoint, listener),
         ..Default::default()
     }
 }

@@ -13,8 +13,6 @@ use types::{LeaderEpoch, NodeId, Text, Uuid};
 /// Kafka's fixed name and id of the metadata log.
 pub(crate) const METADATA_TOPIC: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 pub(crate) const METADATA_NAME: Text = Text::from_static(metadata::names::CLUSTER_METADATA);
-/// The name that listeners have where the protocol wants one.
-pub(crate) const LISTENER: Text = Text::from_static("CONTROLLER");
 
 /// A request that names the cluster which it is for.
 pub(crate) trait InCluster {

@@ -1,6 +1,6 @@
 //! AddRaftVoter 0 and 1, RemoveRaftVoter 0, UpdateRaftVoter 0 (KIP-853): who is a voter of the metadata quorum.
 
-use super::{LISTENER, Question, leader_id, leader_view};
+use super::{Question, leader_id, leader_view};
 use quorum::{AddVoter, Call, ChangeResponse, Endpoint, RemoveVoter, ReplicaKey, Response, UpdateVoter};
 use types::{ErrorCode, LeaderEpoch, NodeId, Text};
 use wire::update_raft_voter_request::{KRaftVersionFeature, Listener};
@@ -8,14 +8,18 @@ use wire::update_raft_voter_response::CurrentLeader;
 use wire::{AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use wire::{UpdateRaftVoterRequest, UpdateRaftVoterResponse};
 
-pub(crate) fn update_request(cluster_id: Option<Text>, update: &UpdateVoter) -> UpdateRaftVoterRequest {
+pub(crate) fn update_request(
+    cluster_id: Option<Text>,
+    update: &UpdateVoter,
+    listener: &Text,
+) -> UpdateRaftVoterRequest {
     UpdateRaftVoterRequest {
         cluster_id,
         current_leader_epoch: update.current_epoch.0,
         voter_id: update.voter.id.0,
         voter_directory_id: update.voter.directory,
         listeners: vec![Listener {
-            name: LISTENER,
+            name: listener.clone(),
             host: update.endpoint.host.clone(),
             port: update.endpoint.port,
             ..Default::default()

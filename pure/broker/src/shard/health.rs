@@ -18,11 +18,12 @@ const INTERVAL_MS: u64 = 2_000;
 
 /// What the log tells of, and what it says when that is over. An election needs a moment, so that only what is there at two
 /// looks in a row is told.
-const TOLD: [(&str, &str); 7] = [
+const TOLD: &[(&str, &str)] = &[
     ("no_controller", "the cluster has a controller again"),
     ("fenced", "the cluster counts on this broker again"),
     ("under_min_isr", "all partitions that are led here have enough replicas in sync again"),
     ("brokers_away", "the controller hears all brokers again"),
+    ("quorum_degraded", "the metadata quorum has its full fault tolerance again"),
     ("leaderless", "all partitions have leaders again"),
     ("under_replicated", "all replicas of partitions that are led here are in sync again"),
     ("open_transactions", "no transaction keeps readers waiting any more"),
@@ -40,7 +41,7 @@ impl<D: Disk> Shard<D> {
     pub(crate) fn tend_health(&mut self) {
         let found: BTreeMap<&'static str, String> =
             self.ailments().into_iter().map(|ailment| (ailment.kind, ailment.text)).collect();
-        for (kind, over) in TOLD {
+        for &(kind, over) in TOLD {
             match found.get(kind) {
                 Some(text) if self.health.seen.contains(kind) && self.health.told.insert(kind) => {
                     self.here.log(Level::Warn, text.clone());
@@ -54,12 +55,13 @@ impl<D: Disk> Shard<D> {
     }
 
     /// Why clients are not served as they should be, and what is worth a look; nothing where all is well.
-    fn ailments(&self) -> Vec<Ailment> {
+    fn ailments(&mut self) -> Vec<Ailment> {
         if self.here.stopping {
             return vec![Ailment::hinders("stopping", "the broker is stopping")];
         }
         let own = if self.here.me == ShardId(0) { self.membership.ailments(&self.here) } else { Vec::new() };
         let mut all: Vec<Ailment> = own.into_iter().chain(self.replicas.ailments(&self.here)).collect();
+        all.extend(self.membership.quorum_warning(&self.here));
         all.extend(self.groups.ailments(&self.here));
         all.extend(self.transactions.ailments(&self.here));
         all.extend(self.health.misled.ailment(self.here.now.at));
@@ -88,6 +90,7 @@ impl<D: Disk> Shard<D> {
         let image = self.here.image.clone();
         // Of topics that are gone nobody asks.
         self.here.figures.traffic.retain(|topic, _| image.topic(*topic).is_some());
+        let ailments = self.ailments();
         let figures = &self.here.figures;
         let named = |(topic, traffic)| Some((image.topic(topic)?.name.clone(), traffic));
         let is_first = self.here.me == ShardId(0);
@@ -97,7 +100,7 @@ impl<D: Disk> Shard<D> {
             connections: self.connections.count(),
             waiting_requests: self.calls.count(),
             cluster: if is_first { self.cluster_figures(&image) } else { ClusterFigures::default() },
-            ailments: self.ailments(),
+            ailments,
             directories: if is_first { self.replicas.directory_figures() } else { Vec::new() },
             traffic: figures.traffic.iter().map(|(topic, traffic)| (*topic, *traffic)).filter_map(named).collect(),
             isr_shrinks: figures.isr_shrinks,

@@ -1,8 +1,9 @@
 //! The commands, one module each. A command fails with one or more sentences for people.
 
-/// A command of several: its struct, its actions, and running the one that was asked for.
+/// A command of several: its struct, its actions, and running the one that was asked for. Offline actions connect to no
+/// broker.
 macro_rules! actions {
-    ($(#[$about:meta])* $command:ident { $($action:ident($asked:ty),)* }) => {
+    ($(#[$about:meta])* $command:ident { $($action:ident($asked:ty),)* } $(offline { $($offline:ident($local:ty),)* })?) => {
         $(#[$about])*
         #[derive(Debug, Args)]
         pub struct $command {
@@ -15,12 +16,17 @@ macro_rules! actions {
         #[derive(Debug, clap::Subcommand)]
         enum Action {
             $($action($asked),)*
+            $($($offline($local),)*)?
         }
 
         impl $command {
             pub fn run(self) -> Result<(), Problem> {
+                $($(if let Action::$offline(asked) = &self.action {
+                    return asked.run(self.connection.json);
+                })*)?
                 self.connection.run(async |session| match &self.action {
                     $(Action::$action(asked) => asked.run(session).await,)*
+                    $($(Action::$offline(_) => unreachable!("it ran without a connection"),)*)?
                 })
             }
         }

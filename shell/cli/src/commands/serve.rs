@@ -23,7 +23,7 @@ pub struct Serve {
     /// Where other nodes connect, where that is to be apart from clients [the controller's entry of listeners]
     #[arg(long, value_name = "HOST:PORT")]
     peer_listen: Option<String>,
-    /// The nodes that a new cluster begins with, the same for each of them [controller.quorum.voters]
+    /// The voters of a new cluster, or their new addresses after a restore; the same on each node [controller.quorum.voters]
     #[arg(long, value_name = "ID@HOST:PORT,...")]
     voters: Option<String>,
     /// Nodes of a running cluster, to become one of it [controller.quorum.bootstrap.servers]
@@ -49,9 +49,6 @@ pub struct Serve {
 
 impl Serve {
     pub fn run(self) -> Result<(), Problem> {
-        let environment: Vec<(String, String)> = std::env::vars_os()
-            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-            .collect();
         let options = Options {
             node_id: self.node_id,
             listen: self.listen,
@@ -62,15 +59,20 @@ impl Serve {
             config: self.config,
             set: self.set,
         };
-        // Each is a line of its own.
-        let wrong = |problems: Vec<String>| Problem::failed(problems.join("\nvltava: "));
-        let mut config = Config::read(&options, &environment).map_err(wrong)?;
+        let mut config = read_config(&options)?;
         config.signals = true;
         logging::start(&self.log_level, self.log_format.unwrap_or(config.log_format)).map_err(Problem::failed)?;
         let server = Server::start(config).map_err(Problem::failed)?;
-        say_ready(&server);
-        server.wait().map_err(Problem::failed)
+        server.run(say_ready).map_err(Problem::failed)
     }
+}
+
+/// The node's configuration from these options and the environment.
+pub fn read_config(options: &Options) -> Result<Config, Problem> {
+    let environment: Vec<(String, String)> = std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect();
+    Config::read(options, &environment).map_err(|problems| Problem::failed(problems.join("\nvltava: ")))
 }
 
 /// The one line on standard output: a program that started the broker may wait for it.

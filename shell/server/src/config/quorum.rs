@@ -80,11 +80,6 @@ pub fn voters(settings: &Settings) -> Result<Vec<(i32, Address)>, Vec<String>> {
 /// Nodes of a cluster that runs.
 pub fn join(settings: &Settings) -> Result<Vec<Address>, Vec<String>> {
     let entries = settings.list("controller.quorum.bootstrap.servers");
-    if !entries.is_empty() && !settings.list("controller.quorum.voters").is_empty() {
-        return Err(vec![format!(
-            "{VOTERS} begins a new cluster and {JOIN} joins one that runs: leave out one of them"
-        )]);
-    }
     let mut problems = Vec::new();
     let mut join = Vec::new();
     for entry in entries {

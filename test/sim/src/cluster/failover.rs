@@ -95,7 +95,7 @@ impl Cluster {
         all.into_iter().filter(|(_, other)| *other == leader).collect()
     }
 
-    fn probe(&mut self, world: &mut Sim) {
+    pub(super) fn probe(&mut self, world: &mut Sim) {
         let (oracle, rng) = (self.scenario.oracle.clone(), &mut self.scenario.rng);
         let names: Vec<Text> = self.scenario.topics.iter().map(|topic| topic.name.clone()).collect();
         let options = ProducerOptions {

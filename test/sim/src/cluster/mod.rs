@@ -4,6 +4,7 @@
 //! within a bound every partition is led and fully in sync, all clients come to their ends, and new ones get through.
 
 mod directories;
+mod disks;
 pub mod exact;
 mod failover;
 
@@ -49,7 +50,7 @@ struct Weather {
     pauses: bool,
     /// Whose disk is full now and then.
     full: Option<usize>,
-    /// Whose disk is lost for good, once: it comes back with an empty one, as another who must not vote.
+    /// Whose disk is lost for good, once: it comes back with an empty one, and must not vote before it has caught up.
     wipe: Option<usize>,
 }
 
@@ -74,7 +75,7 @@ struct Cluster {
     scenario: Scenario,
     weather: Weather,
     directories: Directories,
-    /// A voter comes back as another, who has no vote.
+    /// A voter comes back with an empty disk.
     wipes: bool,
     /// Those who vote; the others follow.
     voters: usize,
@@ -137,6 +138,7 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
     cluster.prove(&mut world);
     cluster.see_rights(&mut world);
     cluster.fail_over(&mut world);
+    cluster.lose_disks(&mut world);
     cluster.scenario.audit(&mut world);
     cluster.wait_until_well(&mut world);
     cluster.compare(&world, &[]);
@@ -414,10 +416,7 @@ impl Cluster {
             let behind_ms = 200 + self.scenario.rng.below(2500);
             world.run(world.now().at.plus_ms(behind_ms));
         }
-        self.crash_one(world, victim, Crash::PowerLoss);
-        world.trace.say(world.now().at, format_args!("the disk of process {victim} is lost"));
-        let home = MemoryDisk::new(self.scenario.rng.next_u64());
-        world.processes[victim].program.disks = self.directories.of(victim, home);
+        self.replace_disk(world, victim);
         if is_tempted {
             self.crash_one(world, third, Crash::Kill);
             for process in [victim, third] {

@@ -1,0 +1,161 @@
+//! Offline recovery of a metadata quorum that has lost its majority: one stopped survivor becomes the only voter.
+//!
+//! The survivor may not have seen the last decisions of the lost majority, so every counter that must never repeat skips ahead.
+
+use crate::replicas::{has_metadata_log, read_properties};
+use log::Disk;
+use metadata::{FeatureLevelRecord, Image, PartitionRecord, ProducerIdsRecord, Record, wire_version};
+use quorum::{Endpoint, SnapshotId, Stored, Voter};
+use std::collections::BTreeSet;
+use types::{NodeId, PartitionIndex, Text, Uuid};
+
+const SKIPPED_EPOCHS: i32 = 10_000;
+const SKIPPED_PRODUCER_IDS: i64 = 10_000_000;
+
+/// What recovery does to a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PartitionFate {
+    /// A surviving replica was in the ISR or eligible to lead.
+    Intact,
+    /// Only replicas that were out of sync survive. One is elected, and the records that it lacks are lost.
+    Behind,
+    /// No replica survives.
+    Lost,
+}
+
+/// A planned recovery. Nothing is written before `apply`.
+pub struct Recovery<D: Disk> {
+    pub cluster_id: String,
+    pub node: NodeId,
+    /// The end of this node's metadata log. Of several survivors, recover the one with the highest epoch, then offset.
+    pub end: SnapshotId,
+    /// The other voters, with their addresses if the log records them.
+    pub removed: Vec<(NodeId, Option<Endpoint>)>,
+    /// The brokers whose replicas are given up.
+    pub lost: BTreeSet<NodeId>,
+    /// The other brokers, which are expected to return with their replicas.
+    pub expected: Vec<NodeId>,
+    pub partitions: Vec<(String, PartitionFate)>,
+    /// False if this node is the only voter already.
+    pub is_needed: bool,
+    disk: D,
+    stored: Stored,
+    voter: Voter,
+    records: Vec<Record>,
+}
+
+impl<D: Disk> Recovery<D> {
+    /// `lost` defaults to all other voters.
+    pub fn plan(disks: &[D], listener: Option<&Text>, lost: Option<BTreeSet<NodeId>>) -> Result<Recovery<D>, String> {
+        let Some(disk) = disks.iter().find(|disk| has_metadata_log(*disk)) else {
+            let places: Vec<String> = disks.iter().map(|disk| disk.describe("")).collect();
+            return Err(format!(
+                "there is no metadata log in {}: name the data directory of a surviving node",
+                places.join(", ")
+            ));
+        };
+        let (cluster_id, node, directory) = identity(disk)?;
+        let stored = quorum::read_stored(disk, listener)?;
+        let image = crate::takeover::image_of(stored.records.clone())?;
+        if image.features().next().is_none() {
+            return Err(format!(
+                "the metadata log in {} is empty: recover a node that kept its disk",
+                disk.describe("")
+            ));
+        }
+        let recorded = |id| stored.voters.as_ref().and_then(|voters| voters.get(id));
+        let voters = quorum::voter_ids(disk, &stored)?;
+        let others = voters.iter().copied().filter(|id| *id != node);
+        let lost = lost.unwrap_or_else(|| others.clone().collect());
+        if let Some(wrong) = lost.iter().find(|id| **id == node || image.broker(**id).is_none() && !voters.contains(id))
+        {
+            return Err(format!("--lost names node {wrong}, which is this node or not a member of the cluster"));
+        }
+        // The node records its real address as soon as it leads.
+        let unknown = Endpoint { host: Text::from_static("localhost"), port: 0 };
+        let voter = Voter { id: node, directory, endpoint: recorded(node).map_or(unknown, |own| own.endpoint.clone()) };
+        let (records, partitions) = recovered(&image, node, &lost);
+        Ok(Recovery {
+            cluster_id,
+            node,
+            end: stored.end,
+            removed: others.map(|id| (id, recorded(id).map(|voter| voter.endpoint.clone()))).collect(),
+            expected: image.brokers().map(|broker| broker.id).filter(|id| *id != node && !lost.contains(id)).collect(),
+            lost,
+            partitions,
+            is_needed: voters != [node] || stored.voters.as_ref().is_some_and(|voters| !voters.contains(voter.key())),
+            disk: disk.clone(),
+            stored,
+            voter,
+            records,
+        })
+    }
+
+    /// Returns the directory that keeps the previous metadata log.
+    pub fn apply(&self) -> Result<String, String> {
+        Image::default().apply_all(&self.records).map_err(|error| error.to_string())?;
+        let encoded = self.records.iter().map(|record| record.encode(wire_version(record)));
+        quorum::force_voter(&self.disk, &self.stored, self.voter.clone(), encoded)
+    }
+}
+
+fn identity<D: Disk>(disk: &D) -> Result<(String, NodeId, Uuid), String> {
+    let text = read_properties(disk).map_err(|error| error.to_string())?;
+    let property = |name: &str| text.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix('=')?.trim()));
+    let node = property("node.id").or(property("broker.id")).and_then(|id| id.parse().ok());
+    match (property("cluster.id"), node, property("directory.id").and_then(Uuid::parse)) {
+        (Some(cluster), Some(node), Some(directory)) => Ok((cluster.to_owned(), NodeId(node), directory)),
+        _ => Err(format!("{} lacks cluster.id, node.id or directory.id", disk.describe("meta.properties"))),
+    }
+}
+
+/// The records of the recovered cluster, in which every broker is fenced and leaders are elected as brokers register.
+fn recovered(image: &Image, node: NodeId, lost: &BTreeSet<NodeId>) -> (Vec<Record>, Vec<(String, PartitionFate)>) {
+    // An unfinished metadata transaction is aborted.
+    let decided = |record: &Record| !matches!(record, Record::BeginTransaction(_));
+    let mut records: Vec<Record> = image.snapshot().into_iter().take_while(decided).collect();
+    let mut partitions = Vec::new();
+    for record in &mut records {
+        if let Record::RegisterBroker(broker) = record {
+            broker.fenced = true;
+        } else if let Record::Partition(partition) = record
+            && let Some(topic) = image.topic(partition.topic_id)
+            && let Some(current) = topic.partition(PartitionIndex(partition.partition_id))
+            // A snapshot has a second record that remembers a past unclean election.
+            && current.recovering == (partition.leader_recovery_state != 0)
+        {
+            partitions
+                .push((format!("{}-{}", topic.name, partition.partition_id), recover_partition(partition, node, lost)));
+        }
+    }
+    records.retain(|record| !matches!(record, Record::ProducerIds(_)));
+    let next_producer_id = image.next_producer_id().0 + SKIPPED_PRODUCER_IDS;
+    records.push(Record::ProducerIds(ProducerIdsRecord {
+        broker_id: -1,
+        broker_epoch: -1,
+        next_producer_id,
+        ..Default::default()
+    }));
+    // The log names the voters from here on.
+    let name = Text::from_static("kraft.version");
+    records.push(Record::FeatureLevel(FeatureLevelRecord { name, feature_level: 1, ..Default::default() }));
+    (records, partitions)
+}
+
+fn recover_partition(partition: &mut PartitionRecord, node: NodeId, lost: &BTreeSet<NodeId>) -> PartitionFate {
+    partition.leader = -1;
+    partition.leader_epoch = partition.leader_epoch.saturating_add(SKIPPED_EPOCHS);
+    partition.partition_epoch = partition.partition_epoch.saturating_add(SKIPPED_EPOCHS);
+    let survives = |id: &i32| !lost.contains(&NodeId(*id));
+    let Some(best) = partition.replicas.iter().copied().filter(survives).min_by_key(|id| *id != node.0) else {
+        return PartitionFate::Lost;
+    };
+    partition.isr.extend(partition.eligible_leader_replicas.take().into_iter().flatten());
+    partition.isr.retain(survives);
+    partition.last_known_elr = None;
+    if !partition.isr.is_empty() {
+        return PartitionFate::Intact;
+    }
+    (partition.isr, partition.leader_recovery_state) = (vec![best], 1);
+    PartitionFate::Behind
+}

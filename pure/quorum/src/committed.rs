@@ -1,0 +1,19 @@
+//! A checkpoint of the metadata log's committed offset.
+//!
+//! Raft never truncates committed records, but a majority of voters that start on empty disks elects a leader that lacks them.
+//! With this checkpoint a restarted survivor stops instead of following it. Any lower value is true too, so it is not synced.
+
+use crate::journal::FOLDER;
+use log::{Disk, DiskResult};
+use types::Offset;
+
+const NAME: &str = ".vltava_committed";
+
+pub(crate) fn load<D: Disk>(disk: &D) -> Offset {
+    let bytes = disk.read_small(&format!("{FOLDER}/{NAME}"), 32).unwrap_or_default();
+    Offset(String::from_utf8_lossy(&bytes).parse().unwrap_or(0))
+}
+
+pub(crate) fn store<D: Disk>(disk: &D, offset: Offset) -> DiskResult<()> {
+    disk.write_small(&format!("{FOLDER}/{NAME}"), offset.0.to_string().as_bytes(), false)
+}

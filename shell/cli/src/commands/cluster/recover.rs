@@ -1,0 +1,130 @@
+//! `vltava cluster recover`: rebuilds a lost metadata quorum from the directories of one stopped survivor.
+
+use crate::commands::serve::read_config;
+use crate::problem::Problem;
+use crate::session::write_out;
+use clap::Args;
+use serde_json::json;
+use server::config::Options;
+use server::disk::LocalDisk;
+use server::{PartitionFate, Recovery};
+use std::path::PathBuf;
+
+/// Rebuild the metadata quorum from this stopped node after a majority of the voters is lost for good.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Stop all nodes first, and recover exactly one. Without --apply this is a dry run that reports what may be lost.
+
+Examples:
+  vltava cluster recover --data-dir /var/lib/vltava
+  vltava cluster recover --config server.properties --apply"
+)]
+pub struct Recover {
+    /// The node's data directories, as given to `serve`
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// The node's configuration file, as given to `serve`
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// The voters of a static quorum, if no configuration file lists them
+    #[arg(long, value_name = "ID@HOST:PORT,...", requires = "node_id")]
+    voters: Option<String>,
+    /// This node's id, needed with --voters
+    #[arg(long, value_name = "ID")]
+    node_id: Option<i32>,
+    /// The nodes whose replicas are lost [default: all other voters]
+    #[arg(long, value_name = "ID,...", value_delimiter = ',', num_args = 0..)]
+    lost: Option<Vec<i32>>,
+    /// Make this node the only voter
+    #[arg(long)]
+    apply: bool,
+    /// Proceed although other voters are running; only for a copy that will run at another address
+    #[arg(long)]
+    force: bool,
+}
+
+impl Recover {
+    pub fn run(&self, as_json: bool) -> Result<(), Problem> {
+        let (data_dir, config, voters) = (self.data_dir.clone(), self.config.clone(), self.voters.clone());
+        let config = read_config(&Options { data_dir, config, voters, node_id: self.node_id, ..Options::default() })?;
+        let (plan, running) = server::plan_recovery(&config, self.lost.as_deref()).map_err(Problem::failed)?;
+        if let Some(given) = self.node_id.filter(|given| *given != plan.node.0) {
+            return Err(Problem::failed(format!(
+                "--node-id is {given}, but the directory belongs to node {}",
+                plan.node
+            )));
+        }
+        if !running.is_empty() && !self.force {
+            return Err(Problem::failed(format!(
+                "other voters are still running at {}, so recovery could split the cluster; nothing was changed. If a majority of the \
+                 voters kept their disks, start them instead. Otherwise stop all nodes and try again",
+                list(&running)
+            )));
+        }
+        let backup = (self.apply && plan.is_needed).then(|| plan.apply()).transpose().map_err(Problem::failed)?;
+        write_out(if as_json { json(&plan, backup) } else { text(&plan, backup) })
+    }
+}
+
+fn partitions(plan: &Recovery<LocalDisk>, fate: PartitionFate) -> Vec<&str> {
+    plan.partitions.iter().filter(|(_, own)| *own == fate).map(|(name, _)| name.as_str()).collect()
+}
+
+fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    if items.is_empty() { "none".to_owned() } else { items.join(", ") }
+}
+
+fn text(plan: &Recovery<LocalDisk>, backup: Option<String>) -> String {
+    let Recovery { node, cluster_id, end, .. } = plan;
+    let title =
+        format!("node {node} of cluster {cluster_id}: metadata up to epoch {}, offset {}", end.epoch, end.end_offset);
+    if !plan.is_needed {
+        return format!(
+            "{title}\nThis node is already the only voter; nothing was changed. Start it with `vltava serve`.\n"
+        );
+    }
+    let next = match backup {
+        None => "Dry run: nothing was changed. Add --apply to make this node the only voter.".to_owned(),
+        Some(backup) => format!(
+            "This node is now the only voter. The previous metadata log is kept in {backup}.\n\
+             Start this node, then its replacements with empty directories and --join."
+        ),
+    };
+    format!(
+        "{title}\n\
+         voters to remove: {}\n\
+         nodes whose replicas are lost: {}\n\
+         other brokers expected to return: {}\n\n\
+         partitions with a surviving in-sync replica: {}\n\
+         partitions that may lose their newest records: {}\n\
+         partitions with no surviving replica: {}\n\n\
+         If the other voters kept running without this node, the records and metadata changes of that time are lost too.\n\n\
+         {next}\n",
+        list(plan.removed.iter().map(|(id, _)| id)),
+        list(&plan.lost),
+        list(&plan.expected),
+        partitions(plan, PartitionFate::Intact).len(),
+        list(partitions(plan, PartitionFate::Behind)),
+        list(partitions(plan, PartitionFate::Lost)),
+    )
+}
+
+fn json(plan: &Recovery<LocalDisk>, backup: Option<String>) -> String {
+    let report = json!({
+        "cluster": plan.cluster_id,
+        "node": plan.node.0,
+        "epoch": plan.end.epoch.0,
+        "offset": plan.end.end_offset.0,
+        "needed": plan.is_needed,
+        "applied": backup.is_some(),
+        "backup": backup,
+        "removed_voters": plan.removed.iter().map(|(id, _)| id.0).collect::<Vec<_>>(),
+        "lost_nodes": plan.lost.iter().map(|id| id.0).collect::<Vec<_>>(),
+        "expected_brokers": plan.expected.iter().map(|id| id.0).collect::<Vec<_>>(),
+        "intact_partitions": partitions(plan, PartitionFate::Intact).len(),
+        "out_of_sync_partitions": partitions(plan, PartitionFate::Behind),
+        "lost_partitions": partitions(plan, PartitionFate::Lost),
+    });
+    format!("{report}\n")
+}

@@ -1,0 +1,62 @@
+//! Voters lose their disks under load: all of them in turn, or a majority at once. No acknowledged record may be lost.
+
+use super::Cluster;
+use crate::node::Crash;
+use crate::scenario::{Kind, Sim};
+use crate::world::Pace;
+use broker::{PartitionFate, Recovery};
+use log::MemoryDisk;
+
+/// A voter that has caught up on an empty disk has its vote back within this time.
+const VOTE_RESTORED_MS: u64 = 6_000;
+
+impl Cluster {
+    pub(super) fn lose_disks(&mut self, world: &mut Sim) {
+        if !self.wipes || self.count() != 3 || self.directories.is_lost || self.scenario.kind != Kind::Cluster {
+            return;
+        }
+        let pace = std::mem::replace(&mut world.pace, Pace { slow_one_in: u64::MAX, ..Pace::default() });
+        self.probe(world);
+        let first = usize::try_from(self.scenario.rng.below(3)).expect("few");
+        if self.scenario.rng.one_in(2) {
+            // Unless each gets its vote back, the second loses the quorum and the cluster never becomes healthy.
+            for turn in 0..3 {
+                self.settle(world);
+                self.replace_disk(world, (first + turn) % 3);
+                self.boot_all(world);
+            }
+        } else {
+            self.settle(world);
+            self.recover_from(world, first);
+        }
+        self.settle(world);
+        self.scenario.oracle.borrow_mut().is_probing = false;
+        world.pace = pace;
+        self.wait_until_well(world);
+    }
+
+    fn settle(&self, world: &mut Sim) {
+        self.wait_until_well(world);
+        world.run(world.now().at.plus_ms(VOTE_RESTORED_MS));
+        self.wait_until_well(world);
+    }
+
+    pub(super) fn replace_disk(&mut self, world: &mut Sim, victim: usize) {
+        self.crash_one(world, victim, Crash::PowerLoss);
+        world.trace.say(world.now().at, format_args!("the disk of process {victim} is lost"));
+        let home = MemoryDisk::new(self.scenario.rng.next_u64());
+        world.processes[victim].program.disks = self.directories.of(victim, home);
+    }
+
+    fn recover_from(&mut self, world: &mut Sim, survivor: usize) {
+        (1..3).for_each(|next| self.replace_disk(world, (survivor + next) % 3));
+        world.run(world.now().at.plus_ms(self.scenario.rng.below(4_000)));
+        self.crash_one(world, survivor, Crash::Kill);
+        let plan =
+            Recovery::plan(&world.processes[survivor].program.disks, None, None).expect("the survivor has a log");
+        assert!(plan.partitions.iter().all(|(_, fate)| *fate != PartitionFate::Behind), "{:?}", plan.partitions);
+        plan.apply().expect("the disk has room");
+        world.trace.say(world.now().at, format_args!("the quorum is recovered from process {survivor}"));
+        world.boot(survivor);
+    }
+}
