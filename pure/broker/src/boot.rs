@@ -180,6 +180,7 @@ struct Opened<D: Disk> {
 }
 
 fn open_directories<D: Disk>(start: &Start<D>, rng: &mut Rng) -> Result<Opened<D>, BootError> {
+    takeover::tiered::check(&start.disks, &start.settings).map_err(BootError)?;
     let home = home(&start.disks)?;
     let disks = refuse_old_formats(&start.disks)?;
     let disk = disks[home].clone().map_err(|missing| BootError(missing.reason))?;

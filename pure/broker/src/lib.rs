@@ -19,11 +19,11 @@ mod replicas;
 mod requests;
 mod seam;
 mod shard;
-mod takeover;
+pub mod takeover;
 
 /// The rooms whose types the seam speaks, for those who stand on the broker alone.
 pub use wire::ApiKey;
-pub use {keeper, log, login, types};
+pub use {keeper, log, login, quorum, types};
 
 pub use boot::{BootError, Booted, Start, between_brokers, boot, controller_listener, is_new};
 pub use metadata::acl;

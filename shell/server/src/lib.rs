@@ -5,6 +5,7 @@
 
 pub mod config;
 pub mod disk;
+pub mod inspect;
 pub mod logging;
 
 mod audit;
@@ -16,7 +17,6 @@ mod file;
 mod handshake;
 mod http;
 mod http_port;
-mod inspect;
 mod join;
 mod keeper;
 mod limits;
