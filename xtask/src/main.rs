@@ -19,6 +19,7 @@ const USAGE: &str = "usage: cargo xtask COMMAND [OPTIONS]
   chaos [--minutes N]      real nodes in network namespaces under random faults: nothing lost, nothing twice; needs root
   takeover [--kafka JARS]  a million records of Apache Kafka's there, 20 minutes of work, and back to it: all is equal
   ensemble --kafka JARS    a Kafka 3.9 with ZooKeeper, taken over; faults of both under load; then moved to the quorum
+  drills [NAME...]         every procedure in the manual, on real processes under load: see test/conform/README.md
   bench [OPTIONS]          measure the release build: see test/bench/README.md
   compare [OPTIONS]        the same stories to Apache Kafka and to Vltava, answers side by side: see test/compare/README.md
   shared SUITE [OPTIONS]   a conformance suite outside of this repository, but for what is not built yet";
@@ -35,7 +36,7 @@ fn main() -> ExitCode {
         "dist" => dist::run(options),
         "test" => test::run(options),
         "compare" => test::compare(options),
-        "roundtrip" | "crash" | "chain" | "chaos" | "takeover" | "ensemble" | "bench" | "shared" => {
+        "roundtrip" | "crash" | "chain" | "chaos" | "takeover" | "ensemble" | "drills" | "bench" | "shared" => {
             test::conform(command, options)
         }
         "" | "help" | "--help" => {

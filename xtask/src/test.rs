@@ -111,7 +111,8 @@ fn build_release(names_another: bool) -> Result<(), String> {
 /// Passes `options` on to a command of the suite with foreign clients, which runs the release build of the broker unless
 /// another is named.
 pub fn conform(command: &str, options: &[String]) -> Result<(), String> {
-    build_release(options.iter().any(|option| option == "--bin" || option == "--kafka"))?;
+    // Only chaos runs Kafka instead of Vltava. The other commands run both.
+    build_release(options.iter().any(|option| option == "--bin" || (command == "chaos" && option == "--kafka")))?;
     let mut arguments = words("run --quiet --release --package vltava-conform --");
     arguments.push(command.to_owned());
     arguments.extend_from_slice(options);

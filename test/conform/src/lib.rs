@@ -7,6 +7,7 @@ pub mod case;
 pub mod chain;
 pub mod chaos;
 pub mod crash;
+pub mod drills;
 pub mod ensemble;
 pub mod foreign;
 pub mod history;

@@ -1,7 +1,7 @@
 //! The commands of the suite: install the clients, the long runs, and the shared suite.
 
 use conform_suite::history::History;
-use conform_suite::{broker, chain, chaos, crash, ensemble, foreign, nodes, roundtrip, shared, takeover};
+use conform_suite::{broker, chain, chaos, crash, drills, ensemble, foreign, nodes, roundtrip, shared, takeover};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
@@ -15,6 +15,7 @@ const USAGE: &str = "usage: vltava-conform COMMAND
   chaos [--minutes N] [--seconds N] [--seed N] [--nodes N] [--bin PATH] [--kafka CLASSPATH]
   takeover [--nodes N] [--records N] [--minutes N] [--seconds N] [--kafka CLASSPATH]
   ensemble --kafka CLASSPATH [--records N] [--seconds N]
+  drills [NAME...] [OPTIONS]       the procedures of the manual under load; see drills --help
   judge FOLDER                     the histories in a folder, such as chaos keeps
   bench [OPTIONS]                  test/bench/measure.py; OPTIONS go to it
   shared SUITE [--zookeeper HOST:PORT] [OPTIONS]
@@ -38,7 +39,7 @@ fn main() -> ExitCode {
 
 fn run(arguments: &[String]) -> Result<(), String> {
     let (command, options) = arguments.split_first().ok_or(USAGE)?;
-    if !matches!(command.as_str(), "bench" | "shared") {
+    if !matches!(command.as_str(), "bench" | "drills" | "shared") {
         if options.iter().any(|word| word == "--help") {
             println!("{USAGE}");
             return Ok(());
@@ -81,6 +82,7 @@ fn run(arguments: &[String]) -> Result<(), String> {
             kafka: word(options, "--kafka")?
                 .ok_or("--kafka names the jars of a Kafka 3.9, as `java -cp` wants them")?,
         }),
+        "drills" => drills::run(options),
         "judge" => judge(options.first().ok_or(USAGE)?),
         "bench" => {
             foreign::install()?;

@@ -1,0 +1,105 @@
+//! Drills: the procedures of the manual, run as written on real processes under acknowledged load.
+//!
+//! A drill names the sections that it covers and takes its commands from their text. It runs the procedure twice, interrupts
+//! it, and makes the likely mistakes. The runner then restarts the cluster, kills one more node and compares the contents.
+
+pub mod cluster;
+mod disks;
+mod ledger;
+mod load;
+pub mod manual;
+pub mod options;
+pub mod process;
+mod restarts;
+mod scaling;
+pub mod site;
+mod snapshot;
+mod zookeeper;
+
+use cluster::Cluster;
+use options::{Options, USAGE};
+use site::Site;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+pub type Outcome<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// The limit of every wait. It only matters when a drill fails, so it allows for an overloaded machine.
+pub const DEADLINE: Duration = Duration::from_secs(180);
+
+pub struct Drill {
+    pub name: &'static str,
+    /// Pages under `docs/` and headings. The drill fails unless it uses every command in their code blocks.
+    pub covers: &'static [(&'static str, &'static str)],
+    /// Whether `--quick`, and so `cargo xtask test`, runs it. A quick drill needs no JVM, old release or namespace.
+    pub is_quick: bool,
+    /// Starts a cluster of at least three nodes and leaves it running for [`Cluster::finish`].
+    pub run: fn(&mut Cluster) -> Outcome,
+}
+
+fn all() -> impl Iterator<Item = &'static Drill> {
+    [restarts::DRILLS, disks::DRILLS, scaling::DRILLS, zookeeper::DRILLS].into_iter().flatten()
+}
+
+pub fn run(arguments: &[String]) -> Result<(), String> {
+    if arguments.iter().any(|argument| argument == "--help") {
+        println!("{USAGE}");
+        return Ok(());
+    }
+    let options = Options::parse(arguments)?;
+    if let Some(name) = options.names.iter().find(|name| !all().any(|drill| drill.name.starts_with(*name))) {
+        return Err(format!("no drill matches `{name}`; --list shows the names"));
+    }
+    let selected: Vec<&Drill> = all().filter(|drill| options.selects(drill)).collect();
+    if options.list {
+        for drill in selected {
+            let sections: Vec<_> = drill.covers.iter().map(|(page, heading)| format!("{page}: {heading}")).collect();
+            println!("{:28} {}", drill.name, sections.join("; "));
+        }
+        return Ok(());
+    }
+    let (next, failed) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    thread::scope(|scope| {
+        for _ in 0..options.jobs.min(selected.len()) {
+            scope.spawn(|| {
+                while let Some(drill) = selected.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    let start = Instant::now();
+                    match run_one(drill, &options) {
+                        Ok(summary) => println!("ok      {} ({} s): {summary}", drill.name, start.elapsed().as_secs()),
+                        Err(error) => {
+                            println!("FAILED  {} ({} s): {error}", drill.name, start.elapsed().as_secs());
+                            failed.fetch_add(1, Ordering::Relaxed);
+                        }
+                    }
+                }
+            });
+        }
+    });
+    let failed = failed.into_inner();
+    println!("{} passed, {failed} failed", selected.len() - failed);
+    if failed == 0 { Ok(()) } else { Err("some drills failed".to_owned()) }
+}
+
+fn run_one(drill: &Drill, options: &Options) -> Outcome<String> {
+    let site = Rc::new(Site::new(drill, options)?);
+    let mut cluster = Cluster::new(Rc::clone(&site));
+    let outcome = (drill.run)(&mut cluster).and_then(|()| site.manual.check_all_used()).and_then(|()| cluster.finish());
+    drop(cluster);
+    match outcome {
+        Ok(summary) => {
+            std::fs::remove_dir_all(&site.directory)?;
+            Ok(summary)
+        }
+        Err(error) => {
+            let (tail, directory) = (site.transcript_tail(), site.directory.display());
+            Err(format!("{error}\n{tail}\ntranscript.log, the node logs and the data are kept in {directory}").into())
+        }
+    }
+}
+
+/// Fails with `message` unless `condition` holds.
+pub fn ensure(condition: bool, message: impl Into<String>) -> Outcome {
+    if condition { Ok(()) } else { Err(message.into().into()) }
+}

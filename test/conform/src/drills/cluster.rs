@@ -1,0 +1,232 @@
+//! The cluster of a drill: starts and stops its nodes, and runs commands against it.
+//!
+//! Commands and addresses are written as in the manual, where node N listens on `localhost:9092`, `9192`, `9292` and so on.
+
+mod contents;
+mod waiting;
+
+use super::load::Load;
+use super::process::{Process, tail};
+use super::site::Site;
+use super::snapshot::Snapshot;
+use super::{Outcome, ensure, manual};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::rc::Rc;
+use vltava_client::{AdminConfig, Client};
+
+pub const VOTERS: &str = "1@localhost:9092,2@localhost:9192,3@localhost:9292";
+
+/// Enables ACLs and keeps the internal topics small. Valid for Kafka too.
+pub const SETTINGS: &str = "offsets.topic.num.partitions=3
+transaction.state.log.num.partitions=3
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users=User:ANONYMOUS
+";
+
+pub struct Node {
+    /// Starts the node: `vltava serve`, or a command that `exec`s Kafka.
+    pub command: String,
+    pub binary: PathBuf,
+    /// The client port, as the manual writes it.
+    port: u16,
+    process: Option<Process>,
+}
+
+pub struct Cluster {
+    pub nodes: BTreeMap<u16, Node>,
+    /// Lines of `key=value`, passed in the environment to nodes that have no `--config`.
+    pub settings: String,
+    /// The properties file of all clients, once the cluster requires authentication.
+    pub client_config: Option<PathBuf>,
+    /// Whether the cluster supports ACLs, users and quotas.
+    pub has_security: bool,
+    /// Other processes that must run until the drill ends, such as ZooKeeper.
+    pub services: Vec<Process>,
+    load: Load,
+    expected: Snapshot,
+    pub site: Rc<Site>,
+}
+
+impl Cluster {
+    #[must_use]
+    pub fn new(site: Rc<Site>) -> Cluster {
+        Cluster {
+            nodes: BTreeMap::new(),
+            settings: SETTINGS.to_owned(),
+            client_config: None,
+            has_security: true,
+            services: Vec::new(),
+            load: Load::default(),
+            expected: Snapshot::new(),
+            site,
+        }
+    }
+
+    /// The usual starting point: three voters in `data/N`, with a history and under load.
+    pub fn start_three(&mut self) -> Outcome {
+        (1..=3).for_each(|id| self.define(id, &voter_command(id)));
+        self.start_all()?;
+        self.populate()
+    }
+
+    /// Sets the command of a node for its next start, with the binary under test.
+    pub fn define(&mut self, id: u16, command: &str) {
+        let listen = command.split_once("--listen ").and_then(|(_, rest)| rest.split([':', ' ']).nth(1)?.parse().ok());
+        let port = listen.unwrap_or(manual::port(id));
+        let process = self.nodes.remove(&id).and_then(|node| node.process);
+        self.nodes.insert(id, Node { command: command.to_owned(), binary: self.site.binary.clone(), port, process });
+    }
+
+    pub fn node(&mut self, id: u16) -> Outcome<&mut Node> {
+        Ok(self.nodes.get_mut(&id).ok_or_else(|| format!("there is no node {id}"))?)
+    }
+
+    /// Starts a node with a new command. Does not wait for it.
+    pub fn serve(&mut self, id: u16, command: &str) -> Outcome {
+        self.define(id, command);
+        self.start(id)
+    }
+
+    /// Starts a node with its usual command. Does not wait for it.
+    pub fn start(&mut self, id: u16) -> Outcome {
+        ensure(self.node(id)?.process.is_none(), format!("node {id} is already running"))?;
+        let node = &self.nodes[&id];
+        let mut shell = self.shell(&format!("exec {}", node.command), &node.binary, node.port)?;
+        let log = self.site.directory.join(format!("node-{id}-{}.log", node.port));
+        self.node(id)?.process = Some(Process::spawn(&mut shell, log)?);
+        Ok(())
+    }
+
+    /// Starts the nodes that are down and waits until the cluster is healthy.
+    pub fn start_all(&mut self) -> Outcome {
+        let down: Vec<u16> = self.nodes.iter().filter(|(_, node)| node.process.is_none()).map(|(id, _)| *id).collect();
+        down.into_iter().try_for_each(|id| self.start(id))?;
+        self.wait_healthy()
+    }
+
+    /// Sends SIGTERM to the nodes at once and waits for their clean exit.
+    pub fn stop(&mut self, ids: &[u16]) -> Outcome {
+        self.site.note(&format!("stop {ids:?}"));
+        self.check_alive()?;
+        ids.iter().try_for_each(|id| self.process(*id)?.signal("TERM"))?;
+        for id in ids {
+            let status = self.process(*id)?.wait()?;
+            // A JVM reports the signal even after a clean shutdown.
+            ensure(matches!(status.code(), Some(0 | 143)), format!("node {id} stopped with {status}"))?;
+            self.kill(*id)?;
+        }
+        Ok(())
+    }
+
+    pub fn stop_all(&mut self) -> Outcome {
+        self.stop(&self.running())
+    }
+
+    /// `kill -9`.
+    pub fn kill(&mut self, id: u16) -> Outcome {
+        let output = self.process(id)?.output();
+        self.node(id)?.process = None;
+        self.site.note(&format!("node {id} is down"));
+        ensure(!output.contains("panicked at"), format!("node {id} panicked"))
+    }
+
+    /// One step of a rolling restart.
+    pub fn restart(&mut self, id: u16) -> Outcome {
+        self.stop(&[id])?;
+        self.start(id)?;
+        self.wait_healthy()
+    }
+
+    pub fn process(&mut self, id: u16) -> Outcome<&mut Process> {
+        Ok(self.node(id)?.process.as_mut().ok_or_else(|| format!("node {id} is not running"))?)
+    }
+
+    #[must_use]
+    pub fn running(&self) -> Vec<u16> {
+        self.nodes.iter().filter(|(_, node)| node.process.is_some()).map(|(id, _)| *id).collect()
+    }
+
+    fn check_alive(&mut self) -> Outcome {
+        for id in self.running() {
+            let process = self.process(id)?;
+            if let Some(status) = process.status()? {
+                return Err(format!("node {id} exited unexpectedly with {status}:\n{}", tail(&process.output())).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// The command of the manual that contains `fragment`.
+    pub fn documented(&self, fragment: &str) -> Outcome<String> {
+        self.site.manual.find(fragment)
+    }
+
+    /// Runs the command of the manual that contains `fragment`.
+    pub fn step(&self, fragment: &str) -> Outcome<String> {
+        self.run(&self.documented(fragment)?)
+    }
+
+    /// Runs a command that must succeed, and returns its output.
+    pub fn run(&self, line: &str) -> Outcome<String> {
+        let (succeeded, output) = self.attempt(line)?;
+        ensure(succeeded, format!("`{line}` failed:\n{}", tail(&output)))?;
+        Ok(output)
+    }
+
+    /// Runs a command that must fail with `reason` in its output.
+    pub fn refuse(&self, line: &str, reason: &str) -> Outcome {
+        let (succeeded, output) = self.attempt(line)?;
+        ensure(!succeeded && output.contains(reason), format!("`{line}` should have failed with \"{reason}\""))
+    }
+
+    /// Runs a command, and returns whether it succeeded and its output.
+    pub fn attempt(&self, line: &str) -> Outcome<(bool, String)> {
+        let mut process = self.spawn(line)?;
+        let status = process.wait().map_err(|error| format!("`{line}`: {error}"))?;
+        let output = process.output();
+        self.site.note(&output);
+        Ok((status.success(), output))
+    }
+
+    /// Starts a command in the background. Dropping the result kills it.
+    pub fn spawn(&self, line: &str) -> Outcome<Process> {
+        self.site.spawn(&mut self.shell(line, &self.site.binary, manual::port(1))?)
+    }
+
+    /// Redirects the default addresses to this cluster through the environment, so that `line` stays as written.
+    fn shell(&self, line: &str, binary: &Path, port: u16) -> Outcome<Command> {
+        let mut shell = self.site.shell(line, binary)?;
+        if !line.contains("vltava serve") {
+            shell.env("VLTAVA_BOOTSTRAP", self.bootstrap());
+        } else if !line.contains("--config") {
+            for (key, value) in self.settings.lines().filter_map(|setting| setting.split_once('=')) {
+                shell.env(format!("VLTAVA_{}", key.to_uppercase().replace('.', "_")), self.site.localize(value));
+            }
+            if !line.contains("--listen") {
+                shell.env("VLTAVA_LISTENERS", self.site.localize(&format!("PLAINTEXT://localhost:{port}")));
+            }
+        }
+        Ok(shell)
+    }
+
+    fn bootstrap(&self) -> String {
+        let addresses: Vec<_> = self.nodes.values().map(|node| format!("localhost:{}", node.port)).collect();
+        self.site.localize(&if addresses.is_empty() { "localhost:9092".to_owned() } else { addresses.join(",") })
+    }
+
+    /// Sends requests through a new client.
+    pub fn query<T>(&self, requests: impl AsyncFnOnce(&Client) -> Outcome<T>) -> Outcome<T> {
+        let mut options = self.client_config.as_ref().map_or(Ok(Vec::new()), vltava_client::read_properties)?;
+        options.retain(|(key, _)| key != "bootstrap.servers");
+        options.push(("bootstrap.servers".to_owned(), self.bootstrap()));
+        self.site.block_on(async { requests(&Client::new(AdminConfig::from_map(options)?).await?).await })
+    }
+}
+
+/// The command of one of three initial voters.
+#[must_use]
+pub fn voter_command(id: u16) -> String {
+    format!("vltava serve --data-dir data/{id} --node-id {id} --listen :{} --voters {VOTERS}", manual::port(id))
+}

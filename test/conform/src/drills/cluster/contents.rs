@@ -1,0 +1,145 @@
+//! Gives a cluster a history and a load, and verifies that it still has everything that it acknowledged.
+
+use super::Cluster;
+use crate::drills::ledger::Ledger;
+use crate::drills::load::{PARTITIONS, TOPICS, TRANSACTIONAL_ID};
+use crate::drills::snapshot::{self, Snapshot};
+use crate::drills::{Outcome, ensure};
+
+/// What a cluster had acknowledged at some moment, such as that of a backup.
+#[derive(Clone)]
+pub struct Checkpoint(Ledger, Snapshot);
+
+impl Cluster {
+    /// Creates topics, records, offsets, ACLs, a user and a quota, and starts the load on `rivers` and `payments`.
+    pub fn populate(&mut self) -> Outcome {
+        let replicas = self.nodes.len().min(3);
+        for topic in [TOPICS[0], TOPICS[1], "lakes"] {
+            let layout = format!("--partitions {PARTITIONS} --replication-factor {replicas}");
+            let configs = format!("--config min.insync.replicas={} --config segment.bytes=1048576", replicas.min(2));
+            self.admin(&format!("vltava topic create {topic} {layout} {configs}"))?;
+        }
+        self.wait_healthy()?;
+        self.admin("seq -f %01000g 1500 | vltava produce lakes --partition 0")?;
+        self.admin("seq 100 | vltava produce lakes --partition 1 --key k --header h=v --compression zstd")?;
+        self.admin("vltava topic delete-records lakes:0 --before 100")?;
+        self.admin("vltava group reset-offsets archivers --to lakes:0=700 --to lakes:1=7 --execute")?;
+        self.progress()?;
+        self.accept_changes(&[""])?;
+        self.change_metadata()
+    }
+
+    /// Runs a command that is not part of the procedure, with the clients' credentials and a generous timeout.
+    pub fn admin(&self, line: &str) -> Outcome<String> {
+        let config = self.client_config.as_ref().map(|path| format!(" --command-config '{}'", path.display()));
+        self.run(&format!("{line} --timeout 120{}", config.unwrap_or_default()))
+    }
+
+    /// Proves that the controller works, with changes that must survive from now on.
+    pub fn change_metadata(&mut self) -> Outcome {
+        let name = format!("tenant-{:03}", self.expected.len());
+        if self.has_security {
+            self.admin(&format!("echo secret | vltava user add {name} --password-file - --mechanism SCRAM-SHA-512"))?;
+            self.admin(&format!("vltava acl allow {name} --consume lakes"))?;
+            self.admin(&format!("vltava quota set --user {name} --produce 10MB"))?;
+        } else {
+            let replicas = self.running().len().min(3);
+            self.admin(&format!("vltava topic create {name} --partitions 1 --replication-factor {replicas}"))?;
+        }
+        self.expected = self.wait("the metadata change", |cluster| {
+            let actual = cluster.snapshot()?;
+            snapshot::compare(&cluster.expected, &actual, &[&name])?;
+            let added = actual.len() - cluster.expected.len();
+            ensure(added == if cluster.has_security { 3 } else { 1 }, format!("{added} entries were added"))?;
+            Ok(actual)
+        })?;
+        Ok(())
+    }
+
+    /// Accepts deliberate changes to the topics, users and so on with these names. Everything else must be unchanged.
+    pub fn accept_changes(&mut self, names: &[&str]) -> Outcome {
+        let mut previous = Snapshot::new();
+        self.expected = self.wait("a stable snapshot", |cluster| {
+            let actual = cluster.snapshot()?;
+            snapshot::compare(&cluster.expected, &actual, names)?;
+            snapshot::compare(&std::mem::replace(&mut previous, actual.clone()), &actual, &[])?;
+            Ok(actual)
+        })?;
+        Ok(())
+    }
+
+    fn snapshot(&self) -> Outcome<Snapshot> {
+        self.query(async |client| snapshot::take(client, self.has_security).await)
+    }
+
+    /// Starts the load if it is stopped, and waits for new acknowledgements from every partition and both coordinators.
+    pub fn progress(&mut self) -> Outcome {
+        if !self.load.is_running() {
+            let client = self.wait("a connection", |cluster| cluster.query(async |client| Ok(client.clone())))?;
+            self.load.start(&client, &self.site.runtime);
+        }
+        let before = self.load.ledger().rounds;
+        self.wait("acknowledgements", |cluster| {
+            let ledger = cluster.load.ledger();
+            // The first round may have started earlier.
+            let done: Vec<bool> = ledger.rounds.iter().zip(before).map(|(now, before)| *now >= before + 2).collect();
+            let state = format!("records, transactions, commits: {done:?}; last error: {:?}", ledger.errors.last());
+            ensure(!done.contains(&false), state)
+        })
+    }
+
+    pub fn stop_load(&mut self) {
+        self.load.stop(&self.site.runtime);
+    }
+
+    /// Fails if any error has reached the application.
+    pub fn check_no_client_errors(&self) -> Outcome {
+        let errors = &self.load.ledger().errors;
+        ensure(errors.is_empty(), format!("clients saw errors: {errors:?}"))
+    }
+
+    #[must_use]
+    pub fn checkpoint(&self) -> Checkpoint {
+        Checkpoint(self.load.ledger().clone(), self.expected.clone())
+    }
+
+    /// Stops the load and expects the contents of `checkpoint` from now on.
+    pub fn rewind(&mut self, checkpoint: &Checkpoint) {
+        self.stop_load();
+        Checkpoint(*self.load.ledger(), self.expected) = checkpoint.clone();
+    }
+
+    /// Stops the load, compares records, offsets, configurations, ACLs, users and quotas, and restarts the load.
+    pub fn verify(&mut self) -> Outcome {
+        self.stop_load();
+        let ledger = self.load.ledger().clone();
+        self.wait("the expected contents", |cluster| {
+            cluster.query(async |client| {
+                client.fence_producer(TRANSACTIONAL_ID).await?;
+                snapshot::check_load(client, &ledger).await?;
+                snapshot::check_followers(client, &cluster.running()).await
+            })?;
+            snapshot::compare(&cluster.expected, &cluster.snapshot()?, &[])
+        })?;
+        self.progress()
+    }
+
+    /// The end of every drill: a full restart, the loss of the active controller, and a comparison. Returns a summary.
+    pub fn finish(&mut self) -> Outcome<String> {
+        self.site.note("final check");
+        self.wait_healthy()?;
+        self.verify()?;
+        self.stop_all()?;
+        self.start_all()?;
+        self.progress()?;
+        let controller = self.controller()?;
+        self.kill(controller)?;
+        self.progress()?;
+        self.change_metadata()?;
+        let records = self.load.ledger().acknowledged().count();
+        self.verify()?;
+        self.stop_load();
+        self.running().into_iter().try_for_each(|id| self.kill(id))?;
+        Ok(format!("{records} acknowledged records and {} other entries verified", self.expected.len()))
+    }
+}

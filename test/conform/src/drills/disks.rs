@@ -1,0 +1,196 @@
+//! Drills for lost, failed, damaged and full disks, and for moving replicas between disks.
+
+use super::cluster::{Cluster, voter_command};
+use super::manual::swap_nodes;
+use super::{Drill, Outcome, ensure};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+
+const PAGE: &str = "operations.md";
+
+pub const DRILLS: &[Drill] = &[
+    Drill {
+        name: "replace-disks",
+        covers: &[(PAGE, "Replace a node or its first disk")],
+        is_quick: true,
+        run: replace,
+    },
+    Drill { name: "second-disk", covers: &[(PAGE, "Replace an additional disk")], is_quick: false, run: second_disk },
+    Drill { name: "damaged-replica", covers: &[(PAGE, "Repair a damaged replica")], is_quick: false, run: damaged },
+    Drill { name: "full-disk", covers: &[(PAGE, "Free a full disk")], is_quick: false, run: full },
+    Drill { name: "move-disks", covers: &[(PAGE, "Move replicas between disks")], is_quick: false, run: move_replicas },
+];
+
+/// Replaces every disk in turn, so that no original copy of anything is left.
+fn replace(cluster: &mut Cluster) -> Outcome {
+    cluster.start_three()?;
+    for (round, id) in [3, 2, 1, 3].into_iter().enumerate() {
+        let command = swap_nodes(&cluster.documented("vltava serve")?, [3, id]);
+        cluster.kill(id)?;
+        cluster.run(&format!("rm -r data/{id}"))?;
+        cluster.progress()?;
+        match round {
+            // Interruption: the replacement crashes while it catches up.
+            1 => {
+                cluster.serve(id, &command)?;
+                cluster.wait_path(&format!("data/{id}/lakes-0"))?;
+                cluster.kill(id)?;
+                cluster.start(id)?;
+            }
+            // Mistake: the service manager starts the node with its original --voters.
+            2 => cluster.start(id)?,
+            _ => cluster.serve(id, &command)?,
+        }
+        // The next disk fails as soon as the documented check passes.
+        for other in [id, 1, 2, 3] {
+            cluster.wait_output(&swap_nodes(&cluster.documented("/health")?, [3, other]), "healthy")?;
+        }
+        cluster.step("cluster describe")?;
+    }
+    cluster.wait_voters(&[1, 2, 3])
+}
+
+fn start_with_two_disks(cluster: &mut Cluster) -> Outcome {
+    (1..=3).for_each(|id| cluster.define(id, &voter_command(id).replace("data/3", "data/3,disk2/3")));
+    cluster.start_all()?;
+    cluster.populate()
+}
+
+fn second_disk(cluster: &mut Cluster) -> Outcome {
+    start_with_two_disks(cluster)?;
+    let command = cluster.documented("vltava serve")?;
+    for is_interrupted in [false, true] {
+        cluster.admin("vltava broker move-replicas 3 rivers lakes:0 --to \"$PWD/disk2/3\"")?;
+        cluster.wait_path("disk2/3/rivers-0")?;
+        cluster.wait_path("disk2/3/lakes-0")?;
+        // With a file in place of the mount point, every path on the disk fails, even for root.
+        cluster.run("mv disk2 failed && touch disk2")?;
+        cluster.wait_unhealthy(3, "failed_directory")?;
+        cluster.progress()?;
+        cluster.attempt(&cluster.documented("log-dirs")?)?;
+        cluster.stop(&[3])?;
+
+        // Mistake: the node is restarted before the disk is replaced.
+        cluster.serve(3, &command)?;
+        cluster.wait_unhealthy(3, "failed_directory")?;
+        cluster.progress()?;
+        cluster.stop(&[3])?;
+
+        cluster.run("rm -r disk2 failed && mkdir -p disk2/3")?;
+        cluster.start(3)?;
+        if is_interrupted {
+            cluster.wait_path("disk2/3/meta.properties")?;
+            cluster.kill(3)?;
+            cluster.start(3)?;
+        }
+        cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
+        cluster.wait_healthy()?;
+        cluster.verify()?;
+    }
+    Ok(())
+}
+
+fn damaged(cluster: &mut Cluster) -> Outcome {
+    cluster.start_three()?;
+    for is_interrupted in [false, true] {
+        cluster.stop(&[3])?;
+        // A bad block takes the first batch header and the index of a closed segment.
+        let segment = cluster.run("ls data/3/lakes-0/*.log")?;
+        let segment = cluster.site.directory.join(segment.lines().next().ok_or("the replica has no segment")?);
+        File::options().write(true).open(&segment)?.write_all_at(&[0xff; 512], 0)?;
+        std::fs::remove_file(segment.with_extension("index"))?;
+        // Mistake: the second start is an attempt to fix it by restarting.
+        for _ in 0..2 {
+            cluster.start(3)?;
+            cluster.wait_unhealthy(3, "offline_replicas")?;
+            cluster.progress()?;
+            cluster.step("topic describe")?;
+            cluster.stop(&[3])?;
+        }
+        cluster.step("mv ")?;
+        cluster.start(3)?;
+        if is_interrupted {
+            cluster.wait_path("data/3/lakes-0")?;
+            cluster.kill(3)?;
+            cluster.start(3)?;
+        }
+        cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
+        cluster.wait_healthy()?;
+        cluster.run("cmp <(cat data/3/lakes-0/*.log) <(cat data/1/lakes-0/*.log)")?;
+        cluster.step("rm -r")?;
+    }
+    // Mistake: the directory of a healthy replica under load is removed, and the other nodes restart soon after.
+    cluster.stop(&[3])?;
+    cluster.run("rm -r data/3/rivers-0")?;
+    cluster.start_all()
+}
+
+/// Node 3 runs on a small tmpfs in a mount namespace of its own.
+fn full(cluster: &mut Cluster) -> Outcome {
+    let namespace = "unshare --map-root-user --mount";
+    cluster.run(&format!("mkdir -p data/3 && {namespace} true"))?;
+    let mount = "mount -t tmpfs -o size=96m tmpfs data/3 && touch mounted && exec sleep 3600";
+    let holder = cluster.spawn(&format!("exec {namespace} sh -c '{mount}'"))?;
+    let enter = format!("nsenter --target {} --user --mount --preserve-credentials --wd", holder.id());
+    cluster.services.push(holder);
+    cluster.wait_path("mounted")?;
+    cluster.settings += "log.segment.delete.delay.ms=1000\nlog.retention.check.interval.ms=1000\n";
+    (1..=2).for_each(|id| cluster.define(id, &voter_command(id)));
+    cluster.define(3, &format!("{enter} {}", voter_command(3)));
+    cluster.start_all()?;
+    cluster.populate()?;
+
+    for restarts in [false, true] {
+        cluster.admin("vltava topic create events --replication-factor 3 --config segment.bytes=1048576")?;
+        cluster.wait_healthy()?;
+        cluster.admin("seq -f %020000g 1010 | vltava produce events")?;
+        cluster.refuse(&format!("LC_ALL=C {enter} dd if=/dev/zero of=data/3/filler bs=1M count=96"), "No space")?;
+        cluster.wait_unhealthy(3, "refused_writes")?;
+        cluster.progress()?;
+        if restarts {
+            // Mistake and interruption: the node is killed and restarted while its disk is still full.
+            cluster.kill(3)?;
+            cluster.start(3)?;
+            cluster.wait("the node to listen", |cluster| cluster.health(3))?;
+            cluster.progress()?;
+        }
+        cluster.wait_output(&cluster.documented("log-dirs")?, "events")?;
+        cluster.step("delete-records")?;
+        cluster.step("retention.ms")?;
+        cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
+        cluster.wait_healthy()?;
+        let left = cluster.admin("vltava consume events --from-beginning --exit-at-end --format %o")?;
+        ensure(left.lines().count() == 10, "the records from offset 1000 on should be left")?;
+        cluster.run(&format!("{enter} rm data/3/filler"))?;
+        cluster.admin("vltava topic delete events")?;
+        cluster.verify()?;
+    }
+    Ok(())
+}
+
+fn move_replicas(cluster: &mut Cluster) -> Outcome {
+    start_with_two_disks(cluster)?;
+    let command = cluster.documented("move-replicas")?;
+    // Mistake: the target is not a log directory of the broker.
+    cluster.refuse(&command.replace("disk2", "disk7"), "disk7")?;
+    for (from, to, is_interrupted) in [("data", "disk2", false), ("disk2", "data", true), ("data", "disk2", true)] {
+        let command = command.replace("disk2", to);
+        if is_interrupted {
+            // The throttle keeps the copy in progress until the node is killed.
+            let throttle = "replica.alter.log.dirs.io.max.bytes.per.second";
+            cluster.admin(&format!("vltava config alter --broker 3 {throttle}=1"))?;
+            cluster.run(&command)?;
+            cluster.wait_output(&format!("ls {to}/3"), "-future")?;
+            cluster.kill(3)?;
+            cluster.start_all()?;
+            cluster.admin(&format!("vltava config delete --broker 3 {throttle}"))?;
+        }
+        cluster.run(&command)?;
+        cluster.run(&command)?;
+        let moved = format!("ls -d {to}/3/rivers-{{0,1,2}} && ! ls -d {from}/3/rivers-? && ! ls -d */3/*-future");
+        cluster.wait("the move", |cluster| cluster.run(&moved))?;
+        cluster.step("log-dirs")?;
+        cluster.progress()?;
+    }
+    Ok(())
+}

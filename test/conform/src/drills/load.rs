@@ -1,0 +1,158 @@
+//! The load of a drill: an idempotent producer, a transactional producer that aborts every other transaction, and offset commits.
+
+use super::Outcome;
+use super::ledger::{Ledger, Position, Status};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::task::JoinSet;
+use vltava_client::{Client, Offset, PartitionIndex, Producer, ProducerOptions, ProducerRecord};
+
+pub const TOPICS: [&str; 2] = ["rivers", "payments"];
+pub const PARTITIONS: i32 = 3;
+pub const GROUP: &str = "readers";
+pub const TRANSACTIONAL_ID: &str = "payer";
+const PAUSE: Duration = Duration::from_millis(150);
+
+#[derive(Default)]
+pub struct Load {
+    ledger: SharedLedger,
+    tasks: JoinSet<()>,
+}
+
+impl Load {
+    pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock()
+    }
+
+    pub fn is_running(&self) -> bool {
+        !self.tasks.is_empty()
+    }
+
+    pub fn start(&mut self, client: &Client, runtime: &Handle) {
+        for role in [Role::Produce, Role::Transact, Role::Commit] {
+            let worker = Worker { client: client.clone(), ledger: self.ledger.clone(), role };
+            self.tasks.spawn_on(worker.run(), runtime);
+        }
+    }
+
+    /// Drops the clients as a crash would, possibly inside a transaction.
+    pub fn stop(&mut self, runtime: &Handle) {
+        runtime.block_on(self.tasks.shutdown());
+    }
+}
+
+#[derive(Clone, Default)]
+struct SharedLedger(Arc<Mutex<Ledger>>);
+
+impl SharedLedger {
+    fn lock(&self) -> MutexGuard<'_, Ledger> {
+        self.0.lock().expect("no holder of the ledger panics")
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Role {
+    Produce,
+    Transact,
+    Commit,
+}
+
+struct Worker {
+    client: Client,
+    ledger: SharedLedger,
+    role: Role,
+}
+
+impl Worker {
+    async fn run(self) {
+        loop {
+            let outcome = match self.role {
+                Role::Produce => self.produce().await,
+                Role::Transact => self.transact().await,
+                Role::Commit => self.commit().await,
+            };
+            if let Err(error) = outcome {
+                self.ledger.lock().errors.push(format!("{:?}: {error}", self.role));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn produce(&self) -> Outcome {
+        let producer = self.client.producer(ProducerOptions::default());
+        loop {
+            self.send(&producer, TOPICS[0], false).await?;
+            self.end_round().await;
+        }
+    }
+
+    async fn transact(&self) -> Outcome {
+        let options = ProducerOptions { transactional_id: Some(TRANSACTIONAL_ID.into()), ..ProducerOptions::default() };
+        let producer = self.client.producer(options);
+        producer.init_transactions().await?;
+        loop {
+            producer.begin_transaction()?;
+            self.send(&producer, TOPICS[1], true).await?;
+            tokio::time::sleep(PAUSE).await;
+            producer.abort_transaction().await?;
+
+            producer.begin_transaction()?;
+            let stored = self.send(&producer, TOPICS[1], true).await?;
+            for (number, _) in &stored {
+                self.ledger.lock().records[*number] = Status::Unknown;
+            }
+            producer.commit_transaction().await?;
+            for (number, position) in stored {
+                self.ledger.lock().records[number] = Status::Acknowledged(position);
+            }
+            self.end_round().await;
+        }
+    }
+
+    async fn commit(&self) -> Outcome {
+        loop {
+            self.ledger.lock().offset_sent += 1;
+            let offset = self.ledger.lock().offset_sent;
+            let offsets = BTreeMap::from([((TOPICS[0].into(), PartitionIndex(0)), Offset(offset))]);
+            self.client.alter_offsets(GROUP, offsets).await?;
+            self.ledger.lock().offset_acknowledged = offset;
+            self.end_round().await;
+        }
+    }
+
+    /// Sends one record to each partition and waits for the responses.
+    async fn send(&self, producer: &Producer, topic: &str, in_transaction: bool) -> Outcome<Vec<(usize, Position)>> {
+        let mut pending = Vec::new();
+        for partition in 0..PARTITIONS {
+            let number = {
+                let mut ledger = self.ledger.lock();
+                ledger.records.push(if in_transaction { Status::Uncommitted } else { Status::Unknown });
+                ledger.records.len() - 1
+            };
+            let record = ProducerRecord {
+                topic: topic.into(),
+                partition: Some(PartitionIndex(partition)),
+                value: Some(format!("{number:0200}").into()),
+                ..ProducerRecord::default()
+            };
+            pending.push((number, partition, producer.send(record).await?));
+        }
+        let mut stored = Vec::new();
+        for (number, partition, response) in pending {
+            let offset = response.await?.offset.ok_or("an acknowledgement has no offset")?;
+            let position = (topic.to_owned(), partition, offset.0);
+            if !in_transaction {
+                self.ledger.lock().records[number] = Status::Acknowledged(position.clone());
+            }
+            stored.push((number, position));
+        }
+        Ok(stored)
+    }
+
+    async fn end_round(&self) {
+        self.ledger.lock().rounds[self.role as usize] += 1;
+        tokio::time::sleep(PAUSE).await;
+    }
+}

@@ -1,0 +1,142 @@
+//! Extracts commands from the manual and tracks which of them a drill has used.
+
+use super::{Outcome, ensure};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+/// The text between one heading and the next, of any level.
+#[derive(Debug, Default)]
+pub struct Section {
+    pub heading: String,
+    /// The lines of shell code blocks.
+    pub commands: Vec<String>,
+    /// Inline code, and the lines of other code blocks.
+    pub snippets: Vec<String>,
+    pub has_steps: bool,
+}
+
+fn directory() -> PathBuf {
+    crate::home().join("../../docs")
+}
+
+pub fn sections(page: &str) -> Outcome<Vec<Section>> {
+    let text = std::fs::read_to_string(directory().join(page)).map_err(|error| format!("docs/{page}: {error}"))?;
+    Ok(parse(&text))
+}
+
+fn parse(text: &str) -> Vec<Section> {
+    let (mut sections, mut section, mut language) = (Vec::new(), Section::default(), None);
+    for line in text.replace("\\\n", "").lines().map(str::trim).filter(|line| !line.is_empty()) {
+        match (line.strip_prefix("```"), language) {
+            (Some(_), Some(_)) => language = None,
+            (Some(opened), None) => language = Some(opened),
+            (None, Some(_)) if line.starts_with('#') => {}
+            (None, Some("" | "sh")) if !is_setting(line) => section.commands.push(line.to_owned()),
+            (None, Some(_)) => section.snippets.push(line.to_owned()),
+            (None, None) if line.starts_with('#') => {
+                let heading = line.trim_start_matches(['#', ' ']).to_owned();
+                sections.push(std::mem::replace(&mut section, Section { heading, ..Section::default() }));
+            }
+            (None, None) => {
+                section.has_steps |= line.starts_with("1. ") || line.starts_with("| Step |");
+                section.snippets.extend(line.split('`').skip(1).step_by(2).map(str::to_owned));
+            }
+        }
+    }
+    sections.push(section);
+    sections
+}
+
+fn is_setting(line: &str) -> bool {
+    line.split_once('=').is_some_and(|(name, _)| name.contains('.') && !name.contains(' '))
+}
+
+/// The sections that one drill covers.
+pub struct Manual {
+    sections: Vec<Section>,
+    used: RefCell<BTreeSet<String>>,
+}
+
+impl Manual {
+    pub fn open(covers: &[(&str, &str)]) -> Outcome<Manual> {
+        let mut covered = Vec::new();
+        for (page, heading) in covers {
+            let section = sections(page)?.into_iter().find(|section| section.heading == *heading);
+            covered.push(section.ok_or_else(|| format!("docs/{page} has no section \"{heading}\""))?);
+        }
+        Ok(Manual { sections: covered, used: RefCell::default() })
+    }
+
+    /// The first command that contains `fragment`, or else the first such snippet. A final `$` matches the end.
+    pub fn find(&self, fragment: &str) -> Outcome<String> {
+        let snippets = self.sections.iter().flat_map(|section| &section.snippets);
+        let found = self.commands().chain(snippets).find(|command| format!("{command}$").contains(fragment));
+        let found = found.ok_or_else(|| format!("the procedure has no command that contains `{fragment}`"))?;
+        self.used.borrow_mut().insert(found.clone());
+        Ok(found.clone())
+    }
+
+    pub fn check_all_used(&self) -> Outcome {
+        let unused: Vec<_> = self.commands().filter(|command| !self.used.borrow().contains(*command)).collect();
+        ensure(unused.is_empty(), format!("the drill skipped commands of the manual: {unused:?}"))
+    }
+
+    fn commands(&self) -> impl Iterator<Item = &String> {
+        self.sections.iter().flat_map(|section| &section.commands)
+    }
+}
+
+/// The port of a node in the manual's examples.
+#[must_use]
+pub fn port(node: u16) -> u16 {
+    8992 + 100 * node
+}
+
+/// Applies a command that is written for one node to another, by exchanging their ids, directories and ports.
+#[must_use]
+pub fn swap_nodes(command: &str, [one, other]: [u16; 2]) -> String {
+    let pairs = [(one, other), (port(one), port(other)), (port(one) + 10_000, port(other) + 10_000)];
+    map_numbers(command, |before, number| {
+        let mut pairs = pairs.iter().flat_map(|(one, other)| [(*one, *other), (*other, *one)]);
+        pairs.find(|(from, _)| *from == number && before.ends_with([' ', '/', ':'])).map(|(_, to)| to)
+    })
+}
+
+/// Replaces the numbers for which `replace`, given the preceding text, returns another.
+pub fn map_numbers(text: &str, replace: impl Fn(&str, u16) -> Option<u16>) -> String {
+    let (mut mapped, mut rest) = (String::new(), text);
+    while let Some(start) = rest.find(|letter: char| letter.is_ascii_digit()) {
+        let (before, tail) = rest.split_at(start);
+        let (digits, after) = tail.split_at(tail.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(tail.len()));
+        mapped += before;
+        let replacement = digits.parse().ok().and_then(|number| replace(&mapped, number));
+        mapped += &replacement.map_or_else(|| digits.to_owned(), |number| number.to_string());
+        rest = after;
+    }
+    mapped + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_that_is_added_or_removed_fails_the_drill() {
+        let page =
+            "## Grow\n1. Run `vltava doctor`.\n   ```\n   # both\n   vltava a --apply\n   vltava a\n   a.b=c\n   ```\n";
+        let manual = Manual { sections: parse(page), used: RefCell::default() };
+        assert_eq!(manual.find("doctor").expect("it is inline"), "vltava doctor");
+        assert_eq!(manual.find("a$").expect("it is in the block"), "vltava a");
+        assert!(manual.find("vltava b").is_err());
+        assert!(manual.check_all_used().is_err());
+        manual.find("--apply").expect("it is in the block");
+        manual.check_all_used().expect("both commands are used");
+    }
+
+    #[test]
+    fn nodes_are_swapped() {
+        let swapped = swap_nodes("serve --data-dir disk1/3 --node-id 3 --listen :9292 --join localhost:9092", [3, 1]);
+        assert_eq!(swapped, "serve --data-dir disk1/1 --node-id 1 --listen :9092 --join localhost:9292");
+    }
+}

@@ -1,0 +1,63 @@
+//! The command line of the drills.
+
+use super::Drill;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+pub const USAGE: &str = "usage: cargo xtask drills [NAME...] [OPTIONS]
+
+  NAME                   run only the drills whose names start with this
+  --list                 list the drills and the sections of the manual that they cover
+  --quick                run only the selection that is part of `cargo xtask test`
+  --jobs N               drills to run at a time (2)
+  --bin PATH             the binary to test
+  --release COMMIT=PATH  the binary of an earlier release, instead of building it from git history; may be repeated
+  --kafka CLASSPATH      the jars of Kafka 4, instead of those in target/foreign
+  --kafka3 CLASSPATH     the jars of Kafka 3.9 and its ZooKeeper";
+
+#[derive(Clone, Default)]
+pub struct Options {
+    pub names: Vec<String>,
+    pub list: bool,
+    pub quick: bool,
+    pub jobs: usize,
+    pub binary: Option<PathBuf>,
+    pub releases: BTreeMap<String, PathBuf>,
+    pub kafka: Option<String>,
+    pub kafka3: Option<String>,
+}
+
+impl Options {
+    pub fn parse(arguments: &[String]) -> Result<Options, String> {
+        let mut options = Options { jobs: 2, ..Options::default() };
+        let existing = |path: &str| std::fs::canonicalize(path).map_err(|error| format!("{path}: {error}"));
+        let mut arguments = arguments.iter();
+        while let Some(argument) = arguments.next() {
+            let mut value = || arguments.next().ok_or_else(|| format!("{argument} needs a value\n{USAGE}"));
+            match argument.as_str() {
+                "--list" => options.list = true,
+                "--quick" => options.quick = true,
+                "--jobs" => {
+                    let jobs = value()?.parse().ok().filter(|jobs| (1..=16).contains(jobs));
+                    options.jobs = jobs.ok_or("--jobs takes 1 to 16")?;
+                }
+                "--bin" => options.binary = Some(existing(value()?)?),
+                "--release" => {
+                    let (commit, path) = value()?.split_once('=').ok_or("--release takes COMMIT=PATH")?;
+                    options.releases.insert(commit.to_owned(), existing(path)?);
+                }
+                "--kafka" => options.kafka = Some(value()?.clone()),
+                "--kafka3" => options.kafka3 = Some(value()?.clone()),
+                unknown if unknown.starts_with('-') => return Err(format!("unknown option {unknown}\n{USAGE}")),
+                name => options.names.push(name.to_owned()),
+            }
+        }
+        Ok(options)
+    }
+
+    #[must_use]
+    pub fn selects(&self, drill: &Drill) -> bool {
+        let is_named = self.names.is_empty() || self.names.iter().any(|name| drill.name.starts_with(name));
+        is_named && (drill.is_quick || !self.quick)
+    }
+}

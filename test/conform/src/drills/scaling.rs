@@ -1,0 +1,168 @@
+//! Drills for adding and removing nodes and replicas.
+
+use super::cluster::Cluster;
+use super::manual::{port, swap_nodes};
+use super::{Drill, Outcome, ensure};
+
+const PAGE: &str = "operations.md";
+
+pub const DRILLS: &[Drill] = &[
+    Drill { name: "grow", covers: &[(PAGE, "Grow a cluster")], is_quick: true, run: grow },
+    Drill {
+        name: "replication-factor",
+        covers: &[(PAGE, "Change the replication factor")],
+        is_quick: false,
+        run: replication_factor,
+    },
+    Drill { name: "move-brokers", covers: &[(PAGE, "Move replicas between brokers")], is_quick: false, run: reassign },
+    Drill { name: "shrink", covers: &[(PAGE, "Remove a node")], is_quick: false, run: shrink },
+];
+
+fn grow(cluster: &mut Cluster) -> Outcome {
+    cluster.serve(1, &cluster.documented("data/1")?)?;
+    cluster.wait_healthy()?;
+    cluster.populate()?;
+    let raise = cluster.documented("set-replication-factor")?;
+    // Mistake: more replicas than brokers.
+    cluster.refuse(&raise, "broker")?;
+
+    // Interruption: both nodes crash before the third has joined.
+    cluster.serve(2, &cluster.documented("data/2")?)?;
+    cluster.wait_healthy()?;
+    cluster.kill(1)?;
+    cluster.kill(2)?;
+    cluster.start_all()?;
+
+    cluster.serve(3, &cluster.documented("data/3")?)?;
+    cluster.wait_healthy()?;
+    for _ in 0..2 {
+        for topic in ["rivers", "payments", "lakes"] {
+            cluster.run(&raise.replace("rivers", topic))?;
+            cluster.run(&cluster.documented("min.insync.replicas")?.replace("rivers", topic))?;
+        }
+        cluster.step("cluster balance")?;
+    }
+    cluster.accept_changes(&["min.insync.replicas"])?;
+    wait_replicas(cluster, "__consumer_offsets", 3)?;
+    wait_replicas(cluster, "__transaction_state", 3)?;
+    cluster.wait_voters(&[1, 2, 3])?;
+    cluster.step("cluster describe")?;
+    cluster.wait("a clean report", |cluster| cluster.step("doctor")).map(drop)
+}
+
+fn replication_factor(cluster: &mut Cluster) -> Outcome {
+    cluster.start_three()?;
+    let raise = cluster.documented("50MB/s")?;
+    let set = |topic: &str, factor: usize| raise.replace("rivers 3", &format!("{topic} {factor}"));
+    // Mistakes: more replicas than brokers, and a misspelled topic.
+    cluster.refuse(&set("rivers", 4), "broker")?;
+    cluster.refuse(&set("rivres", 3), "rivres")?;
+    for topic in ["rivers", "__consumer_offsets", "lakes"] {
+        cluster.run(&set(topic, 2))?;
+        wait_replicas(cluster, topic, 2)?;
+        cluster.progress()?;
+        cluster.step("--dry-run")?;
+        wait_replicas(cluster, topic, 2)?;
+        if topic == "lakes" {
+            interrupt_reassignment(cluster, &set(topic, 3))?;
+        }
+        cluster.run(&set(topic, 3))?;
+        cluster.run(&set(topic, 3))?;
+        wait_replicas(cluster, topic, 3)?;
+        cluster.step("topic describe")?;
+    }
+    Ok(())
+}
+
+fn reassign(cluster: &mut Cluster) -> Outcome {
+    cluster.start_three()?;
+    let (plan, execute) = (cluster.documented("> plan.json")?, cluster.documented("--execute")?);
+    // Mistake: the plan names a broker that has not joined yet.
+    cluster.run(&plan)?;
+    cluster.refuse(&execute, "4")?;
+    join(cluster, 4)?;
+    for (replicas, from, to) in [("[1,2,4]", 3, 4), ("[1,2,3]", 4, 3)] {
+        cluster.run(&plan.replace("[1,2,4]", replicas))?;
+        if from == 4 {
+            // Interruption: the source is down, and the target crashes as the move starts.
+            cluster.kill(from)?;
+            cluster.progress()?;
+            cluster.run(&execute)?;
+            cluster.kill(to)?;
+            cluster.start(to)?;
+        } else {
+            cluster.run(&execute)?;
+        }
+        cluster.wait_output(&cluster.documented("--verify")?, "is completed")?;
+        cluster.run(&execute)?;
+        cluster.start_all()?;
+        let moved = format!("test -d data/{to}/rivers-0 && test ! -e data/{from}/rivers-0");
+        cluster.wait("the old replica to be removed", |cluster| cluster.run(&moved))?;
+    }
+    cluster.step("cluster balance").map(drop)
+}
+
+/// Removes two voters from a cluster of five nodes.
+fn shrink(cluster: &mut Cluster) -> Outcome {
+    cluster.start_three()?;
+    // Mistake: no broker is left to take the replicas.
+    cluster.refuse(&cluster.documented("drain")?, "--allow-fewer-replicas")?;
+    for (id, successor, voters) in [(3, 4, [1, 2, 4]), (2, 5, [1, 4, 5])] {
+        join(cluster, successor)?;
+        let drain = swap_nodes(&cluster.documented("drain")?, [3, id]);
+        let unregister = swap_nodes(&cluster.documented("unregister")?, [3, id]);
+        // Mistakes: unregistering a broker that is running, or that still has replicas.
+        cluster.refuse(&unregister, "stop it first")?;
+        if id == 2 {
+            cluster.stop(&[id])?;
+            cluster.wait("the refusal", |cluster| cluster.refuse(&unregister, "still has"))?;
+            cluster.start_all()?;
+            interrupt_reassignment(cluster, &drain)?;
+        }
+        cluster.run(&drain)?;
+        cluster.run(&drain)?;
+        cluster.run(&swap_nodes(&cluster.documented("add-voter")?, [4, successor]))?;
+        cluster.run(&swap_nodes(&cluster.documented("remove-voter")?, [3, id]))?;
+        cluster.stop(&[id])?;
+        cluster.nodes.remove(&id);
+        cluster.wait_output(&cluster.documented("broker list")?, "fenced")?;
+        cluster.wait("the broker to be unregistered", |cluster| cluster.run(&unregister))?;
+        cluster.wait_voters(&voters)?;
+        cluster.wait_healthy()?;
+        cluster.step("cluster describe")?;
+        cluster.progress()?;
+    }
+    Ok(())
+}
+
+fn join(cluster: &mut Cluster, id: u16) -> Outcome {
+    let listen = port(id);
+    cluster.serve(
+        id,
+        &format!("vltava serve --data-dir data/{id} --node-id {id} --listen :{listen} --join localhost:9092"),
+    )?;
+    cluster.wait_healthy()
+}
+
+/// Runs a command with a low throttle, then kills it and the controller while replicas are being copied.
+fn interrupt_reassignment(cluster: &mut Cluster, command: &str) -> Outcome {
+    let process = cluster.spawn(&format!("exec {}", command.replace("50MB/s", "50KB/s")))?;
+    cluster.wait("a reassignment", |cluster| {
+        ensure(!cluster.query(async |client| Ok(client.reassignments().await?))?.is_empty(), process.output())
+    })?;
+    drop(process);
+    let controller = cluster.controller()?;
+    cluster.kill(controller)?;
+    cluster.start(controller)?;
+    cluster.wait_log(controller, "vltava is ready")?;
+    cluster.progress()
+}
+
+fn wait_replicas(cluster: &mut Cluster, topic: &str, count: usize) -> Outcome {
+    cluster.wait(&format!("{count} replicas of {topic}"), |cluster| {
+        let partitions = cluster.query(async |client| Ok(client.topic(topic).await?.partitions))?;
+        let other =
+            partitions.iter().find(|partition| (partition.replicas.len(), partition.isr.len()) != (count, count));
+        ensure(other.is_none(), format!("{other:?}"))
+    })
+}

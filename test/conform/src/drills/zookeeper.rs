@@ -1,0 +1,5 @@
+//! Drills for clusters that keep their metadata in ZooKeeper.
+
+use super::Drill;
+
+pub const DRILLS: &[Drill] = &[];
