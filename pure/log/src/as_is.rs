@@ -69,7 +69,8 @@ impl<D: Disk> Log<D> {
                 let why = format!("its leader epoch {} is older than {epoch} before it", header.leader_epoch);
                 return Err(corrupt(&why, header.base_offset));
             }
-            if header.next_offset().minus(next) > RELATIVE_MAX {
+            // The checksum does not cover the base offset, and only compaction explains a jump this far.
+            if header.next_offset().minus(next) > RELATIVE_MAX && !self.config.cleanup.compact {
                 return Err(corrupt(&format!("it is too far from {next}, where the log ends"), header.base_offset));
             }
             next = header.next_offset();
@@ -106,6 +107,11 @@ impl<D: Disk> Log<D> {
         }
         // Before the records, as a leader does it; what has no record is forgotten when the log is opened.
         let stored = if news { self.write_epochs() } else { Ok(()) };
+        let stored =
+            stored.and_then(|()| match incoming.next.minus(end) > RELATIVE_MAX && first.header.base_offset > end {
+                true => self.roll_across_gap(now.wall, first.header.base_offset),
+                false => Ok(()),
+            });
         if let Err(error) = stored.and_then(|()| self.write(now, &[bytes], incoming)) {
             self.epochs_stale |= self.epochs.truncate_end(end);
             return Err(error);

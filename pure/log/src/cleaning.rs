@@ -59,7 +59,8 @@ impl<D: Disk> Log<D> {
         for (at, segment) in self.segments.iter().enumerate() {
             let end = self.segments.get(at + 1).map_or(self.end, |next| next.base);
             let newest = if segment.max_timestamp >= Timestamp(0) { segment.max_timestamp } else { segment.changed };
-            let young = lag > 0 && segment.base >= first_dirty && newest.0 > now.0.saturating_sub(lag);
+            let young =
+                lag > 0 && segment.bytes > 0 && segment.base >= first_dirty && newest.0 > now.0.saturating_sub(lag);
             if at == last || end > stable || young {
                 return segment.base;
             }
@@ -138,7 +139,7 @@ impl<D: Disk> Log<D> {
             self.disk.rename(&format!("{path}{}", names::CLEANED), &format!("{path}{}", names::SWAP))?;
         }
         self.doom(now, &group.sources, &CLEANED_SUFFIXES)?;
-        self.doom(now, &group.sources[1..], &[names::SNAPSHOT])?;
+        self.doom(now, &group.sources[1..], &[names::SNAPSHOT, names::GAP])?;
         for suffix in written {
             let path = names::path(&self.identity.folder, group.base, suffix);
             self.disk.rename(&format!("{path}{}", names::SWAP), &path)?;

@@ -4,7 +4,7 @@
 //! operating system, the simulator over memory that loses what was not synced. Nothing here knows what a file means.
 
 use std::fmt;
-use types::Uuid;
+use types::{Timestamp, Uuid};
 
 /// What went wrong with the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,6 +108,10 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
     /// Reads the range into the page cache; waits. For jobs.
     fn warm(&self, position: u64, length: u64) -> DiskResult<()>;
     fn length(&self) -> DiskResult<u64>;
+    /// The modification time, if the file system reports one.
+    fn modified(&self) -> Option<Timestamp> {
+        None
+    }
     fn truncate(&self, length: u64) -> DiskResult<()>;
     /// Reserves space so that the file can grow to `length` without running out.
     fn preallocate(&self, length: u64) -> DiskResult<()>;

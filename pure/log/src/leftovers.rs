@@ -2,7 +2,7 @@
 //! finished but not yet put in the place of those they cover.
 
 use crate::scan::Scan;
-use crate::segment::{Place, log_path};
+use crate::segment::Place;
 use crate::{Disk, DiskFile, Error, Open, names};
 use std::collections::BTreeSet;
 use types::Offset;
@@ -14,58 +14,91 @@ pub(crate) struct Contents {
     pub snapshots: Vec<Offset>,
     /// Segments that have a `.txnindex`.
     pub aborted: BTreeSet<Offset>,
+    /// Segments that follow a marked gap.
+    pub gaps: BTreeSet<Offset>,
     pub has_metadata: bool,
     pub has_epochs: bool,
 }
 
 /// Finishes or undoes what was interrupted, and says what is there then.
 pub(crate) fn clear<D: Disk>(place: Place<'_, D>, notes: &mut Vec<String>) -> Result<Contents, Error> {
-    let list = place.disk.list(place.folder)?;
+    let mut list = place.disk.list(place.folder)?;
     let remove = |name: &str| place.disk.remove(&format!("{}/{name}", place.folder));
+    let mut swaps = BTreeSet::new();
+    // The `.cleaned` files go last, so that an interrupted recovery reaches the same decision again.
+    for name in &list {
+        let Some(plain) = name.strip_suffix(names::SWAP) else { continue };
+        match names::parse(plain) {
+            Some((base, _)) if is_committed(place, &list, base)? => drop(swaps.insert(base)),
+            Some(_) | None => remove(name)?,
+        }
+    }
     for name in &list {
         if [names::DELETED, names::CLEANED, ".tmp"].iter().any(|suffix| name.ends_with(suffix)) {
             remove(name)?;
         }
     }
-    let swapped: Vec<Offset> = list
-        .iter()
-        .filter_map(|name| names::parse(name.strip_suffix(names::SWAP)?))
-        .filter_map(|(base, suffix)| (suffix == names::LOG).then_some(base))
-        .collect();
-    for base in &swapped {
-        let end = swap_end(place, *base)?;
-        notes.push(format!("finished the compaction of the segments from offset {base} to {end}"));
-        for name in &list {
-            if let Some((other, suffix)) = names::parse(name)
-                && names::SEGMENT_SUFFIXES.contains(&suffix)
-                && suffix != names::SNAPSHOT
-                && (other == *base || other > *base && other < end)
-            {
-                remove(name)?;
-            }
-        }
-    }
-    for name in &list {
-        let Some(plain) = name.strip_suffix(names::SWAP) else { continue };
-        match names::parse(plain) {
-            Some((base, _)) if swapped.contains(&base) => {
-                place.disk.rename(&format!("{}/{name}", place.folder), &format!("{}/{plain}", place.folder))?;
-            }
-            // Its `.log` was put in place already, with the indexes of the segment it replaced gone.
-            Some(_) | None => remove(name)?,
-        }
+    for base in swaps {
+        list = place.disk.list(place.folder)?;
+        finish_swap(place, &list, base, notes)?;
     }
     contents(place, notes)
 }
 
-/// The offset after the last batch of a compacted segment that waits to be put in place.
-fn swap_end<D: Disk>(place: Place<'_, D>, base: Offset) -> Result<Offset, Error> {
-    let file =
-        place.disk.open(&names::path(place.folder, base, &format!("{}{}", names::LOG, names::SWAP)), Open::Read)?;
+/// Whether all files of a new segment were renamed from `.cleaned` to `.swap`. Until then the old segments are intact.
+fn is_committed<D: Disk>(place: Place<'_, D>, list: &[String], base: Offset) -> Result<bool, Error> {
+    let files = || list.iter().filter_map(|name| names::parse(name));
+    let Some((old, _)) = files().rfind(|(other, suffix)| *other <= base && *suffix == names::LOG) else {
+        return Ok(true);
+    };
+    if !files().any(|(other, suffix)| (old..=base).contains(&other) && suffix.ends_with(names::CLEANED)) {
+        return Ok(true);
+    }
+    // Kafka also splits one segment into several, and renames the last of them first.
+    Ok(old < base && end_offset(place, old, names::LOG)? <= base)
+}
+
+/// Puts the `.swap` files of a segment in place. Kafka renames the `.log` file first in each step, Vltava last.
+fn finish_swap<D: Disk>(
+    place: Place<'_, D>,
+    list: &[String],
+    base: Offset,
+    notes: &mut Vec<String>,
+) -> Result<(), Error> {
+    let plain = |suffix: &str| names::path(place.folder, base, suffix);
+    let swap = |suffix: &str| format!("{}{}", plain(suffix), names::SWAP);
+    let suffixes = [names::INDEX, names::TIMEINDEX, names::TXNINDEX, names::LOG];
+    if place.disk.exists(&swap(names::LOG)) {
+        let end = end_offset(place, base, &format!("{}{}", names::LOG, names::SWAP))?;
+        notes.push(format!("finished the compaction of the segments from offset {base} to {end}"));
+        // The new transaction index may be in place already. Unlike the other indexes, it is not rebuilt.
+        let last_step = !place.disk.exists(&plain(names::LOG)) && !place.disk.exists(&swap(names::INDEX));
+        for (other, suffix) in list.iter().filter_map(|name| names::parse(name)) {
+            let replaced = match other == base {
+                true => !last_step || suffix != names::TXNINDEX,
+                false => (base..end).contains(&other),
+            };
+            if replaced && suffixes.contains(&suffix) {
+                place.disk.remove(&names::path(place.folder, other, suffix))?;
+            }
+        }
+    }
+    for suffix in suffixes {
+        if place.disk.exists(&swap(suffix)) {
+            place.disk.rename(&swap(suffix), &plain(suffix))?;
+        }
+    }
+    Ok(())
+}
+
+/// The offset after the last batch of a segment file.
+fn end_offset<D: Disk>(place: Place<'_, D>, base: Offset, suffix: &str) -> Result<Offset, Error> {
+    let path = names::path(place.folder, base, suffix);
+    let file = place.disk.open(&path, Open::Read)?;
     let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
     let mut scan = Scan::new(&file, 0, length);
     let mut end = base;
-    while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(place, base)))? {
+    while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| place.disk.describe(&path)))? {
         end = found.header.next_offset();
     }
     Ok(end)
@@ -79,6 +112,10 @@ fn contents<D: Disk>(place: Place<'_, D>, notes: &mut Vec<String>) -> Result<Con
             Some((base, names::LOG)) => contents.segments.push(base),
             Some((offset, names::SNAPSHOT)) => contents.snapshots.push(offset),
             Some((base, names::TXNINDEX)) => drop(contents.aborted.insert(base)),
+            Some((base, names::GAP)) => drop(contents.gaps.insert(base)),
+            Some(_) if name.ends_with(names::QUARANTINED) => {
+                notes.push(format!("{name} was quarantined by an earlier recovery; delete it if it is not needed"));
+            }
             Some(_) => {}
             None => match name.as_str() {
                 names::PARTITION_METADATA => contents.has_metadata = true,
@@ -94,6 +131,9 @@ fn contents<D: Disk>(place: Place<'_, D>, notes: &mut Vec<String>) -> Result<Con
             notes.push(format!("removed {name}, whose segment is gone"));
             place.disk.remove(&format!("{}/{name}", place.folder))?;
         }
+    }
+    for base in contents.gaps.iter().filter(|base| contents.segments.binary_search(base).is_err()) {
+        place.disk.remove(&names::path(place.folder, *base, names::GAP))?;
     }
     Ok(contents)
 }

@@ -7,6 +7,10 @@ pub(crate) const INDEX: &str = "index";
 pub(crate) const TIMEINDEX: &str = "timeindex";
 pub(crate) const TXNINDEX: &str = "txnindex";
 pub(crate) const SNAPSHOT: &str = "snapshot";
+/// An empty marker file: the offsets just below this segment were compacted away, not lost.
+pub(crate) const GAP: &str = "vltava_gap";
+/// Batches that recovery took out of the log and kept for the operator.
+pub(crate) const QUARANTINED: &str = ".quarantined";
 /// Waits for `file.delete.delay.ms` to be removed.
 pub(crate) const DELETED: &str = ".deleted";
 /// The folder of a partition that was deleted ends so.
@@ -19,7 +23,7 @@ pub(crate) const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 
 /// The files of one segment; the first is the one that decides whether the segment exists.
-pub(crate) const SEGMENT_SUFFIXES: [&str; 5] = [LOG, INDEX, TIMEINDEX, TXNINDEX, SNAPSHOT];
+pub(crate) const SEGMENT_SUFFIXES: [&str; 6] = [LOG, INDEX, TIMEINDEX, TXNINDEX, SNAPSHOT, GAP];
 
 pub(crate) fn path(folder: &str, base: Offset, suffix: &str) -> String {
     format!("{folder}/{:020}.{suffix}", base.0)

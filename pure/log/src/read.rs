@@ -1,7 +1,7 @@
 //! Reading by offset: where in which file the batches are. No record byte is read here.
 
-use crate::scan::Found;
-use crate::segment::Place;
+use crate::scan::{Found, Scan};
+use crate::segment::{Place, log_path};
 use crate::{Disk, DiskFile, Error, Log};
 use types::Offset;
 
@@ -75,6 +75,24 @@ impl<D: Disk> Log<D> {
             is_sealed: at + 1 < self.segments.len() && limit == self.segments[at].bytes,
             cached,
         }))
+    }
+
+    /// The offset after the last whole batch of `piece`, the result of a read at offset `from`.
+    pub(crate) fn offset_after(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<Offset, Error> {
+        let Some((at, position, _)) = self.locate(from)? else { return Ok(from) };
+        let (segment, end) = (&self.segments[at], position + piece.length);
+        if end == segment.bytes {
+            return Ok(self.segments.get(at + 1).map_or(self.end, |next| next.base));
+        }
+        let place = Self::place(&self.disk, &self.identity);
+        let indexed = segment.floor_offset(place, |entry| entry.position <= end)?.map_or(0, |entry| entry.position);
+        let mut scan = Scan::new(&piece.file, indexed.max(position), segment.bytes);
+        while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(place, segment.base)))? {
+            if found.end() > end {
+                return Ok(found.header.base_offset);
+            }
+        }
+        Ok(self.end)
     }
 
     /// The first batch that ends at or after `offset`: its segment, its position, and where it ends.

@@ -50,29 +50,26 @@ impl<D: Disk> Log<D> {
     fn deletable(&self, now: Timestamp) -> usize {
         let cleanup = self.config.cleanup;
         let retention_ms = self.config.retention_ms.filter(|_| cleanup.delete);
-        let mut excess = match self.config.retention_bytes {
-            Some(bytes) if cleanup.delete => self.size_bytes().saturating_sub(bytes),
-            Some(_) | None => 0,
-        };
+        let retention_bytes = self.config.retention_bytes.filter(|_| cleanup.delete);
+        let mut excess = retention_bytes.and_then(|bytes| self.size_bytes().checked_sub(bytes));
         let mut count = 0;
         for (at, segment) in self.segments.iter().enumerate() {
             let end = self.segments.get(at + 1).map_or(self.end, |next| next.base);
             let active = at + 1 == self.segments.len();
-            if segment.bytes == 0 || end > self.high_watermark {
+            if (active && segment.bytes == 0) || end > self.high_watermark {
                 break;
             }
             let newest = if segment.max_timestamp >= Timestamp(0) { segment.max_timestamp } else { segment.changed };
             let age = u64::try_from(now.0.saturating_sub(newest.0)).unwrap_or(0);
-            let old = retention_ms.is_some_and(|ms| age > ms);
-            let much = !active && excess >= u64::from(segment.bytes);
+            let expired = retention_ms.is_some_and(|ms| age > ms);
+            excess = excess.and_then(|excess| excess.checked_sub(u64::from(segment.bytes)));
             let below_start = !active && end <= self.start;
-            if !(old || much || below_start) {
+            if expired || excess.is_some() || below_start {
+                count = at + 1;
+            } else if segment.bytes > 0 {
+                // An empty segment, which Kafka's cleaner leaves, goes with the next one that is deleted.
                 break;
             }
-            if much {
-                excess -= u64::from(segment.bytes);
-            }
-            count += 1;
         }
         count
     }

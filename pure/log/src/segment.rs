@@ -126,8 +126,11 @@ impl<F: DiskFile> Segment<F> {
     /// Forgets index entries at or beyond `end`, after the file was cut back to where the records below it end.
     pub(crate) fn trim<D: Disk<File = F>>(&mut self, place: Place<'_, D>, end: Offset) -> Result<(), Error> {
         let (base, bytes) = (self.base, self.bytes);
-        trim_index(&mut self.offsets, place, base, names::INDEX, |entry| entry.position < bytes)?;
         let below = |relative: u32| base.plus(i64::from(relative)) < end;
+        // Kafka 3 indexes an append of several batches by its first position and its last offset.
+        trim_index(&mut self.offsets, place, base, names::INDEX, |entry| {
+            entry.position < bytes && below(entry.relative)
+        })?;
         trim_index(&mut self.times, place, base, names::TIMEINDEX, |entry| below(entry.relative))?;
         if self.max_timestamp_offset >= end {
             let newest = self.times.newest();

@@ -3,11 +3,12 @@
 
 use crate::producers::{Completed, Producers};
 use crate::segment::Place;
-use crate::{Disk, DiskFile, Error, ErrorKind, Log, Open, names};
+use crate::{Disk, DiskFile, Error, ErrorKind, FileRange, Log, Open, names};
 use types::{Offset, ProducerId};
 
 const VERSION: i16 = 0;
 const ENTRY_BYTES: usize = 34;
+const BLOCK_BYTES: usize = 120 * ENTRY_BYTES;
 const BYTES_MAX: usize = 256 << 20;
 
 /// One aborted transaction.
@@ -34,7 +35,7 @@ impl Aborted {
 
     fn decode(bytes: &[u8]) -> Option<Aborted> {
         let field = |at: usize| Some(i64::from_be_bytes(bytes.get(2 + 8 * at..10 + 8 * at)?.try_into().ok()?));
-        (bytes[..2] == VERSION.to_be_bytes()).then_some(())?;
+        bytes.starts_with(&VERSION.to_be_bytes()).then_some(())?;
         Some(Aborted {
             producer_id: ProducerId(field(0)?),
             first_offset: Offset(field(1)?),
@@ -44,30 +45,32 @@ impl Aborted {
     }
 }
 
-/// The entries of a segment's `.txnindex` up to the first that is not whole: what recovery can use of it.
-pub(crate) fn read_whole<D: Disk>(place: Place<'_, D>, base: Offset) -> Vec<Aborted> {
-    let bytes = place.disk.read_small(&names::path(place.folder, base, names::TXNINDEX), BYTES_MAX).unwrap_or_default();
-    bytes.chunks_exact(ENTRY_BYTES).map_while(Aborted::decode).collect()
+/// The entries of a segment's `.txnindex` up to the first invalid one, and whether there is such an entry.
+pub(crate) fn read_whole<D: Disk>(place: Place<'_, D>, base: Offset) -> Result<(Vec<Aborted>, bool), Error> {
+    let bytes = match place.disk.read_small(&names::path(place.folder, base, names::TXNINDEX), BYTES_MAX) {
+        Err(error) if error.kind == ErrorKind::NotFound => Vec::new(),
+        read => read?,
+    };
+    let mut entries: Vec<Aborted> = bytes.chunks_exact(ENTRY_BYTES).map_while(Aborted::decode).collect();
+    // A power loss leaves zeros, which decode. Lookups need the markers' offsets to ascend.
+    let mut previous = Offset::ZERO;
+    entries.retain(|entry| {
+        let ascends = entry.last_offset > previous;
+        previous = previous.max(entry.last_offset);
+        ascends
+    });
+    let torn = entries.len() * ENTRY_BYTES != bytes.len();
+    Ok((entries, torn))
 }
 
 /// The entries of a segment's `.txnindex`; none where there is no such file.
 pub(crate) fn read<D: Disk>(place: Place<'_, D>, base: Offset) -> Result<Vec<Aborted>, Error> {
-    let path = names::path(place.folder, base, names::TXNINDEX);
-    let bytes = match place.disk.read_small(&path, BYTES_MAX) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind == ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(error.into()),
-    };
-    let whole = bytes.chunks_exact(ENTRY_BYTES);
-    let corrupt = |at: usize| Error::Corrupt {
-        path: place.disk.describe(&path),
-        position: at as u64 * ENTRY_BYTES as u64,
-        why: "no entry of a transaction index".to_owned(),
-    };
-    if !whole.remainder().is_empty() {
-        return Err(corrupt(bytes.len() / ENTRY_BYTES));
+    let Some(index) = IndexFile::open(place, base)? else { return Ok(Vec::new()) };
+    let mut entries = Vec::new();
+    for block in 0..index.blocks() {
+        entries.extend(index.block(block)?);
     }
-    whole.enumerate().map(|(at, entry)| Aborted::decode(entry).ok_or_else(|| corrupt(at))).collect()
+    Ok(entries)
 }
 
 /// Replaces a segment's `.txnindex`; without entries there is none.
@@ -117,16 +120,86 @@ impl<D: Disk> Log<D> {
             if !segment.has_aborted {
                 continue;
             }
-            for entry in read(Self::place(&self.disk, &self.identity), segment.base)? {
-                if entry.last_offset >= from && entry.first_offset < upper {
-                    out.push((entry.producer_id, entry.first_offset));
-                }
-                if entry.last_stable_offset >= upper {
-                    return Ok(out);
+            let Some(index) = IndexFile::open(Self::place(&self.disk, &self.identity), segment.base)? else { continue };
+            for block in index.first_block(from)?..index.blocks() {
+                for entry in index.block(block)? {
+                    if entry.last_offset >= from && entry.first_offset < upper {
+                        out.push((entry.producer_id, entry.first_offset));
+                    }
+                    if entry.last_stable_offset >= upper {
+                        return Ok(out);
+                    }
                 }
             }
         }
         Ok(out)
+    }
+
+    /// The aborted transactions that overlap `piece`, the result of a read at offset `from`.
+    pub fn aborted_in(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<Vec<(ProducerId, Offset)>, Error> {
+        if !self.segments[self.segment_of(from)..].iter().any(|segment| segment.has_aborted) {
+            return Ok(Vec::new());
+        }
+        let upper = self.offset_after(from, piece)?;
+        self.aborted(from, upper)
+    }
+}
+
+/// A `.txnindex` that is read in blocks, so that a fetch does not pay for the whole file.
+struct IndexFile<'a, D: Disk> {
+    disk: &'a D,
+    path: String,
+    file: D::File,
+    bytes: u64,
+}
+
+impl<'a, D: Disk> IndexFile<'a, D> {
+    fn open(place: Place<'a, D>, base: Offset) -> Result<Option<IndexFile<'a, D>>, Error> {
+        let path = names::path(place.folder, base, names::TXNINDEX);
+        let file = match place.disk.open(&path, Open::Read) {
+            Err(error) if error.kind == ErrorKind::NotFound => return Ok(None),
+            opened => opened?,
+        };
+        let bytes = file.length()?;
+        if bytes > BYTES_MAX as u64 {
+            let why = "a transaction index is never this long".to_owned();
+            return Err(Error::Corrupt { path: place.disk.describe(&path), position: BYTES_MAX as u64, why });
+        }
+        Ok(Some(IndexFile { disk: place.disk, path, file, bytes }))
+    }
+
+    fn blocks(&self) -> u64 {
+        self.bytes.div_ceil(BLOCK_BYTES as u64)
+    }
+
+    fn block(&self, number: u64) -> Result<Vec<Aborted>, Error> {
+        let mut buffer = [0; BLOCK_BYTES];
+        let start = number * BLOCK_BYTES as u64;
+        let read = self.file.read_at(start, &mut buffer)?;
+        let decode = |(at, entry): (usize, &[u8])| {
+            Aborted::decode(entry).ok_or_else(|| Error::Corrupt {
+                path: self.disk.describe(&self.path),
+                position: start + (at * ENTRY_BYTES) as u64,
+                why: "no entry of a transaction index".to_owned(),
+            })
+        };
+        buffer[..read].chunks(ENTRY_BYTES).enumerate().map(decode).collect()
+    }
+
+    /// The first block that can list a marker at or after `from`.
+    fn first_block(&self, from: Offset) -> Result<u64, Error> {
+        let (mut low, mut high) = (0, self.blocks().saturating_sub(1));
+        while low < high {
+            let middle = low + (high - low) / 2;
+            // Earlier releases kept entries that a power loss had zeroed. They say nothing about their neighbors.
+            let below = |entry: &Aborted| entry.last_offset > Offset::ZERO && entry.last_offset < from;
+            if self.block(middle)?.iter().all(below) {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        Ok(low)
     }
 }
 

@@ -114,9 +114,7 @@ impl<D: Disk> Log<D> {
     fn cut_active(&mut self, end: Offset) -> Result<(), Error> {
         let place = Place { disk: &self.disk, folder: &self.identity.folder };
         let active = self.segments.last_mut().expect("one segment is kept");
-        let Some(found) = active.find(place, end.plus(-1))? else { return Ok(()) };
-        // A batch that ends right below `end` stays.
-        let position = if found.header.next_offset() <= end { found.end() } else { found.position };
+        let position = active.find(place, end)?.map_or(active.bytes, |found| found.position);
         // It was opened for reading where it was sealed.
         active.file = None;
         let file = active.open(place, Open::Write)?;

@@ -394,8 +394,10 @@ fn damage_is_cut_or_reported() {
             rotten last batch, PowerLost: end 4 cut 370 /memory/t-0/00000000000000000000.log: cut 370 bytes of a torn tail at position 1480 (the batch's checksum is 0x61cd01b7, but its bytes have 0x90dc5951)
             rotten middle, Killed: /memory/t-0/00000000000000000000.log is corrupt at position 740: the batch's checksum is 0x61cd01b7, but its bytes have 0xe6479310; whole batches follow, so this is no torn tail
             rotten middle, PowerLost: end 2 cut 1110 /memory/t-0/00000000000000000000.log: cut 1110 bytes of a torn tail at position 740 (the batch's checksum is 0x61cd01b7, but its bytes have 0xe6479310)
+            quarantined the tail, which holds valid batches, as /memory/t-0/00000000000000000002.log.1.quarantined
             rotten length, Killed: /memory/t-0/00000000000000000000.log is corrupt at position 740: the batch's checksum is 0x61cd01b7, but its bytes have 0xaeec2bca; whole batches follow, so this is no torn tail
             rotten length, PowerLost: end 2 cut 1110 /memory/t-0/00000000000000000000.log: cut 1110 bytes of a torn tail at position 740 (the batch's checksum is 0x61cd01b7, but its bytes have 0xaeec2bca)
+            quarantined the tail, which holds valid batches, as /memory/t-0/00000000000000000002.log.1.quarantined
             verified later: end 5 cut 0 
             /memory/t-0/00000000000000000000.log is corrupt at position 370: the batch's checksum is 0x61cd01b7, but its bytes have 0x39d9692a
             synced: /memory/t-0/00000000000000000000.log is corrupt at position 740: the batch's checksum is 0x61cd01b7, but its bytes have 0xe6479310; whole batches follow, so this is no torn tail

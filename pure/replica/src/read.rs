@@ -153,7 +153,7 @@ impl<D: Disk> Replica<D> {
         log.touch(now.at);
         let read = log.read(&range).and_then(|piece| match piece {
             Some(piece) if request.isolation == Isolation::Committed => {
-                slice.aborted = log.aborted(request.offset, upper)?;
+                slice.aborted = log.aborted_in(request.offset, &piece)?;
                 Ok(Some(piece))
             }
             other => Ok(other),

@@ -5,6 +5,7 @@ use crate::disk::disk_error;
 use crate::pace::{Call, Pace};
 use crate::platform;
 use broker::log::{DiskFile, DiskResult};
+use broker::types::Timestamp;
 use rustix::io::{Errno, pread, pwritev};
 use std::fs::File;
 use std::io::{self, IoSlice};
@@ -146,6 +147,11 @@ impl DiskFile for LocalFile {
 
     fn length(&self) -> DiskResult<u64> {
         self.on("ask the length of", self.inner.file.metadata().map(|metadata| metadata.len()))
+    }
+
+    fn modified(&self) -> Option<Timestamp> {
+        let modified = self.inner.file.metadata().ok()?.modified().ok()?;
+        i64::try_from(modified.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis()).ok().map(Timestamp)
     }
 
     fn truncate(&self, length: u64) -> DiskResult<()> {

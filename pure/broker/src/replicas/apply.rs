@@ -11,7 +11,7 @@ use crate::seam::work::Outcome;
 use crate::seam::{About, Level, Message};
 use coordinator::group::DeletedTopic;
 use log::checkpoint::decode_partition_metadata;
-use log::{Cleanup, Disk, DiskError, ErrorKind, Identity, Log, Recovery, Report, Trust};
+use log::{Cleanup, Disk, DiskError, ErrorKind, Identity, Log, Recovery, Report};
 use metadata::config::{Compression, Overrides, Resource, ResourceKind, TopicConfig};
 use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use metadata::{Delta, Topic, TopicChange};
@@ -421,9 +421,7 @@ impl<D: Disk> Replicas<D> {
             return;
         }
         for directory in self.online_directories().collect::<Vec<_>>() {
-            if self.directories[directory].last_run.trust == Trust::PowerLost
-                && let Err(error) = mark_recovered(self.disk(directory))
-            {
+            if let Err(error) = mark_recovered(self.disk(directory)) {
                 here.log(Level::Warn, format!("the next start will check all logs once more: {error}"));
             }
         }

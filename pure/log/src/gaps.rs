@@ -1,0 +1,27 @@
+//! Offset gaps between segments.
+//!
+//! Kafka's cleaner drops the last batches of a segment, or all of them, so a segment can end below the base offset of the
+//! next. After a power loss that looks exactly like a segment whose unsynced tail was lost. Checkpoints can tell the two
+//! apart, but a power loss can take them too. So every gap that is known to be harmless gets a durable marker file.
+
+use crate::segment::Place;
+use crate::{Disk, DiskFile, Error, Log, Open, names};
+use types::{Offset, Timestamp};
+
+/// Records that `segment` is complete although it ends below `next`, the base offset of the following segment.
+pub(crate) fn mark<D: Disk>(place: Place<'_, D>, segment: &D::File, next: Offset) -> Result<(), Error> {
+    segment.sync().map_err(Error::Failed)?;
+    place.disk.open(&names::path(place.folder, next, names::GAP), Open::Create)?;
+    Ok(place.disk.sync_folder(place.folder)?)
+}
+
+impl<D: Disk> Log<D> {
+    /// Rolls a segment at `base`, above the log end offset, for a gap too wide for the 31-bit offsets of an index.
+    pub(crate) fn roll_across_gap(&mut self, now: Timestamp, base: Offset) -> Result<(), Error> {
+        let place = Self::place(&self.disk, &self.identity);
+        let active = self.segments.last_mut().expect("a log always has an active segment");
+        mark(place, active.open(place, Open::Create)?, base)?;
+        let end = std::mem::replace(&mut self.end, base);
+        self.roll(now).inspect_err(|_| self.end = end)
+    }
+}

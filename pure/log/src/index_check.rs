@@ -1,0 +1,95 @@
+//! Loads a segment's index files for recovery and checks that they fit the segment.
+
+use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
+use crate::segment::{Place, Segment};
+use crate::{Disk, DiskFile, Error, ErrorKind, Open, names};
+use record::HEADER_BYTES;
+use types::{Offset, Timestamp};
+
+/// Larger indexes are also probed in the middle: earlier releases appended entries behind Kafka's padding.
+const PROBED_ENTRIES_MIN: u32 = 1 << 16;
+
+/// Both index files of a segment, as found.
+pub(crate) struct StoredIndexes {
+    offsets: Stored<OffsetEntry>,
+    times: Stored<TimeEntry>,
+}
+
+struct Stored<E> {
+    path: String,
+    bytes: u64,
+    entries: u32,
+    last: Option<E>,
+    middle: Option<E>,
+}
+
+impl StoredIndexes {
+    /// Changes nothing: the files are evidence until the segment has been checked.
+    pub(crate) fn read<D: Disk>(place: Place<'_, D>, base: Offset) -> Result<StoredIndexes, Error> {
+        Ok(StoredIndexes {
+            offsets: Stored::read(place.disk, names::path(place.folder, base, names::INDEX))?,
+            times: Stored::read(place.disk, names::path(place.folder, base, names::TIMEINDEX))?,
+        })
+    }
+
+    /// Gives `segment`, whose file has `length` bytes, these indexes, unless they have to be rebuilt.
+    pub(crate) fn attach<F>(&self, segment: &mut Segment<F>, length: u32) {
+        let (offsets, times) = (&self.offsets, &self.times);
+        let zero = TimeEntry { timestamp: Timestamp(0), relative: 0 };
+        let unusable = offsets.probes().any(|entry| entry.position == 0 || entry.position >= length)
+            || (times.entries > 1 && times.probes().any(|entry| entry == zero))
+            || offsets.entries.max(times.entries) as usize > length as usize / HEADER_BYTES
+            || (times.entries == 0 && segment.first_timestamp > Timestamp::NONE);
+        if unusable {
+            return;
+        }
+        segment.offsets = Index::in_file(offsets.entries, offsets.last);
+        segment.times = Index::in_file(times.entries, times.last);
+        if let Some(last) = times.last {
+            segment.max_timestamp = last.timestamp;
+            segment.max_timestamp_offset = segment.base.plus(i64::from(last.relative));
+        }
+    }
+
+    /// Whether an entry names a record at or above `end`, which proves that the segment was longer once.
+    pub(crate) fn reach(&self, base: Offset, end: Offset) -> bool {
+        let offset = self.offsets.last.filter(|entry| entry.position > 0).map(|entry| entry.relative);
+        let time = self.times.last.filter(|entry| entry.timestamp > Timestamp(0)).map(|entry| entry.relative);
+        offset.max(time).is_some_and(|relative| base.plus(i64::from(relative)) >= end)
+    }
+
+    /// Truncates the files to the entries that `segment` kept. Returns whether either differs from the segment's index.
+    pub(crate) fn truncate<D: Disk>(&self, disk: &D, segment: &Segment<D::File>) -> Result<bool, Error> {
+        let offsets = self.offsets.truncate(disk, &segment.offsets)?;
+        Ok(self.times.truncate(disk, &segment.times)? || offsets)
+    }
+}
+
+impl<E: Entry> Stored<E> {
+    fn read<D: Disk>(disk: &D, path: String) -> Result<Stored<E>, Error> {
+        let file = match disk.open(&path, Open::Read) {
+            Err(error) if error.kind == ErrorKind::NotFound => {
+                return Ok(Stored { path, bytes: 0, entries: 0, last: None, middle: None });
+            }
+            opened => opened?,
+        };
+        let bytes = file.length()?;
+        let entries = u32::try_from(bytes / E::BYTES as u64).unwrap_or(u32::MAX);
+        let index = Index::in_file(entries, None);
+        let last = index.get(Some(&file), entries.saturating_sub(1))?;
+        let middle = if entries < PROBED_ENTRIES_MIN { None } else { index.get(Some(&file), entries / 2)? };
+        Ok(Stored { path, bytes, entries, last, middle })
+    }
+
+    fn probes(&self) -> impl Iterator<Item = E> {
+        self.last.into_iter().chain(self.middle)
+    }
+
+    fn truncate<D: Disk>(&self, disk: &D, index: &Index<E>) -> Result<bool, Error> {
+        let kept = u64::from(index.written()) * E::BYTES as u64;
+        if kept < self.bytes {
+            disk.open(&self.path, Open::Write)?.truncate(kept)?;
+        }
+        Ok(kept < self.bytes || !index.is_written())
+    }
+}

@@ -1,0 +1,257 @@
+//! The part of recovery that loads the segments: finds where each ends, and tells compaction gaps, preallocated space, lost
+//! tails and corruption apart.
+
+use crate::index_check::StoredIndexes;
+use crate::leftovers::Contents;
+use crate::scan::{Found, Scan, Stop};
+use crate::segment::{Place, Segment, log_path};
+use crate::timestamps::read_batch;
+use crate::{Disk, DiskFile, Error, Log, Open, Recovery, Report, Trust, gaps, kafka, quarantine, tail};
+use record::Invalid;
+use types::{Offset, Timestamp};
+
+pub(crate) struct Loader<'a, D: Disk> {
+    recovery: &'a Recovery<D>,
+    place: Place<'a, D>,
+    contents: &'a Contents,
+    log: &'a mut Log<D>,
+    report: &'a mut Report,
+    /// The offset after the last batch seen. Behind a gap it is below the current segment's base offset.
+    after: Offset,
+}
+
+/// The segment that is being loaded.
+struct Current<'a, F> {
+    segment: Segment<F>,
+    file: F,
+    length: u32,
+    indexes: StoredIndexes,
+    /// Base offsets of the segments that follow.
+    later: &'a [Offset],
+}
+
+impl<'a, D: Disk> Loader<'a, D> {
+    pub(crate) fn new(
+        recovery: &'a Recovery<D>,
+        contents: &'a Contents,
+        log: &'a mut Log<D>,
+        report: &'a mut Report,
+    ) -> Loader<'a, D> {
+        let after = contents.segments.first().copied().unwrap_or(recovery.start_offset);
+        Loader { recovery, place: recovery.place(), contents, log, report, after }
+    }
+
+    pub(crate) fn run(mut self) -> Result<(), Error> {
+        self.log.segments.clear();
+        self.log.end = self.after;
+        let bases = &self.contents.segments;
+        for (at, base) in bases.iter().enumerate() {
+            self.log.end = self.log.end.max(*base);
+            let mut current = self.open(*base, &bases[at + 1..])?;
+            let complete = self.load(&mut current)?;
+            let Current { mut segment, indexes, later, .. } = current;
+            if complete && !later.is_empty() {
+                segment.note_time();
+            }
+            segment.sealed_synced &= !indexes.truncate(self.place.disk, &segment)?;
+            self.log.sealed_unsynced |= !later.is_empty() && !segment.sealed_synced;
+            if segment.max_timestamp < Timestamp(0) {
+                // As in Kafka, a segment without timestamps ages by its modification time.
+                segment.changed = current.file.modified().unwrap_or(segment.changed);
+            }
+            if complete && !later.is_empty() {
+                segment.file = None;
+            }
+            self.log.segments.push(segment);
+            if !complete {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn open(&self, base: Offset, later: &'a [Offset]) -> Result<Current<'a, D::File>, Error> {
+        let mut segment = Segment::new(base, self.recovery.now.wall);
+        segment.has_aborted = self.contents.aborted.contains(&base);
+        let file: D::File = segment.open(self.place, Open::Write).cloned()?;
+        let length = u32::try_from(file.length()?).map_err(|_| Error::Corrupt {
+            path: log_path(self.place, base),
+            position: u64::from(u32::MAX),
+            why: "a segment is never this long".to_owned(),
+        })?;
+        let below_recovery_point = later.first().is_some_and(|next| *next < self.recovery.recovery_point);
+        segment.names_synced = below_recovery_point;
+        segment.sealed_synced = below_recovery_point;
+        if let Ok(Some(first)) = Scan::new(&file, 0, length).next() {
+            segment.first_timestamp = first.header.max_timestamp;
+        }
+        let indexes = StoredIndexes::read(self.place, base)?;
+        if self.recovery.trust != Trust::PowerLost || below_recovery_point {
+            indexes.attach(&mut segment, length);
+        }
+        Ok(Current { segment, file, length, indexes, later })
+    }
+
+    /// Finds the end of a segment. Returns false if the log was truncated there.
+    fn load(&mut self, current: &mut Current<'_, D::File>) -> Result<bool, Error> {
+        let next = current.later.first().copied();
+        if let Some(next) = next
+            && self.is_indexed_up_to(current, next)
+        {
+            (self.log.end, self.after) = (next, next);
+            return Ok(true);
+        }
+        if let Some(why) = self.scan_tail(current)? {
+            if !self.is_preallocated(current)? {
+                self.cut(current, &why)?;
+                return Ok(false);
+            }
+            current.file.truncate(u64::from(current.segment.bytes))?;
+            current.segment.trim(self.place, self.log.end)?;
+        }
+        match next.filter(|next| self.log.end < *next) {
+            Some(next) => self.cross_gap(current, next),
+            None => Ok(true),
+        }
+    }
+
+    /// Whether a sealed segment has usable indexes and ends exactly at `next`, so that it needs no scan.
+    fn is_indexed_up_to(&self, current: &mut Current<'_, D::File>, next: Offset) -> bool {
+        let Current { segment, length, .. } = current;
+        if segment.times.len() == 0 || (segment.offsets.len() == 0 && *length > self.log.config.index_interval_bytes) {
+            return false;
+        }
+        segment.bytes = *length;
+        let last = next.plus(-1);
+        (self.recovery.trust != Trust::PowerLost && segment.max_timestamp_offset == last)
+            || matches!(segment.find(self.place, last), Ok(Some(found)) if found.end() == *length)
+    }
+
+    /// Walks the batches from the last index entry. Returns the reason if they end before the file does.
+    fn scan_tail(&mut self, current: &mut Current<'_, D::File>) -> Result<Option<Invalid>, Error> {
+        let Current { segment, file, length, .. } = current;
+        let from = segment.offsets.newest().map_or(0, |entry| entry.position);
+        segment.bytes = from;
+        self.report.scanned_bytes += u64::from(*length - from);
+        let mut scan = Scan::new(file, from, *length);
+        let mut expected = segment.base;
+        loop {
+            let found = match scan.next() {
+                Ok(Some(found)) => found,
+                Ok(None) => return Ok(None),
+                Err(Stop::Disk(error)) => return Err(error.into()),
+                Err(Stop::Bad { why, .. }) => return Ok(Some(why)),
+            };
+            if let Err(why) = self.check(file, &found, expected, segment.base)? {
+                return Ok(Some(why));
+            }
+            expected = found.header.next_offset();
+            segment.note(&found.header, self.log.config.index_interval_bytes, self.recovery.now.wall);
+            // If the scan begins within a segment, the batch before its first is unknown.
+            let after =
+                if found.position == 0 || found.position > from { self.after } else { found.header.base_offset };
+            self.log.epochs.learn(found.header.leader_epoch, after, found.header.base_offset);
+            (self.log.end, self.after) = (expected, expected);
+        }
+    }
+
+    /// Whether a batch is what was appended there.
+    fn check(
+        &self,
+        file: &D::File,
+        found: &Found,
+        expected: Offset,
+        base: Offset,
+    ) -> Result<Result<(), Invalid>, Error> {
+        let header = &found.header;
+        let within_reach = header.last_offset().minus(base) <= i64::from(i32::MAX);
+        if header.base_offset < expected || !within_reach {
+            let (base_offset, last_offset_delta) = (header.base_offset.0, header.last_offset_delta);
+            return Ok(Err(Invalid::BadOffsets { base_offset, last_offset_delta, record_count: header.record_count }));
+        }
+        if self.recovery.trust == Trust::Stopped {
+            return Ok(Ok(()));
+        }
+        let bytes = read_batch(file, found.position, header)?;
+        if record::crc_matches(&bytes) {
+            return Ok(Ok(()));
+        }
+        let computed = record::crc32c(bytes.get(21..).unwrap_or_default());
+        Ok(Err(Invalid::BadCrc { stored: header.crc, computed }))
+    }
+
+    /// Whether the rest of the file is unused space from Kafka's `preallocate=true`.
+    fn is_preallocated(&self, current: &Current<'_, D::File>) -> Result<bool, Error> {
+        let nothing_missing = match current.later.first() {
+            Some(next) => self.log.end == *next,
+            None => self.log.end >= self.recovery.recovery_point && self.is_from_kafka()?,
+        };
+        Ok(nothing_missing && tail::is_padding(&current.file, current.segment.bytes, current.length)?)
+    }
+
+    fn is_from_kafka(&self) -> Result<bool, Error> {
+        let Place { disk, folder } = self.place;
+        Ok(disk.exists(kafka::TAKEOVER_MARKER) || kafka::has_padded_indexes(disk, folder)?)
+    }
+
+    /// Handles a segment that ends with a whole batch below `next`. Returns false if its tail was lost.
+    fn cross_gap(&mut self, current: &Current<'_, D::File>, next: Offset) -> Result<bool, Error> {
+        let Recovery { trust, recovery_point, cleaned_to, .. } = *self.recovery;
+        let (base, end) = (current.segment.base, self.log.end);
+        let marked = self.contents.gaps.contains(&next);
+        let durable = marked || trust != Trust::PowerLost || next <= recovery_point.max(cleaned_to);
+        let was_longer = current.indexes.reach(base, end);
+        if !was_longer && (durable || self.is_from_kafka()?) {
+            return match if marked { Ok(()) } else { gaps::mark(self.place, &current.file, next) } {
+                // The recovery point covers the gap until a later start has space for the marker.
+                Ok(()) | Err(Error::Full(_)) => Ok(true),
+                Err(error) => Err(error),
+            };
+        }
+        let path = log_path(self.place, base);
+        let missing = format!("offsets {end} to {} are missing from the end of the segment", next.plus(-1));
+        if durable || end < recovery_point {
+            let advice = match durable {
+                true => "restore the file, or delete its .index and .timeindex to accept the loss",
+                false => "restore the file, or move the later segments away to accept the loss",
+            };
+            let why = format!("{missing}, and a crash cannot explain that; {advice}");
+            return Err(Error::Corrupt { path, position: u64::from(current.length), why });
+        }
+        self.report.notes.push(format!("{path}: {missing}; they were not synced, and the log now ends at {end}"));
+        quarantine::segments(self.place, current.later, &mut self.report.notes)?;
+        Ok(false)
+    }
+
+    /// Truncates the log after the segment's last valid batch, or refuses if that would drop durable records.
+    fn cut(&mut self, current: &mut Current<'_, D::File>, why: &Invalid) -> Result<(), Error> {
+        let Current { segment, file, length, later, .. } = current;
+        let (position, length) = (segment.bytes, *length);
+        let (path, end, synced) = (log_path(self.place, segment.base), self.log.end, self.recovery.recovery_point);
+        if tail::is_legacy_message(file, position, length)? && self.is_from_kafka()? {
+            let why =
+                "message formats 0 and 1 are not supported; start Kafka and copy the topic to a new one".to_owned();
+            return Err(Error::Corrupt { path, position: u64::from(position), why });
+        }
+        let promised = self.recovery.trust != Trust::PowerLost || end < synced;
+        let has_batches = tail::batch_follows(file, position + 1, length, end)?;
+        if promised && (has_batches || !later.is_empty()) {
+            let why = format!("{why}; whole batches follow, so this is no torn tail");
+            return Err(Error::Corrupt { path, position: u64::from(position), why });
+        }
+        let notes = &mut self.report.notes;
+        if end < synced {
+            notes.push(format!("{path}: offsets {end} to {synced} were synced and are gone"));
+        }
+        let cut = length - position;
+        self.report.cut_bytes += u64::from(cut);
+        notes.push(format!("{path}: cut {cut} bytes of a torn tail at position {position} ({why})"));
+        if has_batches {
+            notes.push(quarantine::copy_tail(self.place, file, position..length, end)?);
+        }
+        // The later segments go first: after a crash in between, the truncated segment could pass for a compacted one.
+        quarantine::segments(self.place, later, notes)?;
+        file.truncate(u64::from(position))?;
+        segment.trim(self.place, end)
+    }
+}

@@ -1,0 +1,81 @@
+//! Examines the bytes of a segment that follow its last valid batch.
+
+use crate::timestamps::read_batch;
+use crate::{DiskFile, Error};
+use record::{HEADER_BYTES, Header};
+use types::Offset;
+
+const WINDOW_BYTES: usize = 1 << 20;
+/// The size field of the smallest message in format 0.
+const LEGACY_BYTES_MIN: u32 = 14;
+
+/// True where a whole batch that continues the log begins at or after `position`.
+pub(crate) fn batch_follows<F: DiskFile>(file: &F, position: u32, length: u32, end: Offset) -> Result<bool, Error> {
+    let mut at = position;
+    let mut buffer = window(position, length);
+    while (at as usize) + HEADER_BYTES <= length as usize {
+        let read = file.read_at(u64::from(at), &mut buffer)?;
+        if read < HEADER_BYTES {
+            break;
+        }
+        // A preallocated segment ends in up to a gigabyte of zeros.
+        let searched = if all_zero(&buffer[..read]) { 0 } else { read };
+        for (start, window) in buffer[..searched].windows(HEADER_BYTES).enumerate() {
+            let Ok(header) = Header::parse(window) else { continue };
+            let position = at + u32::try_from(start).expect("a window is 1 MiB");
+            let left = (length - position) as usize;
+            if header.base_offset < end
+                || header.base_offset.minus(end) > i64::from(i32::MAX)
+                || header.size_bytes() > left
+            {
+                continue;
+            }
+            if record::crc_matches(&read_batch(file, position, &header)?) {
+                return Ok(true);
+            }
+        }
+        at += u32::try_from(read - HEADER_BYTES + 1).expect("a window is 1 MiB");
+    }
+    Ok(false)
+}
+
+/// Whether the file holds only zeros from `position` to `length`.
+pub(crate) fn is_padding<F: DiskFile>(file: &F, position: u32, length: u32) -> Result<bool, Error> {
+    let mut buffer = window(position, length);
+    for at in (position..length).step_by(WINDOW_BYTES) {
+        let read = file.read_at(u64::from(at), &mut buffer)?;
+        if !all_zero(&buffer[..read]) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Whether a message in format 0 or 1 begins at `position`: offset, size, checksum, magic.
+pub(crate) fn is_legacy_message<F: DiskFile>(file: &F, position: u32, length: u32) -> Result<bool, Error> {
+    let mut head = [0; 17];
+    if file.read_at(u64::from(position), &mut head)? < head.len() {
+        return Ok(false);
+    }
+    let size = u32::from_be_bytes([head[8], head[9], head[10], head[11]]);
+    Ok(head[16] < 2 && !all_zero(&head[12..16]) && (LEGACY_BYTES_MIN..length - position).contains(&size))
+}
+
+/// Copies the bytes from `position` to `length` to the start of `to`.
+pub(crate) fn copy<F: DiskFile>(file: &F, position: u32, length: u32, to: &F) -> Result<(), Error> {
+    let mut buffer = window(position, length);
+    for at in (position..length).step_by(WINDOW_BYTES) {
+        let read = file.read_at(u64::from(at), &mut buffer)?;
+        to.write_at(u64::from(at - position), &[&buffer[..read]])?;
+    }
+    Ok(())
+}
+
+fn window(position: u32, length: u32) -> Vec<u8> {
+    vec![0; WINDOW_BYTES.min(length.saturating_sub(position) as usize)]
+}
+
+fn all_zero(bytes: &[u8]) -> bool {
+    const ZEROS: [u8; 4096] = [0; 4096];
+    bytes.chunks(ZEROS.len()).all(|chunk| *chunk == ZEROS[..chunk.len()])
+}
