@@ -5,6 +5,7 @@
 //! broker appends what the controller decides to the metadata log and applies what was committed to its image.
 
 pub mod acl;
+mod cluster_state;
 pub mod config;
 pub mod controller;
 mod delta;
@@ -17,6 +18,7 @@ pub mod quotas;
 mod refused;
 mod snapshot;
 pub mod telemetry;
+pub mod upgrade;
 pub mod users;
 pub mod zookeeper;
 

@@ -41,7 +41,7 @@ pub(crate) fn place(
 }
 
 /// Whether a broker may be given replicas once it lives.
-fn is_usable(broker: &Broker) -> bool {
+pub(crate) fn is_usable(broker: &Broker) -> bool {
     let cordoned = |directory| broker.cordoned_directories.contains(directory);
     let full = !broker.directories.is_empty() && broker.directories.iter().all(cordoned);
     !broker.in_controlled_shutdown && !full

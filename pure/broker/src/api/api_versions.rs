@@ -5,7 +5,7 @@
 //! newer client can find out what to speak.
 
 use super::{Disk, Request, SERVED, Shard, Step};
-use ::metadata::controller::SUPPORTED_FEATURES;
+use ::metadata::upgrade;
 use bytes::Bytes;
 use types::{ErrorCode, Text};
 use wire::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
@@ -20,17 +20,19 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ApiV
         let (name, version) = (asked.client_software_name.detached(), asked.client_software_version.detached());
         shard.connections.name_software(request.slot.connection, name, version);
     }
-    let features = shard.here.image.features();
+    let (image, gate) = (&shard.here.image, Text::from_static(upgrade::FEATURE));
+    // A node that has not loaded the metadata knows no finalized level.
+    let level = image.features().next().map(|_| (&gate, image.finalized_level()));
+    let features = image.features().chain(level);
     let response = ApiVersionsResponse {
         api_keys: served(),
-        supported_features: SUPPORTED_FEATURES
-            .iter()
+        supported_features: upgrade::local_features(&shard.here.given)
             // A minimum of 0 confuses clients below version 4.
             .filter(|(_, min, _)| request.version >= 4 || *min > 0)
             .map(|(name, min, max)| SupportedFeatureKey {
-                name: Text::from_static(name),
-                min_version: *min,
-                max_version: *max,
+                name,
+                min_version: min,
+                max_version: max,
                 ..Default::default()
             })
             .collect(),

@@ -9,6 +9,7 @@ use super::{Disk, Request, Shard, Step};
 use crate::coordinators::{Groups, Transactions};
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use ::metadata::upgrade;
 use types::{ErrorCode, Text};
 use wire::find_coordinator_response::Coordinator;
 use wire::{FindCoordinatorRequest, FindCoordinatorResponse};
@@ -86,6 +87,11 @@ fn coordinator<D: Disk>(
     };
     if let Err(code) = Who::of(shard, request).may(shard, Operation::Describe, resource, &key) {
         return refused(code, "");
+    }
+    if key_type == TRANSACTION
+        && let Err(gated) = shard.here.image.require(upgrade::TRANSACTIONS)
+    {
+        return refused(gated.code, &gated.message);
     }
     let leader = partition.and_then(|partition| shard.here.image.partition(partition));
     let Some(leader) = leader.and_then(|partition| partition.leader) else {

@@ -12,6 +12,7 @@ use crate::shard::reach::Reachable;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::names::is_internal;
 use ::metadata::quotas::Limit;
+use ::metadata::upgrade::TRANSACTIONS;
 use bytes::Bytes;
 use record::{Codec, Header, Rejected};
 use types::codec::{DecodeError, Reader, Writer};
@@ -90,10 +91,10 @@ fn refuse<D: Disk>(shard: &Shard<D>, who: &Who, asked: &ProduceRequest) -> Optio
         });
     // A transaction that no coordinator ends would hold back readers of committed records for ever.
     let (code, message) = match &asked.transactional_id {
-        Some(id) => (
-            who.may(shard, Operation::Write, ResourceType::TransactionalId, id).err()?,
-            "its transaction is not the client's",
-        ),
+        Some(id) => match who.may(shard, Operation::Write, ResourceType::TransactionalId, id) {
+            Ok(()) => return shard.here.image.require(TRANSACTIONS).err().map(|gated| (gated.code, gated.message)),
+            Err(code) => (code, "its transaction is not the client's"),
+        },
         None => (
             ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
             "a batch is transactional, but the request has no transactional id",

@@ -5,28 +5,32 @@
 //! node that joins or comes back, nobody sees an image before it has caught up with what was committed then: an old one
 //! would let it lead what others lead by now.
 
+mod voter_features;
+
 use crate::here::Deadline;
 use crate::here::Here;
 use crate::membership::home::Home;
 use crate::membership::moving::{self, home_of};
 use crate::membership::{Membership, News, mirror};
 use crate::seam::work::{ControllerWork, Outcome, ReplyTo};
-use crate::seam::{About, Level, Message};
+use crate::seam::{About, Level, Message, Output};
 use bytes::Bytes;
 use log::Disk;
 use metadata::config::Settings;
 use metadata::controller::{Command, Controller, Decision, Liveness, NewTopic, Registration, Reply};
 use metadata::names::is_internal;
-use metadata::{Broker, Delta, Image, Record, wire_version};
+use metadata::{Broker, Delta, Image, Record, upgrade, wire_version};
 use quorum::{AppendError, Entry, SnapshotId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Rng, Text, Uuid};
+use voter_features::PendingUpdate;
 
 /// How soon the controller looks again where leaders are to be given back and not all were.
 const BALANCE_AGAIN_MS: u64 = 1_000;
 /// How soon a broker is to be fenced again that could not be, for the log took no more.
 const FENCE_AGAIN_MS: u64 = 50;
+const REFUSAL_LOG_INTERVAL_MS: u64 = 10_000;
 
 pub(crate) struct Controlling<D: Disk> {
     pub home: Home<D>,
@@ -66,6 +70,25 @@ pub(crate) struct Active {
     pub heard: BTreeMap<NodeId, Instant>,
     /// Those whose heartbeats' connection closed since.
     pub lost: BTreeSet<NodeId>,
+    /// When a registration was last logged as too old. Such a broker retries twice a second.
+    refusal_logged_at: Option<Instant>,
+}
+
+impl Active {
+    /// Logs the decisions that no response explains to the operator.
+    fn log_decision<D: Disk>(&mut self, here: &mut Here<D>, command: &Command, decision: &Decision) {
+        if let Reply::RegisterBroker(Err(refused)) = &decision.reply
+            && refused.code == ErrorCode::UNSUPPORTED_VERSION
+            && self.refusal_logged_at.is_none_or(|at| here.now.at.ms_since(at) >= REFUSAL_LOG_INTERVAL_MS)
+        {
+            self.refusal_logged_at = Some(here.now.at);
+            here.log(Level::Warn, format!("refused a broker registration: {}", refused.message));
+        }
+        if matches!(command, Command::RaiseInternalReplication) && !decision.records.is_empty() {
+            let count = decision.records.len();
+            here.log(Level::Info, format!("raising the replication factor of {count} partitions of internal topics"));
+        }
+    }
 }
 
 /// What was decided and is not committed yet.
@@ -178,6 +201,7 @@ impl<D: Disk> Controlling<D> {
     ) -> Result<i64, Unusable> {
         let mut broker = registration.broker;
         broker.epoch = self.home.log_end_offset().0;
+        broker.features = upgrade::local_features(given).collect();
         let registration = Registration { broker, ..registration };
         let (decision, result) = self.decide(now, &Command::RegisterBroker(Box::new(registration)), None, rng);
         result.map_err(|(code, message)| format!("{code}: {message}"))?;
@@ -260,6 +284,7 @@ impl<D: Disk> Controlling<D> {
             waiting: VecDeque::new(),
             heard: BTreeMap::new(),
             lost: BTreeSet::new(),
+            refusal_logged_at: None,
         }));
     }
 
@@ -285,7 +310,11 @@ impl<D: Disk> Controlling<D> {
         rng: &mut Rng,
     ) -> (Decision, Result<bool, (ErrorCode, String)>) {
         let active = self.active.as_mut().expect("the caller holds the office");
+        let level = active.machine.image().finalized_level();
         let decision = active.machine.decide(command, rng);
+        if let Err(refused) = upgrade::check_records(level, &decision.records) {
+            return (decision, Err((refused.code, refused.message)));
+        }
         if decision.records.is_empty() && (active.waiting.is_empty() || to.is_none()) {
             return (decision, Ok(true));
         }
@@ -331,7 +360,12 @@ fn decode<'a>(records: impl Iterator<Item = &'a Bytes>) -> Result<Vec<Record>, U
     let read = |value: &Bytes| {
         Record::decode(value.clone()).map_err(|error| format!("a record of the metadata log cannot be read: {error}"))
     };
-    records.map(read).collect()
+    let decoded: Vec<Result<Record, Unusable>> = records.map(read).collect();
+    // A level that is too high explains unreadable records next to it, so it is reported first.
+    for level in decoded.iter().flatten().filter_map(upgrade::finalized_by) {
+        upgrade::check_node("this node", upgrade::LATEST, level).map_err(|refused| refused.message)?;
+    }
+    decoded.into_iter().collect()
 }
 
 /// Whether it answers a broker about itself or its partitions: that asks no shard here for what has changed, and must not wait
@@ -361,6 +395,11 @@ impl<D: Disk> Membership<D> {
         let Some(controlling) = &mut self.controlling else {
             return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
         };
+        if let ControllerWork::Decide(command) = &work
+            && let Err(refused) = upgrade::check_command(&controlling.image, command)
+        {
+            return Some(Outcome::refused(refused.code, refused.message));
+        }
         let (now, image) = (here.now, here.image.clone());
         let Some(active) = &mut controlling.active else {
             return self.ask_controller(here, work, to);
@@ -380,6 +419,10 @@ impl<D: Disk> Membership<D> {
                 };
                 Command::CreateTopics { topics: topics.into_iter().map(shaped).collect(), validate_only }
             }
+            ControllerWork::Decide(Command::UpdateFeatures { updates, validate_only }) => {
+                return self
+                    .update_features(here, PendingUpdate { updates, validate_only, checked: BTreeSet::new(), to });
+            }
             ControllerWork::Decide(command) => command,
             ControllerWork::Register { broker, last_stop } => {
                 // A process that is gone leaves its session behind, but not its connection.
@@ -398,6 +441,9 @@ impl<D: Disk> Membership<D> {
             }
         };
         let outcome = self.decide(here, &command, Some(to));
+        if matches!(command, Command::Heartbeat(_)) {
+            self.decide(here, &Command::RaiseInternalReplication, None);
+        }
         self.drive_quorum(here);
         outcome
     }
@@ -407,6 +453,9 @@ impl<D: Disk> Membership<D> {
         let now = here.now;
         let controlling = self.controlling.as_mut()?;
         let (decision, result) = controlling.decide(now, command, to, &mut here.rng);
+        if let (Ok(_), Some(active)) = (&result, &mut controlling.active) {
+            active.log_decision(here, command, &decision);
+        }
         match result {
             Ok(true) => Some(Outcome::Controller(decision.reply)),
             Ok(false) => None,
@@ -437,6 +486,13 @@ impl<D: Disk> Membership<D> {
         let Some(controlling) = &mut self.controlling else {
             return;
         };
+        let (supported, image) = (upgrade::local_level(&here.given), &controlling.image);
+        if supported < upgrade::LATEST
+            && image.brokers().next().is_some()
+            && let Err(refused) = upgrade::check_node("this node", supported, image.finalized_level())
+        {
+            return here.out.push(Output::Fatal { reason: refused.message });
+        }
         if controlling.shown == 0 && !controlling.is_current() {
             return;
         }

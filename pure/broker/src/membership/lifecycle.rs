@@ -7,8 +7,8 @@ use crate::membership::{Membership, News};
 use crate::seam::Level;
 use crate::seam::work::{ControllerWork, Outcome};
 use log::Disk;
-use metadata::Broker;
 use metadata::controller::{Command, Heartbeat, HeartbeatReply, LastStop, Registration, Reply};
+use metadata::{Broker, upgrade};
 use types::{ErrorCode, Instant, Offset, ShardId, Uuid};
 
 /// How soon a question to the controller that failed is asked again.
@@ -105,7 +105,10 @@ impl<D: Disk> Membership<D> {
         (life.asking, life.again) = (true, false);
         life.failures_told = life.failures.len();
         let work = match life.epoch {
-            None => ControllerWork::Register { broker: life.broker.clone(), last_stop: life.last_stop },
+            None => {
+                let broker = Broker { features: upgrade::local_features(&here.given).collect(), ..life.broker.clone() };
+                ControllerWork::Register { broker, last_stop: life.last_stop }
+            }
             Some(epoch) => ControllerWork::Decide(Command::Heartbeat(self.heartbeat(here, epoch))),
         };
         self.news.push_back(News::Decide(work));

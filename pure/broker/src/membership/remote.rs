@@ -8,9 +8,10 @@ use crate::seam::question::{Lane, Question, Unanswered};
 use crate::seam::work::{ControllerWork, Outcome, ReplyTo};
 use log::Disk;
 use metadata::controller::{
-    Command, CreatedTopic, Heartbeat, HeartbeatReply, IsrChange, LastStop, PartitionState, ProducerIds, Reply,
+    Command, CreatedTopic, Heartbeat, HeartbeatReply, IsrChange, LastStop, NewTopic, PartitionState, ProducerIds,
+    Reply, auto_topic,
 };
-use metadata::{Broker, Image, Refused};
+use metadata::{Broker, Image, Refused, upgrade};
 use replica::IsrProposal;
 use std::collections::BTreeMap;
 use types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, ProducerId, Text, TopicId, TopicPartition, Uuid};
@@ -19,7 +20,7 @@ use wire::assign_replicas_to_dirs_request::{
     DirectoryData, PartitionData as PlacedPartition, TopicData as PlacedTopic,
 };
 use wire::broker_registration_request::{Feature, Listener};
-use wire::create_topics_request::CreatableTopic;
+use wire::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use wire::{
     AllocateProducerIdsRequest, AlterPartitionRequest, AlterPartitionResponse, AssignReplicasToDirsRequest,
     AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest,
@@ -201,19 +202,26 @@ impl<D: Disk> Membership<D> {
     }
 
     fn ask_for_topics(&mut self, here: &mut Here<D>, names: &[Text], to: ReplyTo) {
-        // Without a number of anything the controller gives an internal topic the shape that it is to have.
-        let topic = |name: &Text| CreatableTopic {
-            name: name.clone(),
-            num_partitions: -1,
-            replication_factor: -1,
-            ..Default::default()
-        };
+        let voters = self.controlling.as_ref().map_or(1, |controlling| controlling.home.members());
+        let (mut topics, mut results) = (Vec::new(), Vec::new());
+        for name in names {
+            match creatable(&here.image, auto_topic(&here.image, &here.settings.values, name, voters)) {
+                Ok(topic) => topics.push(topic),
+                Err(refused) => results.push((name.clone(), Err(refused))),
+            }
+        }
+        if topics.is_empty() {
+            return here.done.push((to, Outcome::Controller(Reply::CreateTopics(results))));
+        }
         let request = CreateTopicsRequest {
-            topics: names.iter().map(topic).collect(),
+            topics,
             timeout_ms: i32::try_from(TIMEOUT_MS).unwrap_or(i32::MAX),
             ..Default::default()
         };
-        self.ask_active(here, Lane::Controller, 7, &request, to, created);
+        self.ask_active(here, Lane::Controller, 7, &request, to, move |response| {
+            results.extend(created(response));
+            Outcome::Controller(Reply::CreateTopics(results))
+        });
     }
 
     fn ask_active<C: wire::Call>(
@@ -293,7 +301,26 @@ fn altered<D: Disk>(answer: AlterPartitionResponse) -> Outcome<D> {
     Outcome::Controller(Reply::AlterPartition(Ok(parts.collect())))
 }
 
-fn created<D: Disk>(answer: CreateTopicsResponse) -> Outcome<D> {
+/// The full specification of a topic: Kafka's controller and older releases treat an internal topic like any other.
+fn creatable(image: &Image, topic: NewTopic) -> Result<CreatableTopic, Refused> {
+    upgrade::check_topic(image, &topic.name)?;
+    // The request cannot ask the controller to leave out fenced brokers.
+    let (factor, alive) = (topic.replication_factor, image.alive_brokers().count());
+    if topic.living_only && usize::try_from(factor).is_ok_and(|factor| factor > alive) {
+        let message = format!("Unable to replicate the partition {factor} time(s): Only {alive} broker(s) are alive.");
+        return Err(Refused::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));
+    }
+    let config = |(name, value)| CreatableTopicConfig { name, value, ..Default::default() };
+    Ok(CreatableTopic {
+        name: topic.name,
+        num_partitions: topic.partitions,
+        replication_factor: factor,
+        configs: topic.configs.into_iter().map(config).collect(),
+        ..Default::default()
+    })
+}
+
+fn created(answer: CreateTopicsResponse) -> Vec<(Text, Result<CreatedTopic, Refused>)> {
     let topic = |topic: wire::create_topics_response::CreatableTopicResult| {
         let result = match topic.error_code {
             ErrorCode::NONE => Ok(CreatedTopic {
@@ -306,5 +333,5 @@ fn created<D: Disk>(answer: CreateTopicsResponse) -> Outcome<D> {
         };
         (topic.name, result)
     };
-    Outcome::Controller(Reply::CreateTopics(answer.topics.into_iter().map(topic).collect()))
+    answer.topics.into_iter().map(topic).collect()
 }

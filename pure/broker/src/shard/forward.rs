@@ -9,6 +9,7 @@ use crate::seam::question::{Lane, Question, Unanswered};
 use crate::shard::Shard;
 use bytes::{BufMut, Bytes, BytesMut};
 use log::Disk;
+use metadata::upgrade::{self, Capability};
 use types::ErrorCode;
 use wire::{ApiKey, EnvelopeRequest, EnvelopeResponse};
 
@@ -24,7 +25,9 @@ impl<D: Disk> Shard<D> {
     }
 
     fn try_forward(&mut self, forwarding: Forwarding) {
-        if self.membership.is_active_controller(&self.here) || self.here.now.at >= forwarding.until {
+        // An older controller does not serve these requests at all, so this node refuses them itself.
+        let is_gated = required_by(&forwarding.frame).is_some_and(|needed| self.here.image.require(needed).is_err());
+        if is_gated || self.membership.is_active_controller(&self.here) || self.here.now.at >= forwarding.until {
             return self.answer_here(forwarding);
         }
         let Some(to) = self.membership.controller_address() else {
@@ -92,5 +95,18 @@ impl<D: Disk> Shard<D> {
             Some(step) => self.run(forwarding.slot, step),
             None => self.drop_connection(forwarding.slot.connection, Some("a malformed request".to_owned())),
         }
+    }
+}
+
+/// What the cluster must have finalized before this request is forwarded.
+fn required_by(frame: &[u8]) -> Option<Capability> {
+    match ApiKey::from_number(i16::from_be_bytes(*frame.first_chunk()?))? {
+        ApiKey::CreateAcls | ApiKey::DeleteAcls => Some(upgrade::ACLS),
+        ApiKey::AlterUserScramCredentials => Some(upgrade::SCRAM_USERS),
+        ApiKey::AlterClientQuotas => Some(upgrade::QUOTAS),
+        ApiKey::CreateDelegationToken | ApiKey::RenewDelegationToken | ApiKey::ExpireDelegationToken => {
+            Some(upgrade::DELEGATION_TOKENS)
+        }
+        _ => None,
     }
 }

@@ -63,7 +63,9 @@ pub fn alter(
             }
         }
     }
-    validate(settings, resource, &values)?;
+    // Names that Kafka or another release stored are kept, and must not block changes to other names.
+    let recognized = values.iter().filter(|(name, _)| find(resource.kind, name).is_some());
+    validate(settings, resource, &recognized.map(|(name, value)| (name.clone(), value.clone())).collect())?;
     let set = operations.iter().filter(|(_, operation)| *operation != Operation::Delete);
     check_dynamic(resource, set.map(|(name, _)| name))?;
     Ok(values)

@@ -2,13 +2,14 @@
 
 use super::change::{Change, Rules, walk};
 use super::features::{OF_NEWER_GROUPS, SUPPORTED_FEATURES};
-use super::{LastStop, ProducerIds, Registration, after, minimum};
+use super::{LastStop, ProducerIds, Registration, after, finalize, internal_replication, minimum};
 use crate::Refused;
 use crate::config::Settings;
 use crate::generated::{BrokerRegistrationChangeRecord, ProducerIdsRecord, Record, UnregisterBrokerRecord};
 use crate::image::{Broker, Image, LOST, Partition};
 use crate::refused::refuse;
 use crate::snapshot::{METADATA_VERSION, broker_record, feature_record};
+use crate::upgrade;
 use types::{ErrorCode, NodeId, ProducerId, Text};
 
 /// How many producer ids a broker is given at once.
@@ -55,7 +56,10 @@ pub(super) fn register(
         let same = Broker { epoch: previous.epoch, fenced, in_controlled_shutdown, ..broker.clone() };
         return Ok((vec![broker_record(&same)], previous.epoch));
     }
-    let mut records = first_features(image);
+    let initial_level = finalize::initial_level(image, settings, broker);
+    let mut records = first_features(image, initial_level.unwrap_or_else(|| image.finalized_level()));
+    // The first level is never stored: the second release may still take the cluster past it, and would not update it.
+    records.extend(initial_level.filter(|level| *level > upgrade::FIRST_RELEASE).map(upgrade::level_record));
     records.extend(minimum::unify(&after(image, &records), settings));
     let image = &after(image, &records);
     let settings = &settings.with_dynamic(image);
@@ -75,6 +79,9 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
     if other_run.is_some_and(|previous| registration.replaces_living && !previous.in_controlled_shutdown) {
         let message = format!("Another broker is registered with that broker id: {}.", broker.id);
         return Err(Refused::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
+    }
+    if image.feature(METADATA_VERSION).is_some() && broker.is_vltava() {
+        upgrade::check_node(&format!("Broker {}", broker.id), broker.supported_level(), image.finalized_level())?;
     }
     for (name, level) in image.features().filter(|(name, _)| !OF_NEWER_GROUPS.contains(&name.as_str())) {
         let range = broker.features.iter().find(|(supported, _, _)| supported == name);
@@ -103,12 +110,13 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
     Ok(())
 }
 
-fn first_features(image: &Image) -> Vec<Record> {
+fn first_features(image: &Image, level: i16) -> Vec<Record> {
     if image.feature(METADATA_VERSION).is_some() {
         return Vec::new();
     }
-    let newest = SUPPORTED_FEATURES.iter().filter(|(_, _, high)| *high > 0);
-    newest.map(|(name, _, high)| feature_record(&Text::from_static(name), *high)).collect()
+    let newest = SUPPORTED_FEATURES.iter().filter(|(name, _, high)| *high > 0 && *name != upgrade::FEATURE);
+    let records = newest.map(|(name, _, high)| feature_record(&Text::from_static(name), *high));
+    records.filter(|record| upgrade::check_records(level, std::slice::from_ref(record)).is_ok()).collect()
 }
 
 /// A broker registers fenced: what it led is led by others, and what it lost it no longer counts for.
@@ -207,6 +215,7 @@ pub(super) fn unregister(image: &Image, settings: &Settings, id: NodeId) -> Resu
         return refuse!(BROKER_ID_NOT_REGISTERED, "Broker ID {id} is not currently registered");
     };
     let mut records = leave(image, settings, id);
+    records.extend(internal_replication::on_unregister(image));
     let (broker_id, broker_epoch) = (id.0, broker.epoch);
     records.push(Record::UnregisterBroker(UnregisterBrokerRecord { broker_id, broker_epoch, ..Default::default() }));
     Ok(records)

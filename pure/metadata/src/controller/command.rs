@@ -63,6 +63,8 @@ pub enum Command {
         partitions: Vec<Reassignment>,
         allow_replication_factor_change: bool,
     },
+    /// Adds replicas to internal topics that have fewer than configured, where brokers for them are running.
+    RaiseInternalReplication,
     UpdateFeatures {
         updates: Vec<FeatureUpdate>,
         validate_only: bool,

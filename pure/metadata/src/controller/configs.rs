@@ -8,6 +8,7 @@ use crate::generated::Record;
 use crate::image::Image;
 use crate::names;
 use crate::refused::refuse;
+use crate::upgrade;
 use types::{ErrorCode, NodeId};
 
 type Altered = Vec<(Resource, Result<(), Refused>)>;
@@ -70,7 +71,9 @@ fn alter_one(
     // Last, as in Kafka: a wrong value for a topic that is not there is a wrong value.
     check_topic(image, resource)?;
     let resource = Resource { kind: resource.kind, name: resource.name.detached() };
-    Ok(config_changes(&resource, current, &next))
+    let records = config_changes(&resource, current, &next);
+    upgrade::check_records(image.finalized_level(), &records)?;
+    Ok(records)
 }
 
 /// Longest name of a group or of a subscription in bytes.

@@ -2,13 +2,14 @@
 
 use super::change::ELIGIBLE_REPLICAS;
 use super::elections::{forget_eligible, keep_eligible};
-use super::{FeatureUpdate, UpgradeType, minimum};
+use super::{FeatureUpdate, UpgradeType, finalize, minimum};
 use crate::Refused;
 use crate::config::Settings;
 use crate::generated::Record;
 use crate::image::Image;
 use crate::refused::refuse;
 use crate::snapshot::{METADATA_VERSION, feature_record};
+use crate::upgrade;
 use std::collections::BTreeSet;
 
 /// The level of metadata.version of Kafka 4.3 (4.3-IV0), which our records are written at.
@@ -17,7 +18,7 @@ const METADATA_VERSION_LEVEL: i16 = 30;
 const KRAFT_VERSION: &str = "kraft.version";
 
 /// How producers and brokers agree on transactions (KIP-890). It may go down: what is stored is read by every level.
-const TRANSACTIONS: &str = "transaction.version";
+const TRANSACTIONS: &str = upgrade::TRANSACTION_VERSION;
 
 /// Features of Kafka's newer groups. A cluster that was Kafka's may have them; brokers that lack such groups do no harm
 /// there, for clients that ask for one are told.
@@ -31,6 +32,8 @@ pub const SUPPORTED_FEATURES: &[(&str, i16, i16)] = &[
     (ELIGIBLE_REPLICAS, 0, 1),
     ("group.version", 0, 0),
     (TRANSACTIONS, 0, 2),
+    // Kafka's controller accepts a feature that it does not know only if the range includes 0.
+    (upgrade::FEATURE, 0, upgrade::LATEST),
 ];
 
 /// All updates are made, or none.
@@ -41,10 +44,14 @@ pub(super) fn update(image: &Image, settings: &Settings, updates: &[FeatureUpdat
         if !named.insert(&update.name) {
             return refuse!(INVALID_REQUEST, "The feature {} was named more than once.", update.name);
         }
-        if check(image, update)? {
+        if update.name == upgrade::FEATURE {
+            // First, so that levels named in the same request override those that it implies.
+            records.splice(..0, finalize::finalize(image, settings, update.level)?);
+        } else if check(image, update)? {
             records.push(feature_record(&update.name.detached(), update.level));
         }
     }
+    upgrade::check_records(image.finalized_level(), &records)?;
     let before = image.feature(ELIGIBLE_REPLICAS).unwrap_or(0);
     let image = super::after(image, &records);
     let level = image.feature(ELIGIBLE_REPLICAS).unwrap_or(0);

@@ -14,7 +14,9 @@ mod delete;
 mod directories;
 mod elections;
 mod features;
+mod finalize;
 mod heartbeat;
+mod internal_replication;
 mod isr;
 mod liveness;
 mod minimum;
@@ -41,6 +43,7 @@ pub use command::{
 pub use features::SUPPORTED_FEATURES;
 pub use liveness::Liveness;
 pub use quotas::QuotaChange;
+pub use topics::auto as auto_topic;
 pub use users::PasswordChange;
 
 #[derive(Clone, Debug)]
@@ -79,7 +82,11 @@ impl Controller {
     /// Decides, and counts on the records being committed.
     pub fn decide(&mut self, command: &Command, rng: &mut Rng) -> Decision {
         let (mut records, reply) = self.answer(command, rng);
+        let (level, had_brokers) = (self.image.finalized_level(), self.image.brokers().next().is_some());
         self.apply(&records);
+        let preserved = finalize::preserve(level, had_brokers, &self.image);
+        self.apply(preserved.as_slice());
+        records.extend(preserved);
         if !records.is_empty() && std::mem::take(&mut self.aborts) {
             let reason = Some(Text::from_static("Controller failover"));
             records.insert(0, Record::AbortTransaction(AbortTransactionRecord { reason, ..Default::default() }));
@@ -142,7 +149,13 @@ impl Controller {
             Command::RetryElections => (elections::reconsider(image, settings), Reply::RetryElections),
             Command::AlterPartitionReassignments { partitions, allow_replication_factor_change } => {
                 let allowed = *allow_replication_factor_change;
-                let (records, reassigned) = reassignments::alter(image, settings, partitions, allowed);
+                let (mut records, reassigned) = reassignments::alter(image, settings, partitions, allowed);
+                records.extend(internal_replication::on_reassign(image, &after(image, &records)));
+                (records, Reply::AlterPartitionReassignments(reassigned))
+            }
+            Command::RaiseInternalReplication => {
+                let planned = internal_replication::plan(image, settings);
+                let (records, reassigned) = reassignments::alter(image, settings, &planned, true);
                 (records, Reply::AlterPartitionReassignments(reassigned))
             }
             Command::UpdateFeatures { updates, validate_only } => {

@@ -1,6 +1,6 @@
 //! CreateTopics, and the topics that are created because a client asked for them.
 
-use super::{CreatedTopic, NewTopic, config_changes, repeated};
+use super::{CreatedTopic, NewTopic, config_changes, internal_replication, repeated};
 use crate::Refused;
 use crate::config::{Overrides, Resource, Settings, replace, topic_entries};
 use crate::generated::{Record, TopicRecord};
@@ -9,6 +9,7 @@ use crate::names::{self, collision_key};
 use crate::placement::{new_partition, place};
 use crate::refused::refuse;
 use crate::snapshot::partition_record;
+use crate::upgrade;
 use std::collections::{BTreeMap, BTreeSet};
 use types::limits::{PARTITIONS_PER_TOPIC_MAX, TOPICS_PER_REQUEST_MAX};
 use types::{ErrorCode, NodeId, PartitionIndex, Rng, Text, TopicId};
@@ -39,10 +40,17 @@ pub(super) fn create(image: &Image, settings: &Settings, topics: &[NewTopic], rn
 
 /// An internal topic of as many replicas as asked for, where there are or are to be brokers for them: one node must
 /// work without a setting, and a cluster of three that is just starting must not begin with a topic on one.
-pub(super) fn auto(image: &Image, settings: &Settings, name: &Text, voters: usize) -> NewTopic {
+#[must_use]
+pub fn auto(image: &Image, settings: &Settings, name: &Text, voters: usize) -> NewTopic {
     let defaults = NewTopic { name: name.clone(), partitions: -1, replication_factor: -1, ..NewTopic::default() };
     let Some(shape) = internal(settings, name) else {
-        return defaults;
+        // As in Kafka, what is set on the requesting broker overrides the controller's defaults.
+        let explicit = |name: &str| if settings.is_set(name) { settings.i64(name) } else { -1 };
+        return NewTopic {
+            partitions: i32::try_from(explicit("num.partitions")).expect("an INT configuration"),
+            replication_factor: i16::try_from(explicit("default.replication.factor")).unwrap_or(i16::MAX),
+            ..defaults
+        };
     };
     let brokers = i64::try_from(image.brokers().count().max(voters)).unwrap_or(i64::MAX).max(1);
     let replicas = settings.i64(shape.replication_factor).min(brokers);
@@ -131,6 +139,9 @@ impl Batch<'_> {
         self.check_name(&topic.name)?;
         let resource = Resource::topic(topic.name.detached());
         let set = replace(self.settings, &resource, &given_configs(topic)?)?;
+        let configs = config_changes(&resource, &Overrides::new(), &set);
+        upgrade::check_topic(self.image, &topic.name)?;
+        upgrade::check_records(self.image.finalized_level(), &configs)?;
         let partitions = if topic.assignments.is_empty() { self.automatic(topic, rng)? } else { self.manual(topic)? };
         let replicas = partitions.first().map_or(0, |partition| partition.replicas.len());
         let created = CreatedTopic {
@@ -141,9 +152,15 @@ impl Batch<'_> {
         };
         let head = TopicRecord { name: resource.name.clone(), topic_id: created.id, ..Default::default() };
         self.records.push(Record::Topic(head));
-        self.records.extend(config_changes(&resource, &Overrides::new(), &set));
+        self.records.extend(configs);
         let numbered = (0..).zip(&partitions);
         self.records.extend(numbered.map(|(index, partition)| partition_record(created.id, index, partition)));
+        self.records.extend(internal_replication::on_create(
+            self.image,
+            self.settings,
+            (&topic.name, created.id),
+            replicas,
+        ));
         self.taken.extend(collision_key(&topic.name).map(|key| (key, topic.name.clone())));
         Ok(created)
     }

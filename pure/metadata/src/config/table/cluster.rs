@@ -138,7 +138,7 @@ pub const TABLE: &[Definition] = &[
         .doc("How many partitions __transaction_state is created with."),
     short("transaction.state.log.replication.factor", "3")
         .at_least(1)
-        .doc("How many replicas __transaction_state is created with."),
+        .doc("Replicas of __transaction_state. A smaller cluster creates it with fewer and adds replicas when it grows."),
     int("transaction.state.log.segment.bytes", "104857600")
         .at_least(1)
         .doc("How large a segment of __transaction_state becomes."),
@@ -153,5 +153,9 @@ pub const TABLE: &[Definition] = &[
     string("vltava.metadata.home", NULL).valid(Valid::OneOf(&["zookeeper", "quorum", "quorum-only"])).cluster_wide().doc(
         "Where a cluster that began in ZooKeeper has its metadata: `vltava cluster move-metadata` changes it while the cluster \
          serves. It is no setting of a single broker.",
+    ),
+    short(crate::upgrade::LEVEL_MAX, NULL).valid(Valid::Between(1, crate::upgrade::LATEST as i64)).doc(
+        "The highest `vltava.version` that this node supports. A new cluster starts at this level, so that older releases can \
+         join it, and no higher level can be finalized. Unset: the highest level of this release.",
     ),
 ];

@@ -84,9 +84,9 @@ pub const TABLE: &[Definition] = &[
     int("offsets.topic.num.partitions", "50")
         .at_least(1)
         .doc("Partitions of the topic of offsets; never change it once that topic exists."),
-    short("offsets.topic.replication.factor", "3")
-        .at_least(1)
-        .doc("Replicas of the topic of offsets; at most as many as there are brokers when it is created."),
+    short("offsets.topic.replication.factor", "3").at_least(1).doc(
+        "Replicas of __consumer_offsets. A smaller cluster creates it with fewer and adds replicas when it grows.",
+    ),
     int("offsets.topic.segment.bytes", "104857600").at_least(1).doc("Size of a segment of the topic of offsets."),
     int("share.coordinator.append.linger.ms", "-1").at_least(-1).inactive(GROUP_PROTOCOLS),
     int("share.coordinator.cached.buffer.max.bytes", "1048588")

@@ -1,0 +1,94 @@
+//! Checks controller-only voters before feature levels change.
+//!
+//! They have no broker registration, and older releases send no controller registration either. So the active controller sends
+//! each an ApiVersions request, whose response also cannot be stale after a rollback.
+
+use crate::here::Here;
+use crate::membership::Membership;
+use crate::seam::question::{Address, Lane, Question};
+use crate::seam::work::{Outcome, ReplyTo};
+use log::Disk;
+use metadata::controller::{Command, FeatureUpdate};
+use metadata::upgrade;
+use std::collections::BTreeSet;
+use types::{ErrorCode, NodeId, Text};
+use wire::{ApiVersionsRequest, ApiVersionsResponse};
+
+const TIMEOUT_MS: u64 = 3_000;
+/// The first version that lists features whose minimum is 0.
+const VERSION: i16 = 4;
+
+/// An UpdateFeatures request that waits for the voters.
+pub(super) struct PendingUpdate {
+    pub updates: Vec<FeatureUpdate>,
+    pub validate_only: bool,
+    pub checked: BTreeSet<NodeId>,
+    pub to: ReplyTo,
+}
+
+impl<D: Disk> Membership<D> {
+    /// Checks the next voter, or decides once none is left. The voter set is read each time, since it may change meanwhile.
+    pub(super) fn update_features(&mut self, here: &mut Here<D>, mut pending: PendingUpdate) -> Option<Outcome<D>> {
+        let Some(controlling) = self.controlling.as_ref().filter(|controlling| controlling.active.is_some()) else {
+            return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
+        };
+        let image = controlling.image();
+        let raises = pending.updates.iter().any(|update| match update.name.as_str() {
+            upgrade::FEATURE => update.level > image.finalized_level(),
+            name => update.level > image.feature(name).unwrap_or(0),
+        });
+        // With ZooKeeper there are no voters, and every node is a broker.
+        let voters = controlling.home.describe(here.now).ok().flatten().map(|quorum| quorum.nodes).unwrap_or_default();
+        let is_unchecked =
+            |id: NodeId| id != here.node.id && image.broker(id).is_none() && !pending.checked.contains(&id);
+        let Some((voter, endpoint)) = voters.into_iter().find(|(id, _)| raises && is_unchecked(*id)) else {
+            let PendingUpdate { updates, validate_only, to, .. } = pending;
+            let outcome = self.decide(here, &Command::UpdateFeatures { updates, validate_only }, Some(to));
+            self.drive_quorum(here);
+            return outcome;
+        };
+        let request = ApiVersionsRequest {
+            client_software_name: Text::from_static("vltava"),
+            client_software_version: Text::from_static(env!("CARGO_PKG_VERSION")),
+            ..Default::default()
+        };
+        let address = Address { host: endpoint.host, port: endpoint.port, side: here.node.security.voters };
+        let question = Question {
+            to: &address,
+            lane: Lane::Controller,
+            version: VERSION,
+            request: &request,
+            timeout_ms: TIMEOUT_MS,
+        };
+        pending.checked.insert(voter);
+        self.ask(here, &question, move |membership, here, response| {
+            let (to, response) = (pending.to, response.map_err(|error| format!("is not reachable ({error})")));
+            let outcome = match response.and_then(|response| check(&response, &pending.updates)) {
+                Ok(()) => membership.update_features(here, pending),
+                Err(reason) => Some(Outcome::refused(
+                    ErrorCode::INVALID_UPDATE_VERSION,
+                    format!(
+                        "Cannot raise feature levels: controller {voter} {reason}. Upgrade and start every node; remove a \
+                         controller that is gone for good with `vltava cluster remove-voter`."
+                    ),
+                )),
+            };
+            here.done.extend(outcome.map(|outcome| (to, outcome)));
+        });
+        None
+    }
+}
+
+fn check(response: &ApiVersionsResponse, updates: &[FeatureUpdate]) -> Result<(), String> {
+    if !response.error_code.is_ok() {
+        return Err(format!("did not list its features ({})", response.error_code));
+    }
+    let max = |name: &str| response.supported_features.iter().find(|it| it.name == name).map(|it| it.max_version);
+    for FeatureUpdate { name, level, .. } in updates {
+        let supported = if name == upgrade::FEATURE { upgrade::level_of(max) } else { max(name).unwrap_or(0) };
+        if supported < *level {
+            return Err(format!("supports only {name} {supported}"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,31 @@
+//! Controller state that has no record type in Kafka, stored as dynamic configs of the broker id -1.
+//!
+//! Apache Kafka and older Vltava releases must be able to replay it. An unknown record type or finalized feature stops
+//! Kafka's controller, and an unknown cluster-wide config makes older Vltava controllers reject every later change of the
+//! cluster defaults. All of them keep and ignore the configs of a broker that does not exist, and no client can describe or
+//! alter those of a negative id.
+
+use crate::config::{Resource, ResourceKind};
+use crate::snapshot::config_record;
+use crate::{Image, Record};
+use types::Text;
+
+const BROKER_ID: &str = "-1";
+
+pub(crate) fn get(image: &Image, key: &str) -> Option<i16> {
+    let resource = Resource { kind: ResourceKind::Broker, name: Text::from_static(BROKER_ID) };
+    image.overrides(&resource)?.get(key)?.parse().ok()
+}
+
+/// The record that sets a key, or removes it.
+pub(crate) fn record(key: &str, value: Option<i16>) -> Record {
+    let value = value.map(|value| Text::from(value.to_string()));
+    config_record(ResourceKind::Broker, &Text::from_static(BROKER_ID), &Text::from(key), value.as_ref())
+}
+
+/// The value that a record gives to this key, if it does.
+pub(crate) fn set_by(record: &Record, key: &str) -> Option<i16> {
+    let Record::Config(config) = record else { return None };
+    let is_state = config.resource_type == ResourceKind::Broker.code() && config.resource_name == BROKER_ID;
+    config.value.as_ref().filter(|_| is_state && config.name == key)?.parse().ok()
+}

@@ -1,0 +1,56 @@
+//! Decides the cluster's finalized upgrade level: for a new cluster, for one that stored none, and on request.
+
+use crate::config::Settings;
+use crate::refused::refuse;
+use crate::snapshot::feature_record;
+use crate::upgrade::{FEATURE, FIRST_RELEASE, TRANSACTION_VERSION, level_record, local_level, stored_level};
+use crate::{Broker, Image, Record, Refused};
+use types::Text;
+
+/// The level of a cluster whose first Vltava broker registers: it is new or was Kafka's, so there is no release to roll back to.
+pub(super) fn initial_level(image: &Image, settings: &Settings, first: &Broker) -> Option<i16> {
+    let is_first = stored_level(image).is_none() && !image.brokers().any(Broker::is_vltava);
+    is_first.then(|| first.supported_level().min(local_level(settings)))
+}
+
+/// Stores an inferred level when a decision removes the evidence for it, such as the last ACL or the last old registration.
+pub(super) fn preserve(before: i16, had_brokers: bool, after: &Image) -> Option<Record> {
+    (had_brokers && after.finalized_level() < before).then(|| level_record(before))
+}
+
+/// Raises the finalized level. The caller has checked the voters that are not brokers.
+pub(super) fn finalize(image: &Image, settings: &Settings, level: i16) -> Result<Vec<Record>, Refused> {
+    let current = image.finalized_level();
+    if level < current {
+        return refuse!(
+            INVALID_UPDATE_VERSION,
+            "Cannot lower {FEATURE} from {current} to {level}: the logs may hold records that older releases cannot read."
+        );
+    }
+    if level == current {
+        return Ok(Vec::new());
+    }
+    let blocker = |broker: &Broker| match (broker.id, broker.supported_level()) {
+        (id, supported) if supported < level => Some(format!("broker {id} supports only {supported}")),
+        // Its registration is that of its last run, and it may have been stopped for a rollback.
+        (id, _) => (!broker.is_alive()).then(|| format!("broker {id} is not running")),
+    };
+    let mut blockers: Vec<String> = image.brokers().filter_map(blocker).collect();
+    if blockers.is_empty() && local_level(settings) < level {
+        blockers.push(format!("the active controller supports only {}", local_level(settings)));
+    }
+    if !blockers.is_empty() {
+        return refuse!(
+            INVALID_UPDATE_VERSION,
+            "Cannot finalize {FEATURE} {level}: {}. Upgrade and start every node; remove a broker that is gone for good with \
+             `vltava broker unregister`.",
+            blockers.join(", ")
+        );
+    }
+    let mut records = vec![level_record(level)];
+    if current == FIRST_RELEASE {
+        // As in a new cluster. It also makes the first release, which knows no levels, refuse its own registration.
+        records.push(feature_record(&Text::from_static(TRANSACTION_VERSION), 2));
+    }
+    Ok(records)
+}

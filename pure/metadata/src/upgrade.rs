@@ -1,0 +1,221 @@
+//! The upgrade gate: nothing is written that a release at the cluster's finalized level cannot read.
+//!
+//! Nodes register the highest level they support as the feature `vltava.version`. The finalized level rises only when the
+//! operator asks, so rollback stays possible until then. It is stored in `cluster_state`, never as a feature record.
+//!
+//! To gate a new feature, raise `LATEST` once per release, declare a `Capability` and call `image.require(CAPABILITY)?` before
+//! the first write. Metadata needs only an arm in `required_by`, which every decision of the controller passes through.
+
+use crate::config::{METADATA_HOME, Resource, Settings};
+use crate::controller::{Command, SUPPORTED_FEATURES};
+use crate::names::TRANSACTION_STATE;
+use crate::refused::refuse;
+use crate::snapshot::METADATA_VERSION;
+use crate::{Broker, Image, Record, Refused, cluster_state};
+use types::Text;
+
+/// The feature under which levels are registered, described and finalized.
+pub const FEATURE: &str = "vltava.version";
+/// The setting that holds a node at a level below `LATEST`.
+pub const LEVEL_MAX: &str = "vltava.version.max";
+
+/// Build 6bb0077.
+pub const FIRST_RELEASE: i16 = 1;
+/// Build 9a06232, the last that does not register its level.
+pub const SECOND_RELEASE: i16 = 2;
+/// The highest level of this build. From level 3 on, every node enforces the gate.
+pub const LATEST: i16 = 3;
+
+pub(crate) const TRANSACTION_VERSION: &str = "transaction.version";
+/// The only `metadata.version` that the first release created clusters with.
+const FIRST_METADATA_VERSION: i16 = 30;
+
+/// Something that nodes below a level cannot read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Capability {
+    name: &'static str,
+    level: i16,
+}
+
+/// Transactional batches, markers, transactional offset commits and the coordinator's records.
+pub const TRANSACTIONS: Capability = Capability { name: "transactions", level: SECOND_RELEASE };
+pub const ACLS: Capability = Capability { name: "ACLs", level: SECOND_RELEASE };
+pub const SCRAM_USERS: Capability = Capability { name: "SCRAM users", level: SECOND_RELEASE };
+pub const DELEGATION_TOKENS: Capability = Capability { name: "delegation tokens", level: SECOND_RELEASE };
+pub const QUOTAS: Capability = Capability { name: "client quotas", level: SECOND_RELEASE };
+const KAFKA_RECORDS: Capability = Capability { name: "this metadata record", level: SECOND_RELEASE };
+
+/// Dynamic configs added after the first release. An older controller rejects every change to a resource that has one.
+const CONFIGS: &[Capability] = &[
+    Capability { name: METADATA_HOME, level: SECOND_RELEASE },
+    Capability { name: "vltava.log.free.bytes.min", level: SECOND_RELEASE },
+];
+
+impl Capability {
+    fn check(self, finalized: i16) -> Result<(), Refused> {
+        let Capability { name, level } = self;
+        if level <= finalized {
+            return Ok(());
+        }
+        refuse!(
+            UNSUPPORTED_VERSION,
+            "Cannot use {name} until the upgrade is finalized: the cluster is at {FEATURE} {finalized}, and {level} is \
+             required. Upgrade every node, then run `vltava cluster upgrade --finalize`."
+        )
+    }
+}
+
+impl Image {
+    /// The gate: fails with a message for the client unless the cluster may use the capability.
+    pub fn require(&self, capability: Capability) -> Result<(), Refused> {
+        capability.check(self.finalized_level())
+    }
+
+    /// The level that every node of the cluster must support.
+    #[must_use]
+    pub fn finalized_level(&self) -> i16 {
+        stored_level(self).unwrap_or_else(|| if is_past_first_release(self) { SECOND_RELEASE } else { FIRST_RELEASE })
+    }
+}
+
+pub(crate) fn stored_level(image: &Image) -> Option<i16> {
+    cluster_state::get(image, FEATURE)
+}
+
+pub(crate) fn level_record(level: i16) -> Record {
+    cluster_state::record(FEATURE, Some(level))
+}
+
+/// The level that a record finalizes, if any.
+#[must_use]
+pub fn finalized_by(record: &Record) -> Option<i16> {
+    cluster_state::set_by(record, FEATURE)
+}
+
+/// Older releases stored no level, so it is inferred from what they left in the metadata.
+fn is_past_first_release(image: &Image) -> bool {
+    let has_newer_metadata = image.feature(TRANSACTION_VERSION).is_some()
+        || image.feature(METADATA_VERSION) != Some(FIRST_METADATA_VERSION)
+        || !image.rules().is_empty()
+        || !image.quotas().is_empty()
+        || image.users().records().next().is_some()
+        || image.kept().next().is_some();
+    if has_newer_metadata {
+        return true;
+    }
+    let oldest = || image.brokers().filter(|broker| broker.supported_level() == FIRST_RELEASE);
+    let ran_second_release = oldest().next().is_none() && image.brokers().any(|broker| !broker.declares_level());
+    // The first release creates this topic too when a client names it, but without configs.
+    let has_transactions = image.overrides(&Resource::topic(Text::from_static(TRANSACTION_STATE)));
+    let has_transactions = has_transactions.is_some_and(|configs| configs.contains_key("compression.type"));
+    ran_second_release || has_transactions && oldest().all(|broker| broker.fenced)
+}
+
+impl Broker {
+    /// The highest level that this broker supports.
+    #[must_use]
+    pub fn supported_level(&self) -> i16 {
+        level_of(|name| self.feature_max(name))
+    }
+
+    pub(crate) fn declares_level(&self) -> bool {
+        self.feature_max(FEATURE).is_some()
+    }
+
+    /// Older releases register `group.version` with a maximum of 0. Apache Kafka omits such features.
+    pub(crate) fn is_vltava(&self) -> bool {
+        self.declares_level() || self.feature_max("group.version") == Some(0)
+    }
+
+    fn feature_max(&self, feature: &str) -> Option<i16> {
+        self.features.iter().find(|(name, ..)| name == feature).map(|(_, _, max)| *max)
+    }
+}
+
+/// The highest level of a node, given the maximum that it supports of each feature.
+pub fn level_of(feature_max: impl Fn(&str) -> Option<i16>) -> i16 {
+    let undeclared = || if feature_max(TRANSACTION_VERSION) == Some(0) { FIRST_RELEASE } else { SECOND_RELEASE };
+    feature_max(FEATURE).unwrap_or_else(undeclared)
+}
+
+/// The highest level of this node.
+#[must_use]
+pub fn local_level(settings: &Settings) -> i16 {
+    settings.optional_i64(LEVEL_MAX).and_then(|level| i16::try_from(level).ok()).unwrap_or(LATEST)
+}
+
+/// The features that this node registers and advertises, with their minimum and maximum.
+pub fn local_features(settings: &Settings) -> impl Iterator<Item = (Text, i16, i16)> {
+    let level = local_level(settings);
+    let limited = move |&(name, min, max)| (Text::from_static(name), min, if name == FEATURE { level } else { max });
+    SUPPORTED_FEATURES.iter().map(limited)
+}
+
+/// Refuses a node that is too old for the cluster. `node` names it in the message.
+pub fn check_node(node: &str, supported: i16, finalized: i16) -> Result<(), Refused> {
+    if finalized <= supported {
+        return Ok(());
+    }
+    refuse!(
+        UNSUPPORTED_VERSION,
+        "{node} supports {FEATURE} {supported} at most, but the cluster is finalized at {finalized}, which cannot be rolled \
+         back. Install a newer release on the node, or remove its {LEVEL_MAX} setting."
+    )
+}
+
+/// Refuses records that a cluster at this level must not write, unless they finalize a sufficient level themselves.
+pub fn check_records(finalized: i16, records: &[Record]) -> Result<(), Refused> {
+    let finalized = records.iter().filter_map(finalized_by).fold(finalized, i16::max);
+    records.iter().filter_map(required_by).try_for_each(|capability| capability.check(finalized))
+}
+
+/// Refuses a command that is gated as a whole. Unlike `check_records`, this covers dry runs and needs no controller.
+pub fn check_command(image: &Image, command: &Command) -> Result<(), Refused> {
+    match command {
+        Command::CreateAcls { .. } | Command::DeleteAcls { .. } => image.require(ACLS),
+        Command::AlterPasswords { .. } => image.require(SCRAM_USERS),
+        Command::SetToken(_) | Command::RemoveTokens { .. } => image.require(DELEGATION_TOKENS),
+        Command::AlterQuotas { .. } => image.require(QUOTAS),
+        _ => Ok(()),
+    }
+}
+
+/// Refuses an internal topic whose records the cluster must not write yet.
+pub fn check_topic(image: &Image, name: &str) -> Result<(), Refused> {
+    required_by_topic(name).map_or(Ok(()), |capability| image.require(capability))
+}
+
+fn required_by_topic(name: &str) -> Option<Capability> {
+    (name == TRANSACTION_STATE).then_some(TRANSACTIONS)
+}
+
+/// Matched in full, so that a new record type cannot be added without deciding on its level.
+fn required_by(record: &Record) -> Option<Capability> {
+    match record {
+        Record::AccessControlEntry(_) | Record::RemoveAccessControlEntry(_) => Some(ACLS),
+        Record::UserScramCredential(_) | Record::RemoveUserScramCredential(_) => Some(SCRAM_USERS),
+        Record::DelegationToken(_) | Record::RemoveDelegationToken(_) => Some(DELEGATION_TOKENS),
+        Record::ClientQuota(_) => Some(QUOTAS),
+        Record::BeginTransaction(_) | Record::EndTransaction(_) | Record::AbortTransaction(_) | Record::ClearElr(_) => {
+            Some(KAFKA_RECORDS)
+        }
+        Record::Topic(topic) => required_by_topic(&topic.name),
+        Record::Config(config) => CONFIGS.iter().copied().find(|new| config.value.is_some() && config.name == new.name),
+        Record::FeatureLevel(feature) if feature.name == TRANSACTION_VERSION && feature.feature_level > 0 => {
+            Some(TRANSACTIONS)
+        }
+        Record::FeatureLevel(_)
+        | Record::Partition(_)
+        | Record::PartitionChange(_)
+        | Record::RemoveTopic(_)
+        | Record::RegisterBroker(_)
+        | Record::BrokerRegistrationChange(_)
+        | Record::FenceBroker(_)
+        | Record::UnfenceBroker(_)
+        | Record::UnregisterBroker(_)
+        | Record::RegisterController(_)
+        | Record::ProducerIds(_)
+        | Record::ZkMigrationState(_)
+        | Record::NoOp(_) => None,
+    }
+}
