@@ -17,9 +17,11 @@ mod throttle;
 use clap::{CommandFactory, Parser, Subcommand};
 use std::process::ExitCode;
 
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (build ", env!("CLI_BUILD"), ")");
+
 /// An event streaming platform that Kafka's clients use unchanged.
 #[derive(Debug, Parser)]
-#[command(version, propagate_version = true, after_help = problem::END_OF_HELP)]
+#[command(version = VERSION, propagate_version = true, after_help = problem::END_OF_HELP)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,

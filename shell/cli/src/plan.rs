@@ -1,17 +1,19 @@
 //! Decides which replicas and leaders go where: the same cluster gives the same moves. Must never know a connection; what
 //! it plans, `reassign` carries out.
 //!
-//! A plan keeps the number of each partition's replicas and of the racks they stand in, moves no replica without need,
+//! Except for `resize`, a plan keeps the number of each partition's replicas and of the racks they stand in, moves no replica without need,
 //! and leaves brokers with as many replicas and leaders as each other, give or take one, where racks allow it.
 
 mod balance;
 mod drain;
 mod leaders;
+mod resize;
 #[cfg(test)]
 mod tests;
 
 pub use balance::balance;
 pub use drain::{Cramped, drain};
+pub use resize::resize;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -117,6 +117,11 @@ impl Client {
         self.ask(Target::Any, DescribeFeatures).await
     }
 
+    /// The features that one broker supports, and the finalized levels as that broker knows them.
+    pub async fn broker_features(&self, node: NodeId) -> Result<Features, Error> {
+        self.ask(Target::Node(node), DescribeFeatures).await
+    }
+
     /// Settles on other levels of features; with `validate_only` it only says whether it could.
     pub async fn update_features(
         &self,

@@ -4,6 +4,7 @@ mod describe;
 mod elect;
 mod features;
 mod move_metadata;
+mod upgrade;
 mod voters;
 
 use super::moving::{Moving, Plan, notes};
@@ -26,6 +27,7 @@ actions! {
         Moves(Moves),
         ElectLeaders(elect::ElectLeaders),
         Features(features::Features),
+        Upgrade(upgrade::Upgrade),
         AddVoter(voters::AddVoter),
         RemoveVoter(voters::RemoveVoter),
         MoveMetadata(move_metadata::MoveMetadata),

@@ -2,6 +2,7 @@
 
 mod advice;
 mod dial;
+mod internal_topics;
 mod readers;
 mod told;
 
@@ -122,6 +123,7 @@ impl Report {
         self.quorum(session, &overview).await;
         self.disks(session, &overview).await;
         self.findings.extend(told::examine(session, &overview, patience).await);
+        self.findings.extend(internal_topics::examine(session, &overview).await);
         // What cannot be asked while brokers are away is no finding of its own.
         if let Ok(health) = Health::of(session, &overview).await {
             self.health(&health);

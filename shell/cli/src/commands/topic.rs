@@ -1,5 +1,7 @@
 //! `vltava topic`: which topics there are, making, changing and deleting them.
 
+mod replication_factor;
+
 use super::config::{alter_settings, shown, source};
 use crate::problem::Problem;
 use crate::scope::{Scope, moment, spots};
@@ -21,6 +23,7 @@ actions! {
         List(List),
         Describe(Describe),
         Alter(Alter),
+        SetReplicationFactor(replication_factor::SetReplicationFactor),
         Offsets(Offsets),
         DeleteRecords(DeleteRecords),
         Producers(Producers),

@@ -291,6 +291,7 @@ fn the_cluster_and_its_speed() {
         Feature: kraft.version                             SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: 0
         Feature: metadata.version                          SupportedMinVersion: 3.3-IV3          SupportedMaxVersion: 4.3-IV0          FinalizedVersionLevel: 4.3-IV0          Epoch: 0
         Feature: transaction.version                       SupportedMinVersion: 0                SupportedMaxVersion: 2                FinalizedVersionLevel: 2                Epoch: 0
+        Feature: vltava.version                            SupportedMinVersion: 0                SupportedMaxVersion: 3                FinalizedVersionLevel: 3                Epoch: 0
         $ kafka-features upgrade --feature nope=1
         Could not upgrade nope to 1: The update failed for all features since the following feature had an error: Invalid update version 1 for feature nope. Local controller does not support this feature. (ID)
         vltava: 1 out of 1 operation(s) failed.

@@ -1,0 +1,48 @@
+//! Checks the topics that hold consumer offsets and transaction state: cleanup policy and replication factor.
+
+use super::advice::Finding;
+use crate::session::Session;
+use vltava_client::{Config, Overview, Resource, Text};
+
+/// Each topic, what it holds, and the broker setting for its replication factor.
+const TOPICS: [(&str, &str, &str); 2] = [
+    ("__consumer_offsets", "committed offsets", "offsets.topic.replication.factor"),
+    ("__transaction_state", "transaction state", "transaction.state.log.replication.factor"),
+];
+/// Kafka's default, and the smallest cluster that survives the loss of any node.
+const DEFAULT_FACTOR: usize = 3;
+
+pub async fn examine(session: &Session, overview: &Overview) -> Vec<Finding> {
+    let describe = async |resource| session.soon(session.client.configs(resource)).await.unwrap_or_default();
+    let mut findings = Vec::new();
+    let Some(broker) = overview.brokers.first() else { return findings };
+    for (name, content, setting) in TOPICS {
+        let Some(topic) = overview.topics.iter().find(|topic| topic.name == name) else { continue };
+        let about = format!("topic {name}");
+        let configs = describe(Resource::Topic(topic.name.clone())).await;
+        if let Some(policy) = value(&configs, "cleanup.policy").filter(|policy| policy.contains("delete")) {
+            let what = format!("it has cleanup.policy={policy}, so retention deletes {content} still in use");
+            let fix = format!(
+                "run `vltava topic alter {name} --config cleanup.policy=compact`, and do not add partitions; see \"Repair an \
+                 internal topic\" in docs/upgrade.md"
+            );
+            findings.push(Finding::problem(&about, what).fix(fix));
+        }
+        let settings = describe(Resource::Broker(Text::from(broker.node.to_string()))).await;
+        let configured = value(&settings, setting).and_then(|factor| factor.parse().ok()).unwrap_or(DEFAULT_FACTOR);
+        let wanted = configured.min(overview.brokers.len());
+        let factor = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
+        if let Some(factor) = factor.filter(|factor| *factor < wanted) {
+            let what = format!("it holds {content} with replication factor {factor}, but {setting} is {configured}");
+            let fix = format!("run `vltava topic set-replication-factor {name} {wanted}`, or set {setting}={factor}");
+            let is_weakest_link = factor == 1 && overview.brokers.len() >= DEFAULT_FACTOR;
+            let finding = if is_weakest_link { Finding::problem(about, what) } else { Finding::note(about, what) };
+            findings.push(finding.fix(fix));
+        }
+    }
+    findings
+}
+
+fn value<'a>(configs: &'a [Config], name: &str) -> Option<&'a str> {
+    configs.iter().find(|config| config.name == name)?.value.as_deref()
+}

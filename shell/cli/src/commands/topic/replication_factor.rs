@@ -1,0 +1,61 @@
+//! `vltava topic set-replication-factor`: adds or removes replicas of every partition of a topic.
+
+use crate::commands::moving::{Moving, Plan, notes};
+use crate::plan::resize;
+use crate::problem::Problem;
+use crate::session::Session;
+use crate::survey::{Survey, name, some};
+use crate::table::count;
+use clap::Args;
+use std::collections::BTreeSet;
+use vltava_client::{Partition, Resource};
+
+/// Change the replication factor of a topic while it is in use.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "New replicas go to the racks and brokers that have the fewest. Replicas that are out of sync are removed \
+first. The command waits until the data is copied; after Ctrl-C, run it again to resume.
+
+Examples:
+  vltava topic set-replication-factor rivers 3 --dry-run
+  vltava topic set-replication-factor rivers 3 --throttle 50MB/s"
+)]
+pub struct SetReplicationFactor {
+    topic: String,
+    /// Replicas of each partition
+    #[arg(value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    factor: u16,
+    #[command(flatten)]
+    moving: Moving,
+}
+
+impl SetReplicationFactor {
+    pub async fn run(&self, session: &Session) -> Result<(), Problem> {
+        let (topic, factor) = (session.topic(&self.topic).await?, usize::from(self.factor));
+        let title = format!("set the replication factor of {} to {factor}", topic.name);
+        let refuse = |reason: String| Err(Problem::failed(format!("cannot {title}: {reason}")));
+        let survey = Survey::take(session).await?;
+        let leaderless: Vec<String> =
+            survey.leaderless().iter().filter(|spot| spot.0 == topic.name).map(name).collect();
+        if !leaderless.is_empty() {
+            return refuse(format!("no leader for {}. Start their brokers first", some(leaderless.into_iter())));
+        }
+        let in_sync = |partition: &Partition| -> Vec<_> {
+            partition.isr.iter().map(|node| (partition.index.0, node.0)).collect()
+        };
+        let in_sync: BTreeSet<_> = topic.partitions.iter().flat_map(in_sync).collect();
+        let Some(moves) = resize(&survey.plannable(), &self.topic, factor, &in_sync) else {
+            let running = count(survey.living().len(), "running broker");
+            return refuse(format!("the cluster has only {running}. Add brokers, or choose a lower factor"));
+        };
+        let mut notes = notes(&survey);
+        let configs = session.client.configs(Resource::Topic(topic.name.clone())).await.unwrap_or_default();
+        let min_isr = configs.iter().find(|config| config.name == "min.insync.replicas");
+        let min_isr = min_isr.and_then(|config| config.value.as_ref()?.parse::<usize>().ok());
+        if let Some(min_isr) = min_isr.filter(|min_isr| *min_isr > 1 && *min_isr >= factor) {
+            notes.push(format!("min.insync.replicas is {min_isr}: writes with acks=all stop when one replica is down"));
+        }
+        let again = format!("vltava topic set-replication-factor {} {factor}", topic.name);
+        Plan { title, moves, elect: Vec::new(), notes, again }.run(session, &survey, &self.moving).await
+    }
+}
