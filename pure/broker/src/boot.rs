@@ -129,7 +129,7 @@ pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
     let quorum_rng = Rng::new(rng.next_u64());
     let home = Home::open(sites, has_metadata_log(&disk), now, trust, quorum_rng).map_err(metadata)?;
     let mut controlling = Controlling::new(home, node.id, (!start.is_controller_alone).then_some(broker.incarnation));
-    let life = || Lifecycle::new(broker, last_stop, false);
+    let life = || Lifecycle::new(broker, last_stop);
     let mut life = (!start.is_controller_alone).then(life);
     let mut told = Vec::new();
     let alone = controlling.settle_alone(now, &settings, &mut told).map_err(metadata)?;

@@ -38,8 +38,6 @@ pub(crate) struct Lifecycle {
     pub again: bool,
     pub leaving_until: Option<Instant>,
     pub tick_at: Option<Instant>,
-    /// It has just joined and does not vote yet.
-    pub wants_vote: bool,
     /// Log directories that cannot be used.
     pub failures: Vec<Uuid>,
     /// How many had failed when it last said so.
@@ -47,7 +45,7 @@ pub(crate) struct Lifecycle {
 }
 
 impl Lifecycle {
-    pub fn new(broker: Broker, last_stop: LastStop, wants_vote: bool) -> Lifecycle {
+    pub fn new(broker: Broker, last_stop: LastStop) -> Lifecycle {
         Lifecycle {
             broker,
             last_stop,
@@ -58,7 +56,6 @@ impl Lifecycle {
             again: false,
             leaving_until: None,
             tick_at: None,
-            wants_vote,
             failures: Vec::new(),
             failures_told: 0,
         }

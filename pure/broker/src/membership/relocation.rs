@@ -16,22 +16,14 @@ impl<D: Disk> Controlling<D> {
             Some(own) => self.image().broker(own.id).is_some_and(|registered| !share_an_address(registered, own)),
             None => self.home.quorum().is_some_and(|quorum| quorum.has_moved()),
         };
-        if !has_moved || self.active.is_none() {
+        let has_others = self.image().brokers().any(|broker| Some(broker.id) != own.map(|own| own.id));
+        if !has_moved || !has_others || self.active.is_none() {
             return Ok(());
         }
-        let unfenced = self.image().brokers().filter(|broker| !broker.fenced);
-        let mut unfenced: Vec<_> = unfenced.map(|broker| (broker.id, broker.epoch)).collect();
-        if self.home.is_alone() {
-            // It registers before it serves any request.
-            unfenced.retain(|(id, _)| Some(*id) != own.map(|own| own.id));
-        }
-        for (broker, epoch) in unfenced {
-            let (_, appended) = self.decide(now, &Command::FenceBroker { broker, epoch }, None, rng);
-            appended.map_err(|(code, message)| {
-                format!("failed to fence broker {broker} at its old address: {code} {message}")
-            })?;
-        }
-        Ok(())
+        let (_, appended) = self.decide(now, &Command::FenceAll, None, rng);
+        appended
+            .map(drop)
+            .map_err(|(code, message)| format!("failed to fence the brokers' old addresses: {code} {message}"))
     }
 }
 

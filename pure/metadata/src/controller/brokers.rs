@@ -183,6 +183,15 @@ pub(super) fn fence(image: &Image, settings: &Settings, broker: &Broker) -> Vec<
     records
 }
 
+/// Fences all brokers at once. The ISRs stay as they are, so whichever member returns first can lead.
+pub(super) fn fence_all(image: &Image, settings: &Settings) -> Vec<Record> {
+    let unfenced = image.brokers().filter(|broker| !broker.fenced);
+    let mut records: Vec<Record> = unfenced.map(|broker| registration_change(broker, 1, 0)).collect();
+    let fenced = after(image, &records);
+    records.extend(walk(&Rules::new(&fenced, settings), |partition| partition.leader.is_some(), |_| ()));
+    records
+}
+
 fn leave(image: &Image, settings: &Settings, id: NodeId) -> Vec<Record> {
     let rules = Rules::new(image, settings).without(id);
     let concerns = |partition: &Partition| partition.isr.contains(&id) || partition.leader == Some(id);

@@ -37,6 +37,8 @@ pub enum Command {
         broker: NodeId,
         epoch: i64,
     },
+    /// No broker can be assumed to run at its registered address.
+    FenceAll,
     /// The only broker of its cluster stops. What it leads it goes on leading.
     Rest {
         broker: NodeId,

@@ -125,6 +125,7 @@ impl Controller {
                 let records = current.map(|broker| brokers::fence(image, settings, broker));
                 (records.unwrap_or_default(), Reply::FenceBroker)
             }
+            Command::FenceAll => (brokers::fence_all(image, settings), Reply::FenceBroker),
             Command::Rest { broker, epoch } => {
                 let current = image.broker(*broker).filter(|broker| broker.epoch == *epoch && !broker.fenced);
                 let records = current.map(|broker| vec![brokers::registration_change(broker, 1, 1)]);

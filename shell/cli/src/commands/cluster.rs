@@ -4,6 +4,7 @@ mod describe;
 mod elect;
 mod features;
 mod move_metadata;
+mod recover;
 mod upgrade;
 mod voters;
 
@@ -31,6 +32,9 @@ actions! {
         AddVoter(voters::AddVoter),
         RemoveVoter(voters::RemoveVoter),
         MoveMetadata(move_metadata::MoveMetadata),
+    }
+    offline {
+        Recover(recover::Recover),
     }
 }
 
