@@ -610,6 +610,11 @@ impl Transaction {
                 *scene.identity = Identity::Spent(id, epoch);
                 self.ended(scene.identity);
             }
+            // The coordinator aborted it after its timeout. It accepts an abort and returns the next epoch.
+            ErrorCode::INVALID_TXN_STATE if step == Step::End(Ending::Commit) && self.is_v2 => {
+                let reason = format!("the coordinator aborted it (transaction.timeout.ms={})", self.timeout_ms);
+                self.fail(code, Some(reason), true);
+            }
             ErrorCode::NOT_COORDINATOR
             | ErrorCode::COORDINATOR_NOT_AVAILABLE
             | ErrorCode::REQUEST_TIMED_OUT

@@ -5,7 +5,7 @@ use crate::actor::ActorOutput;
 use crate::host::Host;
 use crate::ledger::SharedLedger;
 use bytes::Bytes;
-use client::{Ending, NotTaken, Producer, ProducerOptions, ProducerRecord, TransactionError};
+use client::{Ending, ErrorGroup, NotTaken, Producer, ProducerOptions, ProducerRecord, TransactionError};
 use std::collections::VecDeque;
 use std::task::Poll;
 use types::{ErrorCode, Instant, Now, PartitionIndex, Rng, Text};
@@ -152,7 +152,14 @@ impl Transactor {
                 if is_committed { Progress::Committed } else { Progress::Aborted }
             }
             Poll::Ready(Err(error)) => {
-                check(&error);
+                // As in Kafka, a commit after the timeout gets this error. The abort that follows is checked, and so is
+                // that no reader sees the transaction's records.
+                let timed_out = ending == Ending::Commit
+                    && error.code == ErrorCode::INVALID_TXN_STATE
+                    && error.group == ErrorGroup::Abortable;
+                if !timed_out {
+                    check(&error);
+                }
                 if error.is_fatal() {
                     self.replace(rng, out);
                     return Progress::Replaced;
