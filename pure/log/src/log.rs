@@ -248,7 +248,7 @@ impl<D: Disk> Log<D> {
     /// The first offset whose record is not decided below the high watermark; `None` where all are.
     #[must_use]
     pub fn first_unstable_offset(&self) -> Option<Offset> {
-        self.producers.first_unstable()
+        self.producers.first_unstable().map(|first| first.max(self.start))
     }
 
     /// Compaction has looked at everything below, durably, for `cleaner-offset-checkpoint`.

@@ -87,6 +87,9 @@ impl<D: Disk> Recovery<D> {
                 written => written?,
             }
         }
+        if !log.made && log.size_bytes() > 0 {
+            self.write_topic_id(&mut log)?;
+        }
         let last = log.segments.len() - 1;
         for (at, segment) in log.segments.iter_mut().enumerate() {
             match segment.write_indexes(self.place()) {
@@ -129,6 +132,17 @@ impl<D: Disk> Recovery<D> {
             Some(_) => Ok(true),
             None => Ok(false),
         }
+    }
+
+    /// Kafka with ZooKeeper can run without topic ids. Without one, a start after a reboot would take the log for a stray.
+    fn write_topic_id(&self, log: &mut Log<D>) -> Result<(), Error> {
+        let path = format!("{}/{}", self.identity.folder, names::PARTITION_METADATA);
+        match self.disk.write_small(&path, &checkpoint::encode_partition_metadata(self.identity.topic), true) {
+            Ok(()) => log.made = true,
+            Err(error) if error.kind == ErrorKind::Full => {}
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
     }
 
     /// The checkpoint of leader epochs, where there is one that is whole.

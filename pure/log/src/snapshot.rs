@@ -21,10 +21,11 @@ pub(crate) fn encode(producers: &Producers) -> Vec<u8> {
     let mut body = Writer::with_capacity(4 + count * ENTRY_BYTES);
     body.length(false, Some(count));
     for (id, producer) in producers.iter() {
-        for kept in &producer.batches {
-            encode_entry(&mut body, id, producer, kept);
-        }
-        if producer.batches.is_empty() {
+        if let Some((last, earlier)) = producer.batches.split_last() {
+            earlier.iter().for_each(|kept| encode_entry(&mut body, id, producer, kept));
+            // A transaction marker may be newer than the last batch, and the producer expires by the newer one.
+            encode_entry(&mut body, id, producer, &Kept { timestamp: producer.last_timestamp, ..*last });
+        } else {
             let none = Kept {
                 last_sequence: Sequence::NONE,
                 last_offset: Offset::NONE,

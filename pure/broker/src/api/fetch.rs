@@ -372,6 +372,9 @@ fn answer<D: Disk>(shard: &mut Shard<D>, fetching: &Fetching, outcomes: Vec<Outc
         shard.here.figures.error(fetching.request.key, data.error_code);
         let whole: u64 = pieces.iter().map(|piece| u64::from(piece.length)).sum();
         let length = room.take(&mut pieces, wanted.max_bytes);
+        if let Some(aborted) = data.aborted_transactions.as_mut().filter(|_| length == 0) {
+            aborted.clear();
+        }
         if counts
             && whole > u64::from(length)
             && let Ok(partition) = resolve(shard, key)

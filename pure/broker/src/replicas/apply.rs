@@ -38,6 +38,8 @@ impl<D: Disk> Replicas<D> {
     /// Opens everything that the image has for this shard. Called once, with the first image.
     pub(crate) fn open_partitions(&mut self, here: &mut Here<D>) {
         self.set_throttles(here);
+        self.has_image = true;
+        self.find_strays(here);
         self.futures = self.find_futures(here);
         let image = here.image.clone();
         let placed: Vec<Placed> = image.topics().flat_map(|topic| self.placed(here, topic)).collect();
@@ -499,13 +501,6 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    /// A folder that no topic of the cluster owns is kept under another name: it may hold what somebody misses.
-    fn put_aside(&mut self, here: &mut Here<D>, directory: usize, path: &str) {
-        let unique = here.rng.next_u64();
-        let (level, text) = put_aside(self.disk(directory), path, unique);
-        here.log(level, text);
-    }
-
     fn configure_topic(&mut self, here: &mut Here<D>, id: TopicId) {
         let Some(topic) = here.image.topic(id).cloned() else {
             return;
@@ -547,20 +542,15 @@ pub(crate) fn folder(topic: &str, index: PartitionIndex) -> String {
 
 /// The topic that a folder says it belongs to; none where it does not say. The error is a disk that could not be read.
 pub(crate) fn topic_of_folder<D: Disk>(disk: &D, path: &str) -> Result<Option<TopicId>, DiskError> {
-    match disk.read_small(&format!("{path}/{PARTITION_METADATA}"), PARTITION_METADATA_BYTES_MAX) {
+    match read_partition_metadata(disk, path) {
         Ok(bytes) => Ok(decode_partition_metadata(&bytes)),
         Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }
 }
 
-/// Renames a folder that is in the way; returns what to tell of it.
-pub(crate) fn put_aside<D: Disk>(disk: &D, path: &str, unique: u64) -> (Level, String) {
-    let aside = format!("{path}.{unique:016x}-stray");
-    match disk.rename(path, &aside) {
-        Ok(()) => (Level::Warn, format!("a folder that belongs to no topic is kept as {}", disk.describe(&aside))),
-        Err(error) => (Level::Error, format!("a folder that belongs to no topic is in the way: {error}")),
-    }
+pub(super) fn read_partition_metadata<D: Disk>(disk: &D, path: &str) -> Result<Vec<u8>, DiskError> {
+    disk.read_small(&format!("{path}/{PARTITION_METADATA}"), PARTITION_METADATA_BYTES_MAX)
 }
 
 /// The domain values of the log for a topic's configuration.

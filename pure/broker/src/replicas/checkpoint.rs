@@ -74,7 +74,9 @@ impl<D: Disk> Replicas<D> {
             return;
         }
         let rows = std::mem::take(&mut self.closing.rows);
-        self.write_checkpoints(here, &rows);
+        if self.has_image {
+            self.write_checkpoints(here, &rows);
+        }
         let clean = !self.closing.unrecovered;
         let epoch = here.image.broker(here.node.id).map_or(-1, |broker| broker.epoch);
         let mark = clean_mark(epoch);

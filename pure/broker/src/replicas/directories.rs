@@ -114,6 +114,7 @@ impl<D: Disk> Replicas<D> {
                 format!("partitions that have fewer replicas in sync than they should: {}", here.titles(&behind));
             found.push(Ailment::note("under_replicated", text));
         }
+        found.extend(self.stray_warning());
         found
     }
 

@@ -1,7 +1,9 @@
 //! What the last run left in a log directory: its checkpoints, how it ended, and so how far the files are believed.
 
+use crate::replicas::after_kafka;
 use crate::seam::work::CheckpointRow;
 use log::checkpoint::{Offsets, decode_offsets};
+use log::kafka::TAKEOVER_MARKER;
 use log::{Disk, Trust};
 use metadata::names::CLUSTER_METADATA;
 use std::collections::BTreeMap;
@@ -91,13 +93,9 @@ pub(crate) fn last_run<D: Disk>(disk: &D) -> Result<LastRun, log::DiskError> {
         true => disk.read_small(name, SMALL_FILE_BYTES_MAX),
         false => Ok(Vec::new()),
     };
+    let topics = after_kafka::refresh(disk)?;
     let boot = read(LAST_BOOT)?;
-    let was_kafka = was_kafka(disk)?;
-    if was_kafka {
-        // It wrote the checkpoints, and knows nothing of this file.
-        disk.remove(TOPICS)?;
-    }
-    let trust = if was_kafka {
+    let trust = if was_kafka(disk)? {
         // It syncs everything before it says that it has stopped.
         Trust::Stopped
     } else if boot != disk.boot_id().to_string().as_bytes() {
@@ -112,7 +110,6 @@ pub(crate) fn last_run<D: Disk>(disk: &D) -> Result<LastRun, log::DiskError> {
     let start_offsets = decode_offsets(&read(START_OFFSETS)?).unwrap_or_default();
     let cleaned = decode_offsets(&read(CLEANED)?).unwrap_or_default();
     let high_watermarks = decode_offsets(&read(HIGH_WATERMARKS)?).unwrap_or_default();
-    let topics = read_ids(disk, TOPICS);
     Ok(LastRun { trust, recovery_points, start_offsets, cleaned, high_watermarks, topics })
 }
 
@@ -122,9 +119,17 @@ pub(crate) fn mark_running<D: Disk>(disk: &D) -> Result<(), log::DiskError> {
 }
 
 /// What a power loss left is recovered and durable: from here on the page cache is trusted. Before, a start that comes
-/// after this one must not trust it either. Not durable: where it is lost the next start trusts less.
+/// after this one must not trust it either. Durable only after a takeover: otherwise its loss just makes the next start
+/// trust less.
 pub(crate) fn mark_recovered<D: Disk>(disk: &D) -> Result<(), log::DiskError> {
-    disk.write_small(LAST_BOOT, disk.boot_id().to_string().as_bytes(), false)
+    let ends_takeover = disk.exists(TAKEOVER_MARKER);
+    let boot = disk.boot_id().to_string();
+    if ends_takeover {
+        disk.remove(TAKEOVER_MARKER)?;
+    } else if disk.read_small(LAST_BOOT, SMALL_FILE_BYTES_MAX).is_ok_and(|known| known == boot.as_bytes()) {
+        return Ok(());
+    }
+    disk.write_small(LAST_BOOT, boot.as_bytes(), ends_takeover)
 }
 
 /// What a file says that has `ID NAME` in each line; none where it is not there.

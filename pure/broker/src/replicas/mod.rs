@@ -3,6 +3,7 @@
 //!
 //! Must never know a connection, a request or another node: what others must hear of is told as [`News`].
 
+mod after_kafka;
 mod apply;
 mod changes;
 mod checkpoint;
@@ -11,12 +12,14 @@ mod last_run;
 mod moves;
 mod partitions;
 mod questions;
+mod strays;
 mod throttle;
 
-pub(crate) use apply::{put_aside, topic_of_folder};
+pub(crate) use apply::topic_of_folder;
 pub use directories::Missing;
 pub(crate) use directories::{Directory, HOME};
 pub(crate) use last_run::*;
+pub(crate) use strays::put_aside;
 
 use changes::Changes;
 use checkpoint::Closing;
@@ -49,6 +52,10 @@ pub(crate) struct Replicas<D: Disk> {
     /// Led partitions whose followers were heard of.
     followed: BTreeSet<TopicPartition>,
     throttles: Throttles,
+    /// Stray replicas, by log directory and name.
+    strays: BTreeSet<(usize, String)>,
+    /// The first image has arrived. Until then no partition is known, and a checkpoint would erase the last run's.
+    has_image: bool,
     /// The partitions of the first image are being opened.
     is_opening: bool,
     /// Logs that are being opened.
@@ -105,6 +112,8 @@ impl<D: Disk> Replicas<D> {
             changes: Changes::default(),
             followed: BTreeSet::new(),
             throttles: Throttles::default(),
+            strays: BTreeSet::new(),
+            has_image: false,
             is_opening: false,
             opening: 0,
             refusing_writes: false,

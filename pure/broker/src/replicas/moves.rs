@@ -104,9 +104,7 @@ impl<D: Disk> Replicas<D> {
     fn begin_move(&mut self, here: &mut Here<D>, partition: TopicPartition, topic: &str, to: usize) {
         let unique = (u128::from(here.rng.next_u64()) << 64) | u128::from(here.rng.next_u64());
         let index = partition.partition;
-        let end = format!("-{index}.{unique:032x}{FUTURE_FOLDER}");
-        let name = &topic[..topic.floor_char_boundary(topic.len().min(FOLDER_NAME_BYTES_MAX - end.len()))];
-        let future = format!("{name}{end}");
+        let future = suffixed_folder(topic, &format!("-{index}.{unique:032x}{FUTURE_FOLDER}"));
         let Some(config) = self.partitions.replica(partition).and_then(|replica| Some(replica.log()?.config().clone()))
         else {
             return;
@@ -505,4 +503,10 @@ impl<D: Disk> Replicas<D> {
     pub(crate) fn is_swapping(&self) -> bool {
         self.moves.values().any(Move::is_held)
     }
+}
+
+/// Appends `suffix` to a topic name, which is shortened as far as the file system requires.
+pub(super) fn suffixed_folder(topic: &str, suffix: &str) -> String {
+    let name = &topic[..topic.floor_char_boundary(FOLDER_NAME_BYTES_MAX.saturating_sub(suffix.len()))];
+    format!("{name}{suffix}")
 }

@@ -26,6 +26,10 @@ impl<D: Disk> Shard<D> {
     }
 
     pub(crate) fn checkpoint_once(&mut self) {
+        // No partition is known yet: the checkpoints would come out empty.
+        if !self.membership.knows_image() {
+            return;
+        }
         let works = (0..self.here.node.shards).map(|number| Work::Checkpoint { shard: ShardId(number) }).collect();
         let step = Step::all(works, |shard: &mut Shard<D>, outcomes| {
             let rows = outcomes.into_iter().filter_map(|outcome| match outcome {

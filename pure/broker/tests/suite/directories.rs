@@ -15,7 +15,7 @@ use wire::metadata_response::MetadataResponsePartition;
 use wire::produce_request::{PartitionProduceData, TopicProduceData};
 use wire::*;
 
-fn create(brokers: &mut Brokers, topic: &str, partitions: i32, replicas: i16) {
+pub fn create(brokers: &mut Brokers, topic: &str, partitions: i32, replicas: i16) {
     let wanted = create_topics_request::CreatableTopic {
         name: Text::from(topic),
         num_partitions: partitions,
@@ -28,7 +28,7 @@ fn create(brokers: &mut Brokers, topic: &str, partitions: i32, replicas: i16) {
     brokers.sleep_ms(1000);
 }
 
-fn produce(brokers: &mut Brokers, node: i32, topic: &str, partition: i32, value: &str) -> ErrorCode {
+pub fn produce(brokers: &mut Brokers, node: i32, topic: &str, partition: i32, value: &str) -> ErrorCode {
     let mut builder = Builder::new(Template::default());
     builder.append(Timestamp(1_700_000_000_000), None, Some(value.as_bytes()), &[]);
     let data = PartitionProduceData {
@@ -42,7 +42,7 @@ fn produce(brokers: &mut Brokers, node: i32, topic: &str, partition: i32, value:
 }
 
 /// All values of a partition.
-fn fetch(brokers: &mut Brokers, node: i32, topic: &str, partition: i32) -> Result<Vec<String>, ErrorCode> {
+pub fn fetch(brokers: &mut Brokers, node: i32, topic: &str, partition: i32) -> Result<Vec<String>, ErrorCode> {
     let mut values = Vec::new();
     loop {
         let more = fetch_from(brokers, node, topic, partition, values.len())?;
@@ -53,7 +53,7 @@ fn fetch(brokers: &mut Brokers, node: i32, topic: &str, partition: i32) -> Resul
     }
 }
 
-fn fetch_from(
+pub fn fetch_from(
     brokers: &mut Brokers,
     node: i32,
     topic: &str,
@@ -104,7 +104,7 @@ fn places(brokers: &mut Brokers, node: i32, topic: &str, future: bool) -> BTreeM
     places
 }
 
-fn partitions(brokers: &mut Brokers, node: i32, topic: &str) -> Vec<MetadataResponsePartition> {
+pub fn partitions(brokers: &mut Brokers, node: i32, topic: &str) -> Vec<MetadataResponsePartition> {
     let topic = MetadataRequestTopic { name: Some(Text::from(topic)), ..Default::default() };
     let mut response = brokers.ask(node, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
     let mut partitions = response.topics.remove(0).partitions;
@@ -533,7 +533,7 @@ fn a_replica_moves_before_anything_was_written_to_it() {
     assert_eq!(produce(&mut brokers, 1, "t", 0, "value"), ErrorCode::NONE);
 }
 
-fn delete_records(brokers: &mut Brokers, topic: &str, before: i64) {
+pub fn delete_records(brokers: &mut Brokers, topic: &str, before: i64) {
     use delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
     let partition = DeleteRecordsPartition { partition_index: 0, offset: before, ..Default::default() };
     let topic = DeleteRecordsTopic { name: Text::from(topic), partitions: vec![partition], ..Default::default() };
@@ -543,7 +543,7 @@ fn delete_records(brokers: &mut Brokers, topic: &str, before: i64) {
     brokers.sleep_ms(100);
 }
 
-fn checkpoint(brokers: &Brokers, name: &str) -> Vec<String> {
+pub fn checkpoint(brokers: &Brokers, name: &str) -> Vec<String> {
     let bytes = brokers.disks[0][0].read_small(name, 10_000).expect("there is one");
     String::from_utf8(bytes).expect("text").lines().skip(2).map(str::to_owned).collect()
 }
