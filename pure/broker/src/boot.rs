@@ -210,7 +210,9 @@ fn open_directories<D: Disk>(start: &Start<D>, rng: &mut Rng) -> Result<Opened<D
     }
     check_ids(&directories)?;
     for directory in directories.iter().filter(|known| known.last_run.trust == Trust::PowerLost) {
-        let Some(disk) = &directory.disk else { continue };
+        // Kafka with ZooKeeper may have logs without a topic id.
+        let disk = directory.disk.as_ref().filter(|disk| !disk.exists(log::kafka::TAKEOVER_MARKER));
+        let Some(disk) = disk else { continue };
         notes.extend(nameless(disk).iter().map(|folder| put_aside(disk, folder, rng.next_u64())));
     }
     write_directories(&disk, &directories, &known).map_err(|error| BootError(error.message))?;

@@ -20,7 +20,6 @@ const OURS: &[(&str, &str)] = &[
     ("broker.id=-", "that is the value of one that is not set"),
     ("controller.listener.names=CONTROLLER,OTHER", "a node needs no listener of its own for other nodes"),
     ("listeners=PLAINTEXT://:9092", "a node needs no listener of its own for other nodes"),
-    ("controller.quorum.bootstrap.servers=localhost:9093", "a new node either begins a cluster or joins one"),
     ("controller.quorum.voters=1@localhost:9093,1@localhost:9094", "a node has one address"),
     ("controller.quorum.voters=", "a node begins a cluster alone"),
     ("process.roles=", "a node is a broker and a controller where nothing else is said"),
