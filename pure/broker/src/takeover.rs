@@ -2,6 +2,8 @@
 //! from going on with them; and at what its cluster has in a ZooKeeper. Only `begin_from`, `begin_in_zookeeper` and `give_back`
 //! change them.
 
+pub mod reimport;
+pub mod repair;
 pub(crate) mod tiered;
 
 use crate::membership::mirror;
@@ -9,8 +11,9 @@ use crate::replicas::{self, CLEAN_SHUTDOWN, META_PROPERTIES, has_metadata_log, w
 use bytes::Bytes;
 use keeper::Change;
 use log::{Disk, DiskFile, Open};
+use metadata::config::ResourceKind;
 use metadata::names::{CLUSTER_METADATA, CONSUMER_OFFSETS};
-use metadata::zookeeper::{self, Cluster, Tree};
+use metadata::zookeeper::{self, Cluster, Tree, is_encrypted, is_password};
 use metadata::{Image, Record, wire_version};
 use record::Batches;
 use serde_json::Value;
@@ -69,6 +72,10 @@ pub struct Found {
     pub old_formats: BTreeSet<String>,
     /// Topics that may have records in Kafka's remote tier.
     pub tiered: BTreeSet<String>,
+    /// Dynamic broker passwords that Kafka has encrypted for ZooKeeper.
+    pub encrypted_passwords: Vec<String>,
+    /// What Kafka would not find in ZooKeeper, because its layout cannot hold it.
+    pub unmirrored: Vec<String>,
 }
 
 impl Found {
@@ -146,6 +153,25 @@ pub fn catch_up(tree: &Tree) -> Result<Vec<Change>, String> {
     Ok(changes)
 }
 
+/// The parts of the log in ZooKeeper that are never mirrored to Kafka's layout.
+pub fn unmirrored(tree: &Tree) -> Result<Vec<String>, String> {
+    let image = image_of(keeper::read_at_rest(tree).map_err(|error| error.to_string())?)?;
+    let names: BTreeSet<&str> = image.rules().iter().map(|acl| acl.resource_name.as_str()).collect();
+    let acls = names.into_iter().filter(|name| !zookeeper::rule::is_znode_name(name));
+    let passwords = passwords(&image, false).into_iter().map(|name| format!("the dynamic password {name}"));
+    Ok(acls.map(|name| format!("the ACLs of the resource {name:?}")).chain(passwords).collect())
+}
+
+/// The names of the dynamic broker passwords that are, or are not, encrypted.
+fn passwords(image: &Image, encrypted: bool) -> Vec<String> {
+    let mut names = Vec::new();
+    for (resource, set) in image.configured().filter(|(resource, _)| resource.kind == ResourceKind::Broker) {
+        let found = set.iter().filter(|(name, value)| is_password(name) && is_encrypted(value) == encrypted);
+        names.extend(found.map(|(name, _)| format!("{name} of broker {}", resource.name)));
+    }
+    names
+}
+
 /// What a node says, but for the epoch: a controller may have been elected that had no time to decide anything.
 fn decided(data: &[u8]) -> Option<Value> {
     let mut value: Value = serde_json::from_slice(data).ok()?;
@@ -176,6 +202,8 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
         newer_groups: BTreeMap::new(),
         old_formats: BTreeSet::new(),
         tiered: tiered::topics(image),
+        encrypted_passwords: passwords(image, true),
+        unmirrored: Vec::new(),
     };
     for disk in disks {
         for (topic, folder) in partitions(disk)? {
@@ -195,13 +223,12 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
 /// Puts what a cluster had in ZooKeeper into the first of a node's directories, from where it goes on without one. Every node of
 /// the cluster must be given the same.
 pub fn begin_from<D: Disk>(disks: &[D], cluster: &Cluster, rng: &mut Rng) -> Result<(), String> {
-    if cluster.is_kept && last_user(disks)? != LastUser::Kafka {
-        // What the tree shows to others may be older than the log beside it.
-        let text = "Vltava has this cluster's metadata in ZooKeeper: start it, and `vltava cluster move-metadata` moves that to a quorum";
-        return Err(text.to_owned());
-    }
-    let home = identify(disks, cluster, rng)?;
-    quorum::begin_with(home, encoded(cluster))
+    check_import(disks, cluster, false)?;
+    let home = identify(disks, rng)?;
+    // A metadata log holds passwords in the clear: Kafka would take the ciphertext for the password.
+    let is_ciphertext = |record: &Record| matches!(record, Record::Config(config) if config.value.as_ref().is_some_and(|value| is_encrypted(value)));
+    let records = cluster.records.iter().filter(|record| !is_ciphertext(record));
+    quorum::begin_with(home, records.map(|record| record.encode(wire_version(record))))
 }
 
 /// The same for a cluster whose metadata stays there: the nodes to be made, of which the last makes them count.
@@ -210,8 +237,25 @@ pub fn begin_in_zookeeper<D: Disk>(
     cluster: &Cluster,
     rng: &mut Rng,
 ) -> Result<Vec<(String, Bytes)>, String> {
-    identify(disks, cluster, rng)?;
-    Ok(keeper::begin_with(&encoded(cluster).collect::<Vec<_>>()))
+    check_import(disks, cluster, true)?;
+    identify(disks, rng)?;
+    Ok(keeper::begin_after(cluster.controller_epoch(), &encoded(cluster).collect::<Vec<_>>()))
+}
+
+/// Fails if this node may not import the cluster, whose metadata `stays` in ZooKeeper or moves to a quorum. Writes nothing.
+pub fn check_import<D: Disk>(disks: &[D], cluster: &Cluster, stays: bool) -> Result<(), String> {
+    if !stays && cluster.is_kept && last_user(disks)? != LastUser::Kafka {
+        // What the tree shows to others may be older than the log beside it.
+        let text = "Vltava has this cluster's metadata in ZooKeeper: start it, and `vltava cluster move-metadata` moves that to a quorum";
+        return Err(text.to_owned());
+    }
+    for disk in disks {
+        if !read_properties(disk)?.lines().any(|line| line.trim() == format!("cluster.id={}", cluster.id)) {
+            let path = disk.describe(META_PROPERTIES);
+            return Err(format!("{path} is not of the cluster {} that ZooKeeper has at this path", cluster.id));
+        }
+    }
+    zookeeper::refuse_tiered(&tiered::topics(&image_of(encoded(cluster).collect())?))
 }
 
 fn encoded(cluster: &Cluster) -> impl Iterator<Item = Bytes> {
@@ -219,18 +263,13 @@ fn encoded(cluster: &Cluster) -> impl Iterator<Item = Bytes> {
 }
 
 /// Gives each directory of a node of this cluster the id that it has from now on; returns the first.
-fn identify<'a, D: Disk>(disks: &'a [D], cluster: &Cluster, rng: &mut Rng) -> Result<&'a D, String> {
+fn identify<'a, D: Disk>(disks: &'a [D], rng: &mut Rng) -> Result<&'a D, String> {
     let Some(home) = disks.first() else { return Err("log.dirs names no directory".to_owned()) };
-    zookeeper::refuse_tiered(&tiered::topics(&image_of(encoded(cluster).collect())?))?;
     if has_metadata(disks) {
         return Err(format!("{}: this node has a metadata log of its own already", home.describe("")));
     }
     for disk in disks {
         let known = read_properties(disk)?;
-        if !known.lines().any(|line| line.trim() == format!("cluster.id={}", cluster.id)) {
-            let path = disk.describe(META_PROPERTIES);
-            return Err(format!("{path} is not of the cluster {} that ZooKeeper has at this path", cluster.id));
-        }
         if !known.contains("directory.id=") {
             let text = format!("{}\ndirectory.id={}\n", known.trim_end(), Uuid::random(rng));
             disk.write_small(META_PROPERTIES, text.as_bytes(), true).map_err(|error| error.to_string())?;

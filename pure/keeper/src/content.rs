@@ -42,6 +42,9 @@ const FORMAT: i8 = 0;
 const END_FORMAT: i8 = 1;
 /// Bytes that a node holds at most: ZooKeeper drops the connection of who sends more than a megabyte.
 pub const NODE_BYTES_MAX: usize = 400 << 10;
+/// The path and data of a znode in Kafka's layout, which cannot be split: the default `jute.maxbuffer` less the rest of a request.
+pub const ZNODE_BYTES_MAX: usize = (1 << 20) - 2048;
+const OFFSETS_PER_TAKEOVER: i64 = 1_000_000_000;
 /// The bytes before the records.
 const HEAD_BYTES: usize = 9;
 
@@ -95,6 +98,11 @@ impl Batch {
         writer.i32(i32::try_from(self.parts).expect("few"));
         write_records(&mut writer, &self.records);
         writer.buffer.freeze()
+    }
+
+    /// The data of its znode, which omits records that are stored in parts.
+    pub fn znode(&self) -> Bytes {
+        if self.parts > 0 { Batch { records: Vec::new(), ..*self }.encode() } else { self.encode() }
     }
 
     pub fn decode(data: Bytes) -> Result<Batch, DecodeError> {
@@ -242,11 +250,26 @@ impl Pointer {
 /// A log that begins with this state, as nodes with their data; the last one, which is there already, makes it count.
 #[must_use]
 pub fn begin_with(records: &[Bytes]) -> Vec<(String, Bytes)> {
-    let id = SnapshotId { end_offset: after(Offset::ZERO, records.len()), epoch: LeaderEpoch(0) };
+    begin_after(0, records)
+}
+
+/// As `begin_with`, for a cluster whose last controller had this epoch. Each takeover begins in a higher range of offsets, so
+/// that brokers with a local copy of an earlier log do not take the new one for a restored backup.
+#[must_use]
+pub fn begin_after(controller_epoch: i64, records: &[Bytes]) -> Vec<(String, Bytes)> {
+    let start = Offset(controller_epoch.saturating_mul(OFFSETS_PER_TAKEOVER));
+    let id = SnapshotId { end_offset: after(start, records.len()), epoch: LeaderEpoch(0) };
+    let (mut nodes, pointer) = snapshot_nodes(id, Offset::ZERO, records);
+    nodes.push((POINTER.to_owned(), pointer));
+    nodes
+}
+
+/// The parts of a snapshot by their paths, and the data of its pointer.
+pub(crate) fn snapshot_nodes(id: SnapshotId, before: Offset, records: &[Bytes]) -> (Vec<(String, Bytes)>, Bytes) {
     let parts = in_parts(records, NODE_BYTES_MAX);
-    let pointer = Pointer { id, parts: parts.len(), before: Offset::ZERO };
+    let pointer = Pointer { id, parts: parts.len(), before };
     let parts = parts.into_iter().enumerate().map(|(part, data)| (snapshot_part_path(id, part), data));
-    parts.chain([(POINTER.to_owned(), pointer.encode())]).collect()
+    (parts.collect(), pointer.encode())
 }
 
 /// Who holds the office. What Kafka's tools read is there as Kafka writes it.

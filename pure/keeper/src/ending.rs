@@ -92,6 +92,7 @@ impl Keeper {
     /// Nothing is written here any more, unless it comes back.
     pub(crate) fn come_to_the_end(&mut self, end: End) {
         self.office.forget_election();
+        self.continuity.gap = None;
         if !std::mem::replace(&mut self.has_ended, true) {
             let id = SnapshotId { end_offset: self.applied, epoch: end.epoch };
             self.outputs.push(Output::Moved { id, voters: end.voters });
@@ -103,7 +104,7 @@ impl Keeper {
     /// Whether the log has gone on elsewhere and could come back, for this node has a session.
     #[must_use]
     pub fn may_come_back(&self) -> bool {
-        self.has_ended && self.has_session
+        self.has_ended && self.is_admitted()
     }
 
     /// The log comes back, and this node has all of it up to here, which nobody can read here before there is a snapshot. The next
@@ -111,6 +112,7 @@ impl Keeper {
     pub fn resume(&mut self, id: SnapshotId, counted: LeaderEpoch) {
         (self.applied, self.last_epoch) = (id.end_offset, id.epoch);
         (self.has_ended, self.resumed) = (false, id.end_offset);
+        (self.continuity.position, self.continuity.gap) = (None, None);
         self.look_anew();
         self.tell_leader_again();
         self.count_on_from(counted);

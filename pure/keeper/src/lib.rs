@@ -10,16 +10,22 @@
 //! brokers' own, the next one says so.
 
 mod content;
+mod continuity;
 mod ending;
+mod local_copy;
 mod machine;
 mod mirror;
 mod office;
 mod operation;
+mod registration;
+pub mod repair;
 mod rest;
 mod tail;
 mod writer;
 
-pub use content::{EPOCH, FOLDERS, LOG, MARK, NODE_BYTES_MAX, SNAPSHOTS, begin_with};
+pub use content::{EPOCH, FOLDERS, LOG, MARK, NODE_BYTES_MAX, SNAPSHOTS, ZNODE_BYTES_MAX, begin_after, begin_with};
+pub use continuity::Position;
+pub use local_copy::LocalCopy;
 pub use machine::{Config, Input, Keeper, Output, session_of};
 pub use mirror::Shown;
 pub use operation::{Answer, Change, Failure, Node, Operation};

@@ -1,8 +1,10 @@
 //! One broker's share: what goes in and what comes out, and who waits for which answer.
 
 use crate::content::{self, Holder, Pointer};
+use crate::continuity::Continuity;
 use crate::office::Office;
 use crate::operation::{Answer, Change, Failure, Node, Operation};
+use crate::registration::Registration;
 use crate::tail::Tail;
 use crate::writer::Leading;
 use bytes::Bytes;
@@ -78,6 +80,18 @@ pub enum Output {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Purpose {
     Register,
+    /// Who has this broker's id.
+    Registrant,
+    /// The last znode that was applied.
+    Position,
+    /// The snapshot pointer, because that znode is missing or different.
+    Superseded {
+        exists: bool,
+    },
+    /// Publishes the position of a suspended broker.
+    Report,
+    /// Whether anything lies beyond the end of the log.
+    Gap,
     Pointer,
     /// Who holds the office.
     Holder,
@@ -114,6 +128,16 @@ pub(crate) enum Purpose {
     Show,
 }
 
+impl Purpose {
+    /// Whether it must wait until the broker owns its id and has verified its position.
+    pub(crate) fn needs_admission(&self) -> bool {
+        !matches!(
+            self,
+            Purpose::Register | Purpose::Registrant | Purpose::Position | Purpose::Superseded { .. } | Purpose::Report
+        )
+    }
+}
+
 pub struct Keeper {
     pub(crate) config: Config,
     pub(crate) now: Now,
@@ -131,6 +155,8 @@ pub struct Keeper {
     pub(crate) has_ended: bool,
     /// Where it came back: snapshots of before are not enough.
     pub(crate) resumed: Offset,
+    pub(crate) continuity: Continuity,
+    pub(crate) registration: Registration,
     pub(crate) office: Office,
     pub(crate) leading: Option<Leading>,
     pub(crate) outputs: Vec<Output>,
@@ -153,6 +179,8 @@ impl Keeper {
             tail: Tail::default(),
             has_ended: false,
             resumed: Offset::ZERO,
+            continuity: Continuity::default(),
+            registration: Registration::default(),
             office: Office::default(),
             leading: None,
             outputs: Vec::new(),
@@ -167,9 +195,9 @@ impl Keeper {
             Input::Session(number) => {
                 self.has_session = true;
                 self.last_token = u64::from(number) << 32;
-                for purpose in [Purpose::Register, Purpose::Pointer, Purpose::Holder] {
-                    self.ask(purpose);
-                }
+                (self.registration.owns_id, self.continuity.is_verified) = (false, false);
+                self.ask(Purpose::Register);
+                self.ask(Purpose::Position);
             }
             Input::Expired => {
                 self.has_session = false;
@@ -201,6 +229,16 @@ impl Keeper {
                 Vec::into_iter(due).for_each(|(_, purpose)| self.ask(purpose));
             }
         }
+    }
+
+    pub(crate) fn is_admitted(&self) -> bool {
+        self.has_session && self.registration.owns_id && self.continuity.is_verified
+    }
+
+    /// Starts to follow the log and the controller, if the broker is admitted.
+    pub(crate) fn follow(&mut self) {
+        self.ask(Purpose::Pointer);
+        self.ask(Purpose::Holder);
     }
 
     /// Whether the newest snapshot is known as it is now. Before that, a batch that is not there may have been removed, because the
@@ -243,7 +281,12 @@ impl Keeper {
     pub(crate) fn ask(&mut self, purpose: Purpose) {
         let is_reading = purpose.is_reading();
         self.forget(|other| *other == purpose || is_reading && other.is_reading());
-        let Some(operation) = self.operation(&purpose).filter(|_| self.has_session) else { return };
+        if purpose == Purpose::Position {
+            self.forget(|other| matches!(other, Purpose::Superseded { .. }));
+            self.continuity.verifying = self.continuity.position.clone();
+        }
+        let is_allowed = if purpose.needs_admission() { self.is_admitted() } else { self.has_session };
+        let Some(operation) = self.operation(&purpose).filter(|_| is_allowed) else { return };
         self.last_token += 1;
         self.asked.insert(self.last_token, purpose);
         self.outputs.push(Output::Ask { token: self.last_token, operation });
@@ -268,6 +311,10 @@ impl Keeper {
                 let (path, data) = (content::broker_path(self.config.node), self.config.registration.clone());
                 Some(Operation::Write(vec![Change::Create { path, data, is_ephemeral: true }]))
             }
+            Purpose::Registrant => read(content::broker_path(self.config.node)),
+            Purpose::Position => read(self.position().map_or(content::POINTER, |position| &position.path).to_owned()),
+            Purpose::Superseded { .. } => read(content::POINTER.to_owned()),
+            Purpose::Report => Some(Operation::Write(vec![self.report()])),
             Purpose::Pointer => watch(content::POINTER),
             Purpose::Holder => watch(content::HOLDER),
             Purpose::Epoch | Purpose::Verify | Purpose::Clear(_) => read(content::EPOCH.to_owned()),
@@ -288,7 +335,7 @@ impl Keeper {
             Purpose::ShownNow(path) => read(path.clone()),
             Purpose::Candidate(id) => read(content::broker_path(*id)),
             Purpose::ShownBelow(path) => Some(Operation::List { path: path.clone() }),
-            Purpose::ListBatches => Some(Operation::List { path: content::LOG.to_owned() }),
+            Purpose::ListBatches | Purpose::Gap => Some(Operation::List { path: content::LOG.to_owned() }),
             Purpose::ListSnapshots => Some(Operation::List { path: content::SNAPSHOTS.to_owned() }),
             Purpose::WriteBatchPart(_)
             | Purpose::WriteBatch
@@ -296,7 +343,7 @@ impl Keeper {
             | Purpose::WritePointer
             | Purpose::WriteEnd
             | Purpose::Sweep(_)
-            | Purpose::Show => self.leading.as_ref()?.operation(purpose).map(Operation::Write),
+            | Purpose::Show => self.leading.as_ref()?.operation(purpose, self.position()).map(Operation::Write),
         }
     }
 
@@ -309,6 +356,7 @@ impl Keeper {
                 let next = if purpose == Purpose::Elect { Purpose::Holder } else { purpose };
                 return self.ask_later(next, RETRY_MS);
             }
+            Err(Failure::Denied(reason)) if purpose.is_mirroring() => return self.mirror_denied(&purpose, reason),
             Err(Failure::Denied(reason)) => {
                 self.outputs.push(Output::Note(format!("ZooKeeper refuses a request: {reason}")));
                 return self.ask_later(purpose, DENIED_MS);
@@ -316,9 +364,14 @@ impl Keeper {
             Err(Failure::Refused { at }) => Err(at),
         };
         match (purpose, answer) {
-            // What the last session left goes with it, so that it is tried again.
-            (Purpose::Register, Err(_)) => self.ask_later(Purpose::Register, 10 * RETRY_MS),
-            (Purpose::Register, Ok(_)) => {}
+            (Purpose::Register, Err(_)) => self.ask(Purpose::Registrant),
+            (Purpose::Register, Ok(_)) => self.registered(),
+            (Purpose::Registrant, Ok(Answer::Node(node))) => self.see_registrant(node.as_ref()),
+            (Purpose::Position, Ok(Answer::Node(node))) => self.verify_position(node.as_ref()),
+            (Purpose::Superseded { exists }, Ok(Answer::Node(node))) => self.verify_superseded(node.as_ref(), exists),
+            // It is repeated for as long as the broker is suspended.
+            (Purpose::Report, _) => {}
+            (Purpose::Gap, Ok(Answer::Names(names))) => self.check_for_gap(&names),
             (Purpose::Pointer, Ok(Answer::Node(node))) => {
                 self.snapshot = node.and_then(|node| Pointer::decode(&node.data)).or(self.snapshot);
                 self.look_on();

@@ -1,7 +1,7 @@
 //! What others read at this path is kept as the cluster is: behind the log, many nodes at a time. A node that is as it should be
 //! is only read.
 
-use crate::content::NODE_BYTES_MAX;
+use crate::content::{NODE_BYTES_MAX, ZNODE_BYTES_MAX};
 use crate::machine::{Keeper, Output, Purpose};
 use crate::operation::{Answer, Change, Node};
 use bytes::Bytes;
@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 const WAITING_MAX: usize = 1_000_000;
 /// Nodes that are looked at, or changed, at once; what they are to hold must fit one request.
 const AT_ONCE: usize = 200;
+/// Skipped znodes that are remembered for the operator.
+const SKIPPED_MAX: usize = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Shown {
@@ -42,7 +44,7 @@ impl Shown {
     }
 
     fn bytes(&self) -> usize {
-        if let Shown::Put { data, .. } = self { data.len() } else { 0 }
+        self.path().len() + if let Shown::Put { data, .. } = self { data.len() } else { 0 }
     }
 
     /// What ZooKeeper is asked first.
@@ -55,6 +57,12 @@ impl Shown {
     }
 }
 
+impl Purpose {
+    pub(crate) fn is_mirroring(&self) -> bool {
+        matches!(self, Purpose::ShownNow(_) | Purpose::ShownBelow(_) | Purpose::Show)
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct Mirror {
     waiting: VecDeque<Shown>,
@@ -62,6 +70,10 @@ pub(crate) struct Mirror {
     looked_at: BTreeMap<String, Shown>,
     /// What that leads to, by path: some are made or set, or some are removed.
     changes: BTreeMap<String, Change>,
+    /// ZooKeeper has denied one of `changes`: they are written one by one to find it.
+    is_isolating: bool,
+    /// Znodes that could not be written, with the reason. They must not hold up the others.
+    skipped: BTreeMap<String, String>,
 }
 
 impl Mirror {
@@ -90,6 +102,7 @@ impl Mirror {
             if !fits {
                 break;
             }
+            self.skipped.remove(next.path());
             self.looked_at.extend(self.waiting.pop_front().map(|next| (next.path().to_owned(), next)));
         }
         self.looked_at.values().map(Shown::question).collect()
@@ -100,10 +113,32 @@ impl Mirror {
         let Some(Shown::Put { path, data }) = self.looked_at.remove(path) else { return };
         let change = match node {
             Some(node) if node.data == data => return,
+            // ZooKeeper would close the connection without an error, on every retry.
+            _ if path.len() + data.len() > ZNODE_BYTES_MAX => {
+                return self.skip(path, format!("{} bytes exceed the default jute.maxbuffer", data.len()));
+            }
             Some(_) => Change::Set { path: path.clone(), data, version: None },
             None => Change::Create { path: path.clone(), data, is_ephemeral: false },
         };
         self.changes.insert(path, change);
+    }
+
+    fn skip(&mut self, path: String, reason: String) {
+        if self.skipped.len() < SKIPPED_MAX {
+            self.skipped.insert(path, reason);
+        }
+    }
+
+    fn denied(&mut self, purpose: &Purpose, reason: String) {
+        if let Purpose::ShownNow(path) | Purpose::ShownBelow(path) = purpose {
+            self.looked_at.remove(path);
+            self.skip(path.clone(), reason);
+        } else if let [only] = self.next_changes().as_slice() {
+            self.skip(only.path().to_owned(), reason);
+            self.written(None);
+        } else {
+            self.is_isolating = true;
+        }
     }
 
     /// What is below a node that goes, or of which only some is kept.
@@ -118,9 +153,16 @@ impl Mirror {
 
     /// What is written next, as one: a node is made before what is below it, and goes after that.
     pub fn next_changes(&self) -> Vec<Change> {
+        let count = if self.is_isolating { 1 } else { AT_ONCE };
+        let mut bytes = 0;
+        let fits = |change: &&Change| {
+            let is_first = bytes == 0;
+            bytes += change.path().len() + change.bytes();
+            is_first || bytes <= NODE_BYTES_MAX
+        };
         match self.removes() {
-            true => self.changes.values().rev().take(AT_ONCE).cloned().collect(),
-            false => self.changes.values().take(AT_ONCE).cloned().collect(),
+            true => self.changes.values().rev().take(count).take_while(fits).cloned().collect(),
+            false => self.changes.values().take(count).take_while(fits).cloned().collect(),
         }
     }
 
@@ -130,6 +172,7 @@ impl Mirror {
         let done = self.next_changes();
         let done = refused.map_or(&done[..], |at| done.get(at..=at).unwrap_or_default());
         done.iter().for_each(|change| drop(self.changes.remove(change.path())));
+        self.is_isolating &= !self.changes.is_empty();
     }
 }
 
@@ -161,6 +204,19 @@ impl Keeper {
     #[must_use]
     pub fn is_settled(&self) -> bool {
         self.leading.as_ref().is_none_or(|leading| leading.is_idle() && leading.mirror.is_done())
+    }
+
+    /// The znodes in Kafka's layout that this controller could not update, with the reasons.
+    pub fn unmirrored(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.leading.iter().flat_map(|leading| &leading.mirror.skipped)
+    }
+
+    pub(crate) fn mirror_denied(&mut self, purpose: &Purpose, reason: String) {
+        let Some(leading) = &mut self.leading else { return };
+        leading.mirror.denied(purpose, reason);
+        if leading.mirror.looked_at.is_empty() {
+            self.show_on();
+        }
     }
 
     /// The error is the number of the change that was refused, behind the one that checks the epoch.

@@ -35,6 +35,10 @@ impl Office {
         self.elected = None;
     }
 
+    pub fn is_elected(&self) -> bool {
+        self.elected.is_some()
+    }
+
     pub fn forget_told(&mut self) {
         self.told = None;
     }
@@ -46,7 +50,7 @@ impl Keeper {
         match holder {
             None => {
                 self.lose_office(None);
-                if !self.has_ended {
+                if !self.has_ended && self.continuity.gap.is_none() {
                     self.ask(Purpose::Epoch);
                 }
             }
@@ -98,8 +102,15 @@ impl Keeper {
     /// stands again.
     pub(crate) fn count_on_from(&mut self, counted: LeaderEpoch) {
         self.office.counted = counted;
-        if let Some((epoch, _)) = self.office.elected.filter(|(epoch, _)| *epoch <= counted) {
-            (self.office.elected, self.office.stood) = (None, None);
+        if self.office.elected.is_some_and(|(epoch, _)| epoch <= counted) {
+            self.decline_election();
+        }
+    }
+
+    /// Releases `/controller` if this node was elected and has not become the active controller yet.
+    pub(crate) fn decline_election(&mut self) {
+        if let Some((epoch, _)) = self.office.elected.take() {
+            self.office.stood = None;
             self.ask(Purpose::Clear(epoch));
         }
     }

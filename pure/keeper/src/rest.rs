@@ -16,7 +16,10 @@ use types::{LeaderEpoch, Offset};
 pub type Tree = BTreeMap<String, Vec<u8>>;
 
 /// What is right below a folder, by the names there.
-fn below<'a>(tree: &'a Tree, folder: &str) -> impl DoubleEndedIterator<Item = (&'a str, &'a [u8])> + use<'a> {
+pub(crate) fn below<'a>(
+    tree: &'a Tree,
+    folder: &str,
+) -> impl DoubleEndedIterator<Item = (&'a str, &'a [u8])> + use<'a> {
     let (lead, end) = (format!("{folder}/"), format!("{folder}0"));
     let within = tree.range(lead.clone()..end);
     let named = within.map(move |(path, data)| (&path[lead.len()..], data.as_slice()));

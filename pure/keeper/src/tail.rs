@@ -1,6 +1,6 @@
 //! Reading: from the newest snapshot on, one batch after the other, and then the next as soon as it is there.
 
-use crate::content::{Batch, End, Pointer, from_parts};
+use crate::content::{Batch, End, Pointer, batch_path, from_parts, snapshot_part_path};
 use crate::machine::{Keeper, Output, Purpose};
 use bytes::Bytes;
 use quorum::Entry;
@@ -16,7 +16,7 @@ pub(crate) struct Tail {
 
 impl Purpose {
     pub(crate) fn is_reading(&self) -> bool {
-        matches!(self, Purpose::Next | Purpose::Await | Purpose::BatchPart(_) | Purpose::SnapshotPart(_))
+        matches!(self, Purpose::Next | Purpose::Await | Purpose::Gap | Purpose::BatchPart(_) | Purpose::SnapshotPart(_))
     }
 }
 
@@ -44,8 +44,9 @@ impl Keeper {
     /// There is no next batch.
     pub(crate) fn at_the_end(&mut self) {
         // Where the snapshot is not known, its pointer is asked for, and the log is read on after that.
-        if self.knows_snapshot() && !self.jump() && !self.take_office() {
-            self.ask(Purpose::Await);
+        if self.knows_snapshot() && !self.jump() {
+            let checks = self.office.is_elected() || self.continuity.gap.is_some();
+            self.ask(if checks { Purpose::Gap } else { Purpose::Await });
         }
     }
 
@@ -60,6 +61,10 @@ impl Keeper {
     }
 
     pub(crate) fn take_batch(&mut self, data: Bytes) {
+        // Batches this old are about to be deleted. After a repair they may belong to a discarded history.
+        if self.snapshot.is_some_and(|snapshot| snapshot.before > self.applied) && self.jump() {
+            return;
+        }
         if let Some(end) = End::decode(&data) {
             return match end {
                 _ if !self.knows_snapshot() || self.jump() => {}
@@ -111,6 +116,7 @@ impl Keeper {
         match from_parts(&parts) {
             Ok(records) => {
                 (self.applied, self.last_epoch) = (pointer.id.end_offset, pointer.id.epoch);
+                self.advance(snapshot_part_path(pointer.id, 0), &parts[0]);
                 self.outputs.push(Output::LoadSnapshot { id: pointer.id, records });
                 self.outputs.push(Output::Committed { entries: Vec::new(), end_offset: self.applied });
                 self.ask(Purpose::Next);
@@ -131,8 +137,10 @@ impl Keeper {
         let numbered = (self.applied.0..).map(Offset).zip(&batch.records);
         let entries: Vec<Entry> =
             numbered.map(|(offset, value)| Entry { offset, epoch: batch.epoch, value: value.clone() }).collect();
+        let path = batch_path(self.applied);
         self.applied = after(self.applied, entries.len());
         self.last_epoch = batch.epoch;
+        self.advance(path, &batch.znode());
         self.outputs.push(Output::Committed { entries, end_offset: self.applied });
     }
 

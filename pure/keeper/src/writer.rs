@@ -3,6 +3,7 @@
 use crate::content::{
     Batch, EPOCH, POINTER, Pointer, batch_part_path, batch_path, encoded_bytes, in_parts, offset_of, snapshot_part_path,
 };
+use crate::continuity::Position;
 use crate::ending::Ending;
 use crate::machine::{Keeper, Output, Purpose};
 use crate::mirror::Mirror;
@@ -114,7 +115,7 @@ impl Leading {
         Some(count)
     }
 
-    pub fn operation(&self, purpose: &Purpose) -> Option<Vec<Change>> {
+    pub fn operation(&self, purpose: &Purpose, position: Option<&Position>) -> Option<Vec<Change>> {
         let create = |path: String, data: Bytes| Change::Create { path, data, is_ephemeral: false };
         let changes = match purpose {
             Purpose::WriteBatchPart(part) => {
@@ -123,8 +124,7 @@ impl Leading {
             }
             Purpose::WriteBatch => {
                 let (base, batch, _) = self.batch.as_ref()?;
-                let inline = if batch.parts > 0 { Vec::new() } else { batch.records.clone() };
-                vec![create(batch_path(*base), Batch { records: inline, ..*batch }.encode())]
+                vec![create(batch_path(*base), batch.znode())]
             }
             Purpose::WriteSnapshotPart(part) => {
                 let (pointer, parts) = self.snapshot.as_ref()?;
@@ -140,7 +140,23 @@ impl Leading {
             _ => return None,
         };
         let check = Change::Check { path: EPOCH.to_owned(), version: self.fence };
-        Some(std::iter::once(check).chain(changes).collect())
+        let required = self.prerequisites(purpose, position).into_iter().map(|path| Change::Check { path, version: 0 });
+        Some(std::iter::once(check).chain(changes).chain(required).collect())
+    }
+
+    /// The znodes that a write builds on. A restored ZooKeeper may lack them although the session and the epoch are still valid.
+    fn prerequisites(&self, purpose: &Purpose, position: Option<&Position>) -> Vec<String> {
+        let previous = position.map(|position| position.path.clone());
+        match (purpose, &self.batch, &self.snapshot) {
+            (Purpose::WriteBatch, Some((base, batch, _)), _) => {
+                (0..batch.parts).map(|part| batch_part_path(*base, batch.epoch, part)).chain(previous).collect()
+            }
+            (Purpose::WritePointer, _, Some((pointer, _))) => {
+                (0..pointer.parts).map(|part| snapshot_part_path(pointer.id, part)).collect()
+            }
+            (Purpose::WriteEnd, ..) => Vec::from_iter(previous),
+            _ => Vec::new(),
+        }
     }
 }
 
@@ -184,6 +200,11 @@ impl Keeper {
             // Another has been elected.
             self.lose_office(None);
             return self.ask(Purpose::Holder);
+        }
+        // The epoch check and the write itself come before the prerequisites.
+        if matches!((&purpose, &answer), (Purpose::WriteBatch | Purpose::WritePointer | Purpose::WriteEnd, Err(2..))) {
+            self.suspend();
+            return self.ask(Purpose::Position);
         }
         let Some(leading) = &mut self.leading else { return };
         // What exists already was written by a try that got no answer: nobody else writes under this epoch.

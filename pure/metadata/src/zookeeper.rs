@@ -58,6 +58,36 @@ pub struct Cluster {
     pub notes: Vec<String>,
 }
 
+impl Cluster {
+    /// ZooKeeper's controller epoch when the cluster was read.
+    #[must_use]
+    pub fn controller_epoch(&self) -> i64 {
+        let epoch = |record: &Record| match record {
+            Record::ProducerIds(ids) => import_epoch(ids.next_producer_id),
+            _ => None,
+        };
+        self.records.iter().rev().find_map(epoch).unwrap_or(0)
+    }
+}
+
+/// The controller epoch at which metadata was imported, from the range of its producer ids; None if it never was.
+#[must_use]
+pub fn import_epoch(next_producer_id: i64) -> Option<i64> {
+    (next_producer_id >= PRODUCER_IDS_APART).then(|| next_producer_id / PRODUCER_IDS_APART - 1)
+}
+
+/// Whether a broker configuration is a password, with or without a listener prefix.
+#[must_use]
+pub fn is_password(name: &str) -> bool {
+    crate::config::definitions(ResourceKind::Broker).any(|known| known.is_sensitive() && name.ends_with(known.name))
+}
+
+/// Whether Kafka has encrypted this value with its `password.encoder.secret`.
+#[must_use]
+pub fn is_encrypted(value: &str) -> bool {
+    ["encryptedPassword:", "cipherAlgorithm:"].iter().all(|key| value.split(',').any(|field| field.starts_with(key)))
+}
+
 /// The cluster's id, out of `/cluster/id`.
 #[must_use]
 pub fn cluster_id(data: &[u8]) -> Option<Text> {
@@ -323,6 +353,13 @@ pub mod rule {
         let (_, root) = ROOTS.iter().find(|(known, _)| known.code() == pattern)?;
         let (name, _) = RESOURCES.iter().find(|(_, code)| *code == resource)?;
         Some(format!("{root}/{name}"))
+    }
+
+    /// Whether ZooKeeper allows a resource's name as the name of a znode.
+    #[must_use]
+    pub fn is_znode_name(name: &str) -> bool {
+        let is_illegal = |c: char| c.is_control() || matches!(c, '/' | '\u{e000}'..='\u{f8ff}' | '\u{fff0}'..);
+        !matches!(name, "" | "." | "..") && !name.contains(is_illegal)
     }
 
     /// Each of them.

@@ -7,7 +7,7 @@ use crate::shard::{Mail, Mailbox};
 use crate::zookeeper::read_below;
 use broker::keeper::{
     Answer, Change, EPOCH, FOLDERS, Failure, Input, LOG, MARK, NODE_BYTES_MAX, Node, Operation, SNAPSHOTS,
-    is_overtaken, session_of,
+    ZNODE_BYTES_MAX, is_overtaken, repair::Rewrite, session_of,
 };
 use broker::types::{Rng, Text, Uuid};
 use broker::zookeeper::{TOPIC_CONFIGS, Tree, refuse_tiered, tiered_topics};
@@ -201,18 +201,59 @@ pub fn change(to: &ZooKeeper, changes: &[Change]) -> Result<(), String> {
     let told = |why: String| format!("zookeeper.connect: {to}: {why}");
     runtime.block_on(async {
         let client = connect(to).await.map_err(told)?;
-        let mut left = changes;
-        while !left.is_empty() {
-            let sizes = left.iter().take(CHANGES_AT_ONCE).scan(0, |bytes, change| {
-                *bytes += change.bytes();
-                Some(*bytes)
-            });
-            let (some, rest) = left.split_at(sizes.take_while(|bytes| *bytes <= NODE_BYTES_MAX).count().max(1));
-            write(&client, some).await.map_err(|failure| told(format!("it does not take a change: {failure:?}")))?;
-            left = rest;
+        write_all(&client, changes).await.map_err(told)
+    })
+}
+
+/// Replaces the metadata log; brokers may be running.
+pub fn rewrite(to: &ZooKeeper, rewrite: &Rewrite) -> Result<(), String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| format!("cannot start a runtime: {error}"))?;
+    let told = |why: String| format!("zookeeper.connect: {to}: {why}; run the command again");
+    runtime.block_on(async {
+        let client = connect(to).await.map_err(told)?;
+        write_all(&client, &rewrite.prepare).await.map_err(told)?;
+        write(&client, &rewrite.commit).await.map_err(|failure| told(write_error(&rewrite.commit, &failure)))?;
+        for changes in rewrite.cleanup.chunks(CHANGES_AT_ONCE) {
+            let deletions: Vec<_> = changes.iter().map(|change| client.delete(change.path(), None)).collect();
+            for deletion in deletions {
+                // The controller deletes what is left after its next snapshot.
+                let _ = deletion.await;
+            }
         }
         Ok(())
     })
+}
+
+/// Writes in order, in as many transactions as it takes.
+async fn write_all(client: &Session, changes: &[Change]) -> Result<(), String> {
+    let mut left = changes;
+    while !left.is_empty() {
+        let sizes = left.iter().take(CHANGES_AT_ONCE).scan(0, |bytes, change| {
+            *bytes += change.path().len() + change.bytes();
+            Some(*bytes)
+        });
+        let (some, rest) = left.split_at(sizes.take_while(|bytes| *bytes <= NODE_BYTES_MAX).count().max(1));
+        write(client, some).await.map_err(|failure| write_error(some, &failure))?;
+        left = rest;
+    }
+    Ok(())
+}
+
+fn write_error(changes: &[Change], failure: &Failure) -> String {
+    match (changes, failure) {
+        ([only], Failure::Lost) if only.bytes() > ZNODE_BYTES_MAX => format!(
+            "failed to write {}: its {} bytes exceed jute.maxbuffer. Raise that on ZooKeeper and Kafka, or start Vltava and reduce \
+             what the znode holds",
+            only.path(),
+            only.bytes()
+        ),
+        (_, Failure::Lost | Failure::Expired) => "the connection was lost during a write".to_owned(),
+        (_, Failure::Refused { at }) => {
+            format!("{} was changed concurrently", changes.get(*at).map_or("a znode", Change::path))
+        }
+        (_, Failure::Denied(reason)) => format!("a write was denied: {reason}"),
+    }
 }
 
 /// Makes what a new cluster needs, and returns the cluster's id. A cluster of Apache Kafka is left alone.

@@ -5,6 +5,7 @@ use broker::keeper::{Answer, Change, FOLDERS, Failure, LOG, MARK, Node, Operatio
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
+#[derive(Clone)]
 struct Stored {
     node: Node,
     /// The session that an ephemeral node goes with.
@@ -13,6 +14,12 @@ struct Stored {
 
 /// A watch: who is told, by which token.
 pub type Told = (u64, u64);
+
+/// The znodes and sessions at one moment.
+pub struct Backup {
+    nodes: BTreeMap<String, Stored>,
+    sessions: BTreeSet<u64>,
+}
 
 pub struct Ensemble {
     nodes: BTreeMap<String, Stored>,
@@ -45,6 +52,21 @@ impl Ensemble {
     pub fn tree(&self) -> Tree {
         let lasting = self.nodes.iter().filter(|(_, stored)| stored.owner.is_none());
         lasting.map(|(path, stored)| (path.clone(), stored.node.data.to_vec())).collect()
+    }
+
+    /// Including ephemeral znodes.
+    pub fn tree_with_sessions(&self) -> Tree {
+        self.nodes.iter().map(|(path, stored)| (path.clone(), stored.node.data.to_vec())).collect()
+    }
+
+    pub fn back_up(&self) -> Backup {
+        Backup { nodes: self.nodes.clone(), sessions: self.sessions.clone() }
+    }
+
+    /// Goes back in time without firing a watch; returns the restored sessions.
+    pub fn restore(&mut self, backup: Backup) -> BTreeSet<u64> {
+        (self.nodes, self.sessions) = (backup.nodes, backup.sessions);
+        self.sessions.clone()
     }
 
     pub fn open(&mut self) -> u64 {

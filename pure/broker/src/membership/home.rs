@@ -1,8 +1,11 @@
 //! Where the cluster's metadata lives: in the brokers' own quorum, or in a ZooKeeper. It may move from there into the quorum, and
 //! back until that is made final; `membership/moving` says when.
 
+pub(crate) mod local_copy;
+
 use bytes::Bytes;
 use keeper::{Keeper, Operation, Shown};
+use local_copy::CopyWriter;
 use log::{Disk, Trust};
 use quorum::{AppendError, Description, Output, Quorum, SnapshotId, Voter};
 use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset, Rng};
@@ -16,6 +19,7 @@ pub(crate) struct Home<D: Disk> {
     /// The quorum's log is still on the disk, though it is the home no more.
     has_old_log: bool,
     sites: Sites<D>,
+    pub local_copy: CopyWriter,
 }
 
 enum Place<D: Disk> {
@@ -51,12 +55,18 @@ impl<D: Disk> Home<D> {
     /// Where the disk has a metadata log, that is the home.
     pub fn open(sites: Sites<D>, is_quorum: bool, now: Now, trust: Trust, rng: Rng) -> Result<Home<D>, String> {
         let place = match sites.keeper.clone().filter(|_| !is_quorum) {
-            Some(config) => Place::ZooKeeper(Box::new(Keeper::new(config, now))),
+            Some(config) => {
+                let mut keeper = Box::new(Keeper::new(config, now));
+                if let Some(copy) = local_copy::read(&sites.disk)? {
+                    keeper.require(copy.position);
+                }
+                Place::ZooKeeper(keeper)
+            }
             None => {
                 Place::Quorum(Box::new(Quorum::open(sites.disk.preferred(), sites.quorum.clone(), now, trust, rng)?))
             }
         };
-        Ok(Home { place, former: None, is_closed: false, has_old_log: false, sites })
+        Ok(Home { place, former: None, is_closed: false, has_old_log: false, sites, local_copy: CopyWriter::default() })
     }
 
     /// Where the metadata log is, or would be.
@@ -80,12 +90,16 @@ impl<D: Disk> Home<D> {
         }
     }
 
-    pub fn is_zookeeper(&self) -> bool {
-        matches!(self.place, Place::ZooKeeper(_))
+    /// The ZooKeeper client, while the metadata is stored there.
+    pub fn zookeeper(&self) -> Option<&Keeper> {
+        match &self.place {
+            Place::Quorum(_) => None,
+            Place::ZooKeeper(keeper) => Some(keeper),
+        }
     }
 
-    pub fn votes(&self) -> bool {
-        matches!(&self.place, Place::Quorum(quorum) if quorum.is_voter())
+    pub fn is_zookeeper(&self) -> bool {
+        matches!(self.place, Place::ZooKeeper(_))
     }
 
     /// Whether this node alone decides what is committed.
@@ -106,7 +120,15 @@ impl<D: Disk> Home<D> {
     pub fn take_wishes(&mut self, applied: Offset) -> Vec<Wish<D>> {
         let mut wishes = match &mut self.place {
             Place::Quorum(quorum) => quorum.take_outputs().into_iter().map(Wish::Quorum).collect(),
-            Place::ZooKeeper(keeper) => keeper.take_outputs().into_iter().map(wish).collect(),
+            Place::ZooKeeper(keeper) => {
+                let outputs = keeper.take_outputs();
+                for output in &outputs {
+                    if let keeper::Output::Committed { entries, .. } = output {
+                        self.local_copy.committed(entries);
+                    }
+                }
+                outputs.into_iter().map(wish).collect()
+            }
         };
         let Some(former) = &mut self.former else { return wishes };
         let outputs = former.take_outputs();

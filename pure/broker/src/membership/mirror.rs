@@ -6,6 +6,7 @@ mod access;
 use bytes::Bytes;
 use keeper::Shown;
 use metadata::config::{METADATA_HOME, Resource, ResourceKind};
+use metadata::zookeeper::{is_encrypted, is_password};
 use metadata::{Delta, Image, Partition, Topic, TopicChange};
 use serde_json::{Map, Value, json};
 use types::{LeaderEpoch, NodeId};
@@ -138,6 +139,8 @@ fn settings(image: &Image, resource: &Resource, shown: &mut Vec<Shown>) {
         .into_iter()
         .flatten()
         .filter(|(name, _)| name.as_str() != METADATA_HOME)
+        // Kafka stores passwords encrypted, and ignores those that it cannot decrypt.
+        .filter(|(name, value)| !is_password(name) || is_encrypted(value))
         .map(|(name, value)| (name.to_string(), value.as_str().into()))
         .collect();
     shown.push(put(format!("{folder}/{name}"), &json!({ "version": 1, "config": set })));

@@ -96,6 +96,7 @@ impl<D: Disk> Membership<D> {
 
     /// Does what is next where the metadata is not yet where it is to be.
     pub(crate) fn consider_moving(&mut self, here: &mut Here<D>) {
+        self.update_local_copy(here);
         let Some(controlling) = &mut self.controlling else { return };
         if let Err(why) = controlling.home.tidy_up() {
             here.log(Level::Warn, format!("the metadata log that ZooKeeper has taken over cannot be removed: {why}"));

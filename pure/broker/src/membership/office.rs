@@ -6,7 +6,14 @@ use crate::seam::observe::Ailment;
 use crate::seam::question::Address;
 use crate::seam::{Message, Office};
 use log::Disk;
+use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use types::{NodeId, PartitionIndex, TopicPartition};
+
+/// Each internal topic, its users, and the setting for its replication factor.
+const INTERNAL_TOPICS: [(&str, &str, &str); 2] = [
+    (CONSUMER_OFFSETS, "consumer groups", "offsets.topic.replication.factor"),
+    (TRANSACTION_STATE, "transactions", "transaction.state.log.replication.factor"),
+];
 
 impl<D: Disk> Membership<D> {
     /// Tells all shards who is the active controller now.
@@ -30,7 +37,7 @@ impl<D: Disk> Membership<D> {
 
     /// Why the cluster does not go on, or goes on without this broker.
     pub fn ailments(&self, here: &Here<D>) -> Vec<Ailment> {
-        let mut found = Vec::new();
+        let mut found = self.zookeeper_ailments(here);
         if self.office.is_none() {
             let in_zookeeper = self.controlling.as_ref().is_some_and(|controlling| controlling.home.is_zookeeper());
             let text = match in_zookeeper {
@@ -69,6 +76,31 @@ impl<D: Disk> Membership<D> {
         found
     }
 
+    /// The health checks of a cluster whose metadata is in ZooKeeper, or may return there.
+    fn zookeeper_ailments(&self, here: &Here<D>) -> Vec<Ailment> {
+        let Some(home) = self.controlling.as_ref().map(|controlling| &controlling.home) else { return Vec::new() };
+        let is_size_unknown = self.image_known && home.members() == usize::MAX;
+        let mut found = Vec::from_iter(blocked_internal_topics(here).filter(|_| is_size_unknown));
+        let Some(keeper) = home.zookeeper() else { return found };
+        if let Some(loss) = keeper.data_loss() {
+            let text = format!(
+                "{loss}. It was probably restored from a backup. Metadata changes are suspended until you run `vltava cluster \
+                 repair-zookeeper` (docs/zookeeper.md)"
+            );
+            found.push(Ailment::hinders("zookeeper_behind", text));
+        }
+        found.extend(keeper.id_conflict().map(|text| Ailment::hinders("duplicate_node_id", text)));
+        if let Some((path, reason)) = keeper.unmirrored().next() {
+            let text = format!(
+                "failed to mirror {path} to ZooKeeper: {reason} (znodes affected: {}). The cluster is unaffected, but cannot be \
+                 rolled back to Kafka like this",
+                keeper.unmirrored().count()
+            );
+            found.push(Ailment::note("zookeeper_mirror", text));
+        }
+        found
+    }
+
     /// Where the active controller is reached, where it is another node.
     pub fn controller_address(&self) -> Option<Address> {
         self.office.as_ref().and_then(|office| office.address.clone())
@@ -78,4 +110,20 @@ impl<D: Disk> Membership<D> {
     pub fn controller(&self) -> Option<NodeId> {
         self.office.as_ref().map(|office| office.holder)
     }
+}
+
+/// Internal topics that cannot be created because too few brokers have registered.
+fn blocked_internal_topics<D: Disk>(here: &Here<D>) -> Option<Ailment> {
+    let brokers = here.image.brokers().count() as u64;
+    let blocked = INTERNAL_TOPICS.iter().filter_map(|(topic, users, setting)| {
+        let factor = here.settings.unsigned(setting);
+        (factor > brokers && here.image.topic_by_name(topic).is_none())
+            .then(|| format!("{users} are unavailable until {topic} can be created with {setting}={factor}"))
+    });
+    let blocked = blocked.collect::<Vec<_>>().join("; ");
+    (!blocked.is_empty()).then(|| {
+        let text =
+            format!("{blocked}. Registered brokers: {brokers}. Start more brokers, or lower the replication factor");
+        Ailment::note("internal_topics_blocked", text)
+    })
 }

@@ -9,6 +9,7 @@ use crate::table::size;
 use clap::Args;
 use serde_json::json;
 use server::config::{Config, Options};
+use server::inspect::reimport::{self, Earlier};
 use server::{Found, LastUser};
 use std::path::{Path, PathBuf};
 
@@ -29,12 +30,15 @@ pub struct Takeover {
     #[arg(value_name = "SERVER.PROPERTIES")]
     config: PathBuf,
     /// Bring the metadata of a cluster from ZooKeeper into this node's folder; ZooKeeper keeps it. With --back: have Kafka find in
-    /// ZooKeeper what Vltava has decided last
+    /// ZooKeeper what Vltava has decided last, or correct the controller listener's name in a quorum
     #[arg(long)]
     apply: bool,
     /// With --apply: leave the metadata in ZooKeeper, where all brokers go on with it
     #[arg(long, requires = "apply", conflicts_with = "back")]
     in_zookeeper: bool,
+    /// With --apply: replace an earlier import even if it has changes that ZooKeeper lacks
+    #[arg(long, requires = "apply", conflicts_with = "back")]
+    force: bool,
     /// Check that Kafka can go on from what Vltava leaves
     #[arg(long)]
     back: bool,
@@ -61,9 +65,7 @@ impl Takeover {
         if self.back && self.apply {
             server::give_back(&config).map_err(Problem::failed)?;
         }
-        let (found, in_zookeeper) = server::inspect(&config).map_err(Problem::failed)?;
-        let mut report = Report { in_zookeeper: in_zookeeper.is_some(), ..Report::default() };
-        report.notes.extend(in_zookeeper.into_iter().flatten());
+        let (found, mut report) = self.inspect(&config).map_err(Problem::failed)?;
         if self.back {
             report.back(&config, &found, &self.config)
         } else {
@@ -71,7 +73,8 @@ impl Takeover {
         }
         if self.apply && !self.back && report.obstacles.is_empty() {
             if report.in_zookeeper {
-                server::bring_metadata(&config, self.in_zookeeper).map_err(Problem::failed)?;
+                let earlier = reimport::replace(&config, self.in_zookeeper).map_err(Problem::failed)?;
+                report.notes.extend(earlier.map(|path| format!("the earlier import is kept in {path}")));
             }
             report.in_zookeeper = false;
         }
@@ -81,6 +84,50 @@ impl Takeover {
             1 => Err(Problem::failed("1 thing has to be changed first")),
             count => Err(Problem::failed(format!("{count} things have to be changed first"))),
         }
+    }
+
+    /// The node with the metadata that it is to run on: its own, or ZooKeeper's if that is newer.
+    fn inspect(&self, config: &Config) -> Result<(Found, Report), String> {
+        let mut report = Report::default();
+        match if self.back { Earlier::Current } else { reimport::compare(config)? } {
+            Earlier::Current => {}
+            Earlier::Unknown(why) => {
+                let list = if self.apply { &mut report.obstacles } else { &mut report.notes };
+                list.push(format!("this node has an earlier import, which cannot be compared with {why}"));
+            }
+            Earlier::Outdated { found, notes, loss } => {
+                (report.in_zookeeper, report.notes) = (true, notes);
+                report.notes.push(
+                    "--apply replaces this node's earlier import, and any metadata changes made to it, with what ZooKeeper has now. \
+                     Run it on every node before starting any"
+                        .to_owned(),
+                );
+                report.obstacles.extend(loss.filter(|_| !self.force).map(|loss| {
+                    format!(
+                        "Kafka has run since the earlier import, but {loss}. `--apply --force` imports again regardless"
+                    )
+                }));
+                return Ok((*found, report));
+            }
+        }
+        let (found, in_zookeeper) = server::inspect(config)?;
+        report.in_zookeeper = in_zookeeper.is_some();
+        report.notes.extend(in_zookeeper.into_iter().flatten());
+        if self.back
+            && let Some(name) = server::inspect::wrong_listener(config)?
+        {
+            report.obstacles.push(format!(
+                "the metadata log calls the controller listener {name}, which is not the first of controller.listener.names, so Kafka \
+                 would not start. `vltava takeover --back --apply {}` corrects that",
+                self.config.display()
+            ));
+        }
+        if self.in_zookeeper && !report.in_zookeeper {
+            report.obstacles.push("--in-zookeeper does not apply: this node's metadata is in a quorum".to_owned());
+        } else if self.apply && !self.back && !report.in_zookeeper {
+            report.notes.push("nothing was imported: this node already has its metadata".to_owned());
+        }
+        Ok((found, report))
     }
 
     fn text(&self, report: &Report, found: &Found) -> String {
@@ -144,6 +191,13 @@ impl Report {
                  new ones and delete them"
             ));
         }
+        if !found.encrypted_passwords.is_empty() {
+            self.notes.push(format!(
+                "dynamic passwords that Kafka has encrypted are WITHOUT EFFECT, and are not imported into a quorum. Set them in each \
+                 broker's configuration file: {}",
+                found.encrypted_passwords.join(", ")
+            ));
+        }
         let asks = config.listeners.iter().any(|listener| listener.door.gate.is_some());
         if found.passwords + found.tokens > 0 && !asks {
             self.notes.push(format!(
@@ -182,6 +236,7 @@ impl Report {
             ));
         }
         if self.in_zookeeper {
+            self.notes.extend(found.unmirrored.iter().map(|what| format!("Kafka will NOT find {what} in ZooKeeper")));
             let mut late = Vec::new();
             if found.behind > 0 {
                 late.push(format!(
@@ -194,6 +249,12 @@ impl Report {
             self.obstacles.extend(late.into_iter().map(|what| format!("{what}. {way_out}")));
             return;
         }
+        self.obstacles.extend(found.encrypted_passwords.iter().map(|name| {
+            format!(
+                "{name} is encrypted for ZooKeeper, and Kafka would use the ciphertext as the password: start Vltava, delete it with \
+                 `vltava config delete`, and set it in the configuration file"
+            )
+        }));
         let name = metadata_version(found.metadata_version);
         let version = name.split('-').next().unwrap_or_default();
         let is_older = found.metadata_version < THREE_NINE;

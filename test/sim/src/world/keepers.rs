@@ -3,7 +3,7 @@
 use super::{Event, Happening, World};
 use crate::actor::Actor;
 use crate::node::{Crash, Input, Program};
-use crate::zookeeper::{Ensemble, Told};
+use crate::zookeeper::{Backup, Ensemble, Told};
 use broker::keeper::{self, Failure, Operation, session_of};
 use std::collections::BTreeMap;
 use types::{Instant, ShardId};
@@ -159,6 +159,41 @@ impl<P: Program, A: Actor> World<P, A> {
     #[must_use]
     pub fn zookeeper_tree(&self) -> keeper::Tree {
         self.keepers.ensemble.tree()
+    }
+
+    #[must_use]
+    pub fn zookeeper_tree_with_sessions(&self) -> keeper::Tree {
+        self.keepers.ensemble.tree_with_sessions()
+    }
+
+    #[must_use]
+    pub fn back_up_zookeeper(&self) -> Backup {
+        self.keepers.ensemble.back_up()
+    }
+
+    /// With `keeps_sessions`, clients reconnect to the sessions in the backup, as they can once ZooKeeper's zxid has caught up.
+    pub fn restore_zookeeper(&mut self, backup: Backup, keeps_sessions: bool) {
+        self.trace.say(self.at, format_args!("ZooKeeper is restored from a backup"));
+        let mut abandoned = self.keepers.ensemble.restore(backup);
+        for (process, (_, session)) in self.keepers.sessions.clone() {
+            if !(abandoned.remove(&session) && keeps_sessions) {
+                self.leave_session(process);
+            }
+        }
+        for session in abandoned {
+            self.schedule.plan(Instant(self.at.0 + SESSION_US), Event::Knock(Knock::Ends { session }));
+        }
+    }
+
+    /// Writes a repair, as the command does.
+    pub fn rewrite_zookeeper(&mut self, rewrite: &keeper::repair::Rewrite) {
+        self.trace.say(self.at, format_args!("ZooKeeper is repaired"));
+        let session = self.keepers.ensemble.open();
+        for changes in [&rewrite.prepare, &rewrite.commit, &rewrite.cleanup] {
+            let (result, told) = self.keepers.ensemble.ask(session, 0, &Operation::Write(changes.clone()));
+            result.expect("nothing has changed since the repair was planned");
+            self.tell_watchers(told);
+        }
     }
 
     /// Nobody gets an answer from ZooKeeper for a while.

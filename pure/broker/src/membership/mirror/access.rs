@@ -76,8 +76,7 @@ fn rules(image: &Image, patterns: &BTreeSet<Pattern>, shown: &mut Vec<Shown>) {
     }
     for pattern in patterns {
         let (resource, kind, name) = pattern;
-        // A name with a slash would be another node's.
-        let Some(folder) = rule::folder(*resource, *kind).filter(|_| !name.contains('/')) else { continue };
+        let Some(folder) = rule::folder(*resource, *kind).filter(|_| rule::is_znode_name(name)) else { continue };
         let path = format!("{folder}/{name}");
         shown.push(match found.remove(pattern) {
             Some(acls) => put(path, &json!({ "version": 1, "acls": acls })),

@@ -1,0 +1,69 @@
+//! A node whose metadata log came from ZooKeeper, where Kafka may have run again since.
+
+use super::{LastUser, last_user, read_image, read_properties};
+use crate::replicas::has_metadata_log;
+use log::Disk;
+use metadata::Image;
+use metadata::config::{METADATA_HOME, Resource, ResourceKind};
+use metadata::names::CLUSTER_METADATA;
+use metadata::zookeeper::{self, Tree};
+use types::Rng;
+
+/// What `Import::is_stale` needs of the tree.
+pub const ROOTS: [&str; 3] = ["/cluster/id", keeper::EPOCH, keeper::MARK];
+
+/// The metadata that an earlier `takeover --apply` or `cluster move-metadata` brought to this node.
+pub struct Import {
+    image: Image,
+    properties: String,
+    /// ZooKeeper's controller epoch at the takeover; None after `move-metadata`.
+    controller_epoch: Option<i64>,
+    pub last_user: LastUser,
+}
+
+impl Import {
+    /// None if the node has no metadata log, or one that did not come from ZooKeeper.
+    pub fn read<D: Disk>(disks: &[D]) -> Result<Option<Import>, String> {
+        let Some(disk) = disks.iter().find(|disk| has_metadata_log(*disk)) else { return Ok(None) };
+        let image = read_image(disk)?;
+        let defaults = image.overrides(&Resource::new(ResourceKind::Broker, ""));
+        let was_moved = defaults.is_some_and(|set| set.contains_key(METADATA_HOME));
+        let controller_epoch = zookeeper::import_epoch(image.next_producer_id().0).filter(|_| !was_moved);
+        if !was_moved && controller_epoch.is_none() {
+            return Ok(None);
+        }
+        Ok(Some(Import { image, properties: read_properties(disk)?, controller_epoch, last_user: last_user(disks)? }))
+    }
+
+    /// Whether a broker has ever registered in this metadata.
+    #[must_use]
+    pub fn has_served(&self) -> bool {
+        self.image.brokers().next().is_some()
+    }
+
+    /// Whether the cluster has elected a controller in ZooKeeper since the import.
+    #[must_use]
+    pub fn is_stale(&self, tree: &Tree) -> bool {
+        let id = tree.get("/cluster/id").and_then(|data| zookeeper::cluster_id(data));
+        let is_same =
+            id.is_some_and(|id| self.properties.lines().any(|line| line.trim() == format!("cluster.id={id}")));
+        let is_newer = |epoch| epoch < i64::from(keeper::last_epoch(tree).0);
+        is_same && self.controller_epoch.map_or_else(|| keeper::is_overtaken(tree), is_newer)
+    }
+
+    /// The topics that a new import would not have.
+    #[must_use]
+    pub fn topics_missing_from(&self, tree: &Tree) -> Vec<String> {
+        let names = self.image.topics().map(|topic| topic.name.to_string());
+        names.filter(|name| !tree.contains_key(&format!("/brokers/topics/{name}"))).collect()
+    }
+}
+
+/// Renames the metadata log, under a name that Kafka tolerates in a log directory, and returns the new path.
+pub fn set_aside<D: Disk>(disks: &[D], rng: &mut Rng) -> Result<Option<String>, String> {
+    let Some(disk) = disks.iter().find(|disk| has_metadata_log(*disk)) else { return Ok(None) };
+    let log = format!("{CLUSTER_METADATA}-0");
+    let aside = format!("{log}.{:016x}-stray", rng.next_u64());
+    disk.rename(&log, &aside).and_then(|()| disk.sync_folder("")).map_err(|error| error.to_string())?;
+    Ok(Some(disk.describe(&aside)))
+}

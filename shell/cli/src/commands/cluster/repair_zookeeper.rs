@@ -1,0 +1,93 @@
+//! `vltava cluster repair-zookeeper`: writes the metadata that a restored ZooKeeper lacks back to it.
+
+use crate::commands::serve::read_config;
+use crate::problem::Problem;
+use crate::session::write_out;
+use clap::Args;
+use serde_json::json;
+use server::config::Options;
+use server::inspect::repair::{self, Plan};
+use std::path::PathBuf;
+
+/// Bring a ZooKeeper that was restored from a backup up to date, from this broker's copy of the metadata.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Run it on one broker's machine; the brokers may keep running. Without --apply this is a dry run.
+
+Examples:
+  vltava cluster repair-zookeeper --config server.properties
+  vltava cluster repair-zookeeper --config server.properties --apply"
+)]
+pub struct RepairZookeeper {
+    /// The broker's data directories, as given to `serve`
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// The broker's configuration file, as given to `serve`
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// A setting such as zookeeper.connect, as given to `serve`
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
+    /// Write to ZooKeeper
+    #[arg(long)]
+    apply: bool,
+    /// Accept the risks that the dry run lists
+    #[arg(long, requires = "apply")]
+    force: bool,
+}
+
+impl RepairZookeeper {
+    pub fn run(&self, as_json: bool) -> Result<(), Problem> {
+        let (data_dir, config, set) = (self.data_dir.clone(), self.config.clone(), self.set.clone());
+        let config = read_config(&Options { data_dir, config, set, ..Options::default() })?;
+        let Some(plan) = repair::plan(&config).map_err(Problem::failed)? else {
+            return write_out(match as_json {
+                true => format!("{}\n", json!({ "needed": false, "applied": false })),
+                false => "nothing to repair: ZooKeeper has all metadata that this broker has applied\n".to_owned(),
+            });
+        };
+        let applies = self.apply && (self.force || plan.risks.is_empty());
+        if applies {
+            repair::apply(&config, &plan).map_err(Problem::failed)?;
+        }
+        write_out(if as_json { to_json(&plan, applies) } else { to_text(&plan, applies) })?;
+        if self.apply && !applies {
+            return Err(Problem::failed(
+                "the repair may lose metadata: resolve the risks above, or accept them with --force",
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn to_text(plan: &Plan, is_applied: bool) -> String {
+    let list = |topics: &[String]| if topics.is_empty() { "none".to_owned() } else { topics.join(", ") };
+    let mut lines = vec![
+        format!("the log in ZooKeeper ends at offset {}", plan.zookeeper_offset),
+        match plan.local_offset {
+            Some(offset) => format!("source: this broker's copy, at offset {offset}"),
+            None => "source: the znodes in Kafka's layout, and the readable part of the log".to_owned(),
+        },
+        format!("topics restored: {}", list(&plan.restored_topics)),
+        format!("topics removed: {}", list(&plan.removed_topics)),
+    ];
+    lines.extend(plan.risks.iter().map(|risk| format!("RISK  {risk}")));
+    let result = match is_applied {
+        true => "ZooKeeper is repaired; running brokers resume by themselves",
+        false => "nothing was changed; --apply writes this to ZooKeeper",
+    };
+    format!("{}\n\n{result}\n", lines.join("\n"))
+}
+
+fn to_json(plan: &Plan, is_applied: bool) -> String {
+    let report = json!({
+        "needed": true,
+        "applied": is_applied,
+        "zookeeper_offset": plan.zookeeper_offset.0,
+        "local_offset": plan.local_offset.map(|offset| offset.0),
+        "restored_topics": plan.restored_topics,
+        "removed_topics": plan.removed_topics,
+        "risks": plan.risks,
+    });
+    format!("{report}\n")
+}
