@@ -5,6 +5,7 @@ mod elect;
 mod features;
 mod move_metadata;
 mod recover;
+mod repair_zookeeper;
 mod upgrade;
 mod voters;
 
@@ -35,6 +36,7 @@ actions! {
     }
     offline {
         Recover(recover::Recover),
+        RepairZookeeper(repair_zookeeper::RepairZookeeper),
     }
 }
 
