@@ -1,5 +1,7 @@
 //! `vltava consume`: prints records of a topic, alone or as a member of a group.
 
+mod export;
+
 use super::produce::escaped;
 use crate::problem::Problem;
 use crate::scope::{Scope, moment};
@@ -72,7 +74,7 @@ pub struct Consume {
     /// Stop at what is the end of each partition when reading begins
     #[arg(long, short, visible_alias = "exit-eof")]
     exit_at_end: bool,
-    /// Print only committed transactions
+    /// Skip aborted records and stop at open transactions; use it to export or copy a topic
     #[arg(long)]
     read_committed: bool,
     /// How to print a record
@@ -156,6 +158,11 @@ impl Consume {
         // What was printed is committed by that, whatever ended the reading.
         reading.consumer.close().await;
         done
+    }
+
+    /// Whether the output is a finite set of records that `vltava produce --from-json` can import.
+    fn is_export(&self) -> bool {
+        self.connection.json && self.exit_at_end && self.group.is_none()
     }
 
     async fn topics(&self, session: &Session) -> Result<Vec<Topic>, Problem> {
@@ -253,6 +260,9 @@ impl Reading<'_> {
                 spots.extend(Scope { topic: topic.name.to_string(), partitions: partitions.clone() }.within(topic)?);
             }
             self.ends = self.end(spots.clone()).await?;
+            if self.command.is_export() {
+                export::warn_of_transactions(self.session, &self.ends, self.command.read_committed).await;
+            }
             let starts = self.command.starts(self.session, spots, &self.ends).await?;
             let left = |(spot, start): (&Spot, &Offset)| u64::try_from(self.ends.get(spot)?.minus(*start)).ok();
             total = self.command.exit_at_end.then(|| starts.iter().filter_map(left).sum());
@@ -267,7 +277,7 @@ impl Reading<'_> {
         while !self.is_at_end().await? {
             let polled = tokio::select! {
                 polled = self.consumer.poll(POLL_WAIT) => self.polled(polled)?,
-                () = &mut stop => return Ok(()),
+                () = &mut stop => return self.interrupted(),
             };
             if !polled.is_empty() {
                 came_at = Instant::now();
@@ -286,6 +296,17 @@ impl Reading<'_> {
                 return Err(Problem::failed(format!("nothing came any more after {} records", self.records)));
             }
             self.assigned = assigned;
+        }
+        Ok(())
+    }
+
+    /// A signal is the normal end of reading, but a truncated export must not look complete.
+    fn interrupted(&self) -> Result<(), Problem> {
+        if self.command.is_export() {
+            return Err(Problem::failed(format!(
+                "interrupted after {} records: the output is incomplete",
+                self.records
+            )));
         }
         Ok(())
     }

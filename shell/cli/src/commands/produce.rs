@@ -1,5 +1,6 @@
 //! `vltava produce`: lines of a file or of standard input become records of a topic.
 
+mod import;
 mod input;
 mod line;
 mod sending;
@@ -44,7 +45,7 @@ Examples:
   vltava produce rivers --file events.jsonl --from-json=value
   vltava produce maps --whole --key moldau --file moldau.png
   vltava produce rivers --partition 3 --header source=gauge --acks 1
-  vltava consume rivers --from-beginning --exit-at-end --json | vltava produce copy --from-json"
+  vltava consume rivers --from-beginning --exit-at-end --read-committed --json | vltava produce copy --from-json"
 )]
 pub struct Produce {
     topic: String,
@@ -152,7 +153,15 @@ impl Produce {
         };
         let delimiter = (!self.whole).then_some(self.delimiter.as_str());
         let mut input = Input::open(self.file.as_deref(), delimiter, manner)?;
-        let producer = session.client.producer(options(session, &self.topic, self.acks, self.compression).await?);
+        let mut options = options(session, &self.topic, self.acks, self.compression).await?;
+        let mut target = import::Target::default();
+        if self.from_json == Some(Json::Record) {
+            target = import::Target::describe(session, &self.topic).await;
+            if !session.connection.given("max.request.size") {
+                options.request_bytes_max = target.request_bytes_max(&options);
+            }
+        }
+        let producer = session.client.producer(options);
         let is_typed = input.source == Source::Keyboard;
         let unit = if input.total.is_some() { Unit::Bytes } else { Unit::Things };
         let bar = if is_typed { indicatif::ProgressBar::hidden() } else { session.bar(input.total, unit) };
@@ -160,6 +169,9 @@ impl Produce {
         let started = Instant::now();
         let sent = work.run(&mut input).await;
         work.bar.finish_and_clear();
+        if let Some(warning) = work.oldest.and_then(|oldest| target.timestamp_warning(oldest, session.client.wall())) {
+            eprintln!("warning: topic `{}` {warning}", self.topic);
+        }
         let account = work.account;
         match sent {
             Ok(()) => {}

@@ -1,5 +1,7 @@
 //! What `vltava produce` reads, and what it says where it ends half-way.
 
+mod copy;
+
 use crate::check;
 use crate::world::{World, signal};
 use expect_test::expect;

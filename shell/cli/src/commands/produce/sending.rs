@@ -6,7 +6,7 @@ use crate::problem::Problem;
 use crate::session::stopped;
 use indicatif::ProgressBar;
 use std::collections::VecDeque;
-use vltava_client::{Bytes, Error, Producer, Sending};
+use vltava_client::{Bytes, Error, Producer, Sending, Timestamp};
 
 /// Records whose delivery is open before the first of them is waited for.
 const OPEN_MAX: usize = 100_000;
@@ -41,6 +41,8 @@ pub struct Work {
     /// The first line that is to be sent.
     pub from_line: u64,
     pub account: Account,
+    /// The earliest timestamp that the input specified.
+    pub oldest: Option<Timestamp>,
     open: VecDeque<Open>,
     /// Lines without anything in them that may be the last ones.
     empty: VecDeque<(u64, u64)>,
@@ -76,7 +78,19 @@ impl Work {
     pub fn new(producer: Producer, shape: Shape, bar: ProgressBar, is_sized: bool, from_line: u64) -> Work {
         let account = Account { next_line: 1, ..Account::default() };
         let (open, empty) = (VecDeque::new(), VecDeque::new());
-        Work { producer, shape, bar, is_sized, from_line, account, open, empty, block: Bytes::new(), start: 0 }
+        Work {
+            producer,
+            shape,
+            bar,
+            is_sized,
+            from_line,
+            account,
+            oldest: None,
+            open,
+            empty,
+            block: Bytes::new(),
+            start: 0,
+        }
     }
 
     /// Sends all records and waits for their deliveries. After a failure nothing more is sent, and what was sent is waited
@@ -174,6 +188,7 @@ impl Work {
 
     async fn send(&mut self, line: Bytes, number: u64, step: u64) -> Result<(), Failure> {
         let record = self.shape.record(line).map_err(|problem| Failure::Line { number, problem })?;
+        self.oldest = self.oldest.into_iter().chain(record.timestamp).min();
         let size = |part: &Option<Bytes>| part.as_ref().map_or(0, |bytes| bytes.len() as u64);
         let bytes = size(&record.key) + size(&record.value);
         let sending = self.producer.send(record).await.map_err(|error| Failure::Send { number, error })?;
