@@ -57,7 +57,10 @@ pub fn run(options: &[String]) -> Result<(), String> {
     if !build.map_err(|error| format!("cannot start cargo: {error}"))?.success() {
         return Err("not all of it builds".to_owned());
     }
-    let own = vec![("unit and integration tests", cargo(&words("test --workspace --no-fail-fast")))];
+    let own = vec![
+        ("unit and integration tests", cargo(&words("test --workspace --no-fail-fast"))),
+        ("drills", built("vltava-conform", "drills --quick")?),
+    ];
     let computed = vec![
         ("fuzzing", seconds("vltava-fuzz", "VLTAVA_FUZZ_SECONDS", 10)?),
         ("simulation", built("vltava-sim", &format!("--seeds {SIMULATED_SEEDS}"))?),

@@ -4,16 +4,22 @@
 //! it, and makes the likely mistakes. The runner then restarts the cluster, kills one more node and compares the contents.
 
 pub mod cluster;
+mod copying;
 mod disks;
+mod kraft;
 mod ledger;
 mod load;
 pub mod manual;
 pub mod options;
 pub mod process;
+mod recovery;
+mod releases;
 mod restarts;
 mod scaling;
+mod security;
 pub mod site;
 mod snapshot;
+mod upgrades;
 mod zookeeper;
 
 use cluster::Cluster;
@@ -40,7 +46,19 @@ pub struct Drill {
 }
 
 fn all() -> impl Iterator<Item = &'static Drill> {
-    [restarts::DRILLS, disks::DRILLS, scaling::DRILLS, zookeeper::DRILLS].into_iter().flatten()
+    [
+        restarts::DRILLS,
+        disks::DRILLS,
+        scaling::DRILLS,
+        upgrades::DRILLS,
+        recovery::DRILLS,
+        copying::DRILLS,
+        security::DRILLS,
+        kraft::DRILLS,
+        zookeeper::DRILLS,
+    ]
+    .into_iter()
+    .flatten()
 }
 
 pub fn run(arguments: &[String]) -> Result<(), String> {

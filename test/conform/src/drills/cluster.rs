@@ -5,6 +5,8 @@
 mod contents;
 mod waiting;
 
+pub use contents::Checkpoint;
+
 use super::load::Load;
 use super::process::{Process, tail};
 use super::site::Site;
@@ -40,8 +42,8 @@ pub struct Cluster {
     pub settings: String,
     /// The properties file of all clients, once the cluster requires authentication.
     pub client_config: Option<PathBuf>,
-    /// Whether the cluster supports ACLs, users and quotas.
-    pub has_security: bool,
+    /// Whether the cluster supports transactions, ACLs, users and quotas. The oldest release does not.
+    pub has_all_features: bool,
     /// Other processes that must run until the drill ends, such as ZooKeeper.
     pub services: Vec<Process>,
     load: Load,
@@ -56,7 +58,7 @@ impl Cluster {
             nodes: BTreeMap::new(),
             settings: SETTINGS.to_owned(),
             client_config: None,
-            has_security: true,
+            has_all_features: true,
             services: Vec::new(),
             load: Load::default(),
             expected: Snapshot::new(),

@@ -30,9 +30,9 @@ impl Load {
         !self.tasks.is_empty()
     }
 
-    pub fn start(&mut self, client: &Client, runtime: &Handle) {
+    pub fn start(&mut self, client: &Client, runtime: &Handle, has_transactions: bool) {
         for role in [Role::Produce, Role::Transact, Role::Commit] {
-            let worker = Worker { client: client.clone(), ledger: self.ledger.clone(), role };
+            let worker = Worker { client: client.clone(), ledger: self.ledger.clone(), role, has_transactions };
             self.tasks.spawn_on(worker.run(), runtime);
         }
     }
@@ -63,14 +63,16 @@ struct Worker {
     client: Client,
     ledger: SharedLedger,
     role: Role,
+    has_transactions: bool,
 }
 
 impl Worker {
     async fn run(self) {
         loop {
             let outcome = match self.role {
-                Role::Produce => self.produce().await,
-                Role::Transact => self.transact().await,
+                Role::Produce => self.produce(TOPICS[0]).await,
+                Role::Transact if self.has_transactions => self.transact().await,
+                Role::Transact => self.produce(TOPICS[1]).await,
                 Role::Commit => self.commit().await,
             };
             if let Err(error) = outcome {
@@ -80,10 +82,10 @@ impl Worker {
         }
     }
 
-    async fn produce(&self) -> Outcome {
+    async fn produce(&self, topic: &str) -> Outcome {
         let producer = self.client.producer(ProducerOptions::default());
         loop {
-            self.send(&producer, TOPICS[0], false).await?;
+            self.send(&producer, topic, false).await?;
             self.end_round().await;
         }
     }

@@ -121,6 +121,35 @@ pub fn map_numbers(text: &str, replace: impl Fn(&str, u16) -> Option<u16>) -> St
 mod tests {
     use super::*;
 
+    /// On these pages a shell block is a procedure even without numbered steps.
+    const PROCEDURE_PAGES: [&str; 5] =
+        ["operations.md", "upgrade.md", "disaster-recovery.md", "zookeeper.md", "from-kafka.md"];
+
+    #[test]
+    fn every_procedure_has_a_drill() -> Outcome {
+        let covered: BTreeSet<_> = crate::drills::all().flat_map(|drill| drill.covers).collect();
+        let mut uncovered = Vec::new();
+        for entry in std::fs::read_dir(directory())? {
+            let page = entry?.file_name().to_string_lossy().into_owned();
+            if !page.ends_with(".md") {
+                continue;
+            }
+            for section in sections(&page)? {
+                let has_commands = PROCEDURE_PAGES.contains(&page.as_str()) && !section.commands.is_empty();
+                if (section.has_steps || has_commands) && !covered.contains(&(page.as_str(), section.heading.as_str()))
+                {
+                    uncovered.push(format!("{page}: {}", section.heading));
+                }
+            }
+        }
+        ensure(uncovered.is_empty(), format!("these procedures have no drill: {}", uncovered.join("; ")))
+    }
+
+    #[test]
+    fn every_drill_has_its_procedure() -> Outcome {
+        crate::drills::all().try_for_each(|drill| Manual::open(drill.covers).map(drop))
+    }
+
     #[test]
     fn a_command_that_is_added_or_removed_fails_the_drill() {
         let page =

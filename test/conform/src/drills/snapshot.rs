@@ -11,7 +11,7 @@ use vltava_client::{AclFilter, Client, ConfigSource, ConsumedRecord, ConsumerOpt
 /// One line for each fact that the load does not change.
 pub type Snapshot = BTreeSet<String>;
 
-pub async fn take(client: &Client, has_security: bool) -> Outcome<Snapshot> {
+pub async fn take(client: &Client, has_all_features: bool) -> Outcome<Snapshot> {
     let overview = client.overview().await?;
     let mut lines = Snapshot::from([format!("cluster {:?}", overview.cluster_id)]);
     for topic in overview.topics.iter().filter(|topic| !topic.is_internal) {
@@ -33,7 +33,7 @@ pub async fn take(client: &Client, has_security: bool) -> Outcome<Snapshot> {
     }
     let offsets = client.committed_offsets("archivers").await?;
     lines.extend(offsets.iter().map(|offset| format!("offset {offset:?}")));
-    if has_security {
+    if has_all_features {
         lines.extend(client.acls(AclFilter::default()).await?.iter().map(|acl| format!("acl {acl:?}")));
         lines.extend(client.users().await?.iter().map(|user| format!("user {user:?}")));
         lines.extend(client.quotas().await?.iter().map(|quota| format!("quota {quota:?}")));

@@ -38,7 +38,7 @@ impl Cluster {
     /// Proves that the controller works, with changes that must survive from now on.
     pub fn change_metadata(&mut self) -> Outcome {
         let name = format!("tenant-{:03}", self.expected.len());
-        if self.has_security {
+        if self.has_all_features {
             self.admin(&format!("echo secret | vltava user add {name} --password-file - --mechanism SCRAM-SHA-512"))?;
             self.admin(&format!("vltava acl allow {name} --consume lakes"))?;
             self.admin(&format!("vltava quota set --user {name} --produce 10MB"))?;
@@ -50,7 +50,7 @@ impl Cluster {
             let actual = cluster.snapshot()?;
             snapshot::compare(&cluster.expected, &actual, &[&name])?;
             let added = actual.len() - cluster.expected.len();
-            ensure(added == if cluster.has_security { 3 } else { 1 }, format!("{added} entries were added"))?;
+            ensure(added == if cluster.has_all_features { 3 } else { 1 }, format!("{added} entries were added"))?;
             Ok(actual)
         })?;
         Ok(())
@@ -69,14 +69,14 @@ impl Cluster {
     }
 
     fn snapshot(&self) -> Outcome<Snapshot> {
-        self.query(async |client| snapshot::take(client, self.has_security).await)
+        self.query(async |client| snapshot::take(client, self.has_all_features).await)
     }
 
     /// Starts the load if it is stopped, and waits for new acknowledgements from every partition and both coordinators.
     pub fn progress(&mut self) -> Outcome {
         if !self.load.is_running() {
             let client = self.wait("a connection", |cluster| cluster.query(async |client| Ok(client.clone())))?;
-            self.load.start(&client, &self.site.runtime);
+            self.load.start(&client, &self.site.runtime, self.has_all_features);
         }
         let before = self.load.ledger().rounds;
         self.wait("acknowledgements", |cluster| {
@@ -115,7 +115,9 @@ impl Cluster {
         let ledger = self.load.ledger().clone();
         self.wait("the expected contents", |cluster| {
             cluster.query(async |client| {
-                client.fence_producer(TRANSACTIONAL_ID).await?;
+                if cluster.has_all_features {
+                    client.fence_producer(TRANSACTIONAL_ID).await?;
+                }
                 snapshot::check_load(client, &ledger).await?;
                 snapshot::check_followers(client, &cluster.running()).await
             })?;

@@ -1,0 +1,39 @@
+//! The binaries of earlier releases: built from git history once and cached in `target/releases`.
+
+use super::options::Options;
+use super::{Outcome, ensure};
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::Command;
+
+pub fn binary(commit: &str, options: &Options) -> Outcome<PathBuf> {
+    if let Some(given) = options.releases.get(commit) {
+        return Ok(given.clone());
+    }
+    let cache = crate::build_folder().with_file_name("releases");
+    fs::create_dir_all(&cache)?;
+    let lock = File::create(cache.join("lock"))?;
+    lock.lock()?;
+    let binary = cache.join(format!("vltava-{commit}"));
+    if binary.exists() {
+        return Ok(binary);
+    }
+
+    println!("building release {commit} into {}", cache.display());
+    let run = |command: &mut Command| {
+        let succeeded = command.status().is_ok_and(|status| status.success());
+        ensure(succeeded, format!("{command:?} failed; fetch the full git history or pass --release {commit}=PATH"))
+    };
+    let source = cache.join(commit);
+    fs::create_dir_all(&source)?;
+    let (repository, archive) = (crate::home().join("../.."), source.join("source.tar"));
+    run(Command::new("git").current_dir(repository).args(["archive", commit, "--output"]).arg(&archive))?;
+    run(Command::new("tar").current_dir(&source).arg("-xf").arg(&archive))?;
+    // The load is light, so build time matters more than speed.
+    let build = "build --quiet --locked --package vltava --target-dir target \
+                 --config profile.dev.opt-level=0 --config profile.dev.debug=false";
+    run(Command::new(env!("CARGO")).current_dir(&source).args(build.split(' ')).env("CARGO_INCREMENTAL", "0"))?;
+    fs::rename(source.join("target/debug/vltava"), &binary)?;
+    fs::remove_dir_all(&source)?;
+    Ok(binary)
+}

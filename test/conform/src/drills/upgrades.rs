@@ -1,0 +1,131 @@
+//! Drills for rolling upgrade, rollback and finalization from each earlier release.
+
+use super::cluster::{Cluster, SETTINGS, voter_command};
+use super::{Drill, Outcome, ensure, releases};
+use std::path::Path;
+
+const PAGE: &str = "upgrade.md";
+const UPGRADE: &[(&str, &str)] = &[(PAGE, "Rolling upgrade"), (PAGE, "Finalize"), (PAGE, "Rollback")];
+
+pub const DRILLS: &[Drill] = &[
+    Drill { name: "upgrade-6bb0077", covers: UPGRADE, is_quick: false, run: from_level_1 },
+    Drill { name: "upgrade-9a06232", covers: UPGRADE, is_quick: false, run: |cluster| upgrade(cluster, "9a06232") },
+    Drill { name: "internal-topics", covers: &[(PAGE, "Repair an internal topic")], is_quick: false, run: repair },
+];
+
+fn from_level_1(cluster: &mut Cluster) -> Outcome {
+    cluster.has_all_features = false;
+    cluster.settings = "offsets.topic.num.partitions=3".to_owned();
+    upgrade(cluster, "6bb0077")?;
+    // Transactions, ACLs, users and quotas must work from here on.
+    cluster.settings = SETTINGS.to_owned();
+    (1..=3).try_for_each(|id| cluster.restart(id))?;
+    cluster.has_all_features = true;
+    cluster.change_metadata()?;
+    cluster.verify()
+}
+
+fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
+    let (old, new) = (releases::binary(commit, &cluster.site.options)?, cluster.site.binary.clone());
+    for id in 1..=3 {
+        cluster.define(id, &voter_command(id));
+        cluster.node(id)?.binary = old.clone();
+    }
+    cluster.start_all()?;
+    cluster.populate()?;
+    let (status, finalize) = (cluster.documented("cluster upgrade$")?, cluster.documented("--finalize")?);
+
+    // Mistakes: finalizing early, and using a new feature, under an old and then under a new controller.
+    switch(cluster, 1, &new)?;
+    cluster.refuse(&finalize, "")?;
+    use_features(cluster)?;
+    switch(cluster, 2, &new)?;
+    cluster.wait("an upgraded controller", |cluster| {
+        if cluster.controller()? == 3 {
+            cluster.restart(3)?;
+        }
+        ensure(cluster.controller()? != 3, "node 3 was elected again")
+    })?;
+    cluster.refuse(&finalize, "3")?;
+    use_features(cluster)?;
+    cluster.wait_output(&status, "\nincomplete")?;
+
+    // Interruption: all nodes crash while the versions are mixed, and one comes back rolled back.
+    (1..=3).try_for_each(|id| cluster.kill(id))?;
+    cluster.node(2)?.binary = old.clone();
+    cluster.start_all()?;
+    cluster.verify()?;
+
+    (2..=3).try_for_each(|id| switch(cluster, id, &new))?;
+    cluster.wait_output(&status, "\nready")?;
+    use_features(cluster)?;
+    (1..=3).try_for_each(|id| switch(cluster, id, &old))?;
+    cluster.refuse(&finalize, "")?;
+    cluster.change_metadata()?;
+    cluster.verify()?;
+
+    (1..=3).try_for_each(|id| switch(cluster, id, &new))?;
+    cluster.wait_output(&status, "\nready")?;
+    cluster.run(&finalize)?;
+    cluster.run(&finalize)?;
+    cluster.wait_output(&status, "\nfinalized")?;
+
+    // Mistake: a rollback after finalizing.
+    cluster.stop(&[3])?;
+    cluster.progress()?;
+    let mut outdated = cluster.spawn(&voter_command(3).replacen("vltava", &format!("exec '{}'", old.display()), 1))?;
+    cluster.wait("the old binary to be refused", |_| {
+        ensure(outdated.status()?.is_some() || outdated.output().contains("UNSUPPORTED_VERSION"), "it is running")
+    })?;
+    drop(outdated);
+    cluster.start_all()
+}
+
+/// Restarts a node with another binary, and waits only for the documented check.
+fn switch(cluster: &mut Cluster, id: u16, binary: &Path) -> Outcome {
+    cluster.stop(&[id])?;
+    cluster.node(id)?.binary = binary.to_owned();
+    cluster.start(id)?;
+    cluster.wait("a clean report", |cluster| cluster.step("doctor"))?;
+    cluster.progress()
+}
+
+/// What the old release supports must work, and what it does not must be refused.
+fn use_features(cluster: &mut Cluster) -> Outcome {
+    if !cluster.has_all_features {
+        cluster.refuse("vltava quota set --user alice --produce 1MB", "")?;
+        cluster.refuse("echo secret | vltava user add alice --password-file -", "")?;
+    }
+    cluster.change_metadata()
+}
+
+fn repair(cluster: &mut Cluster) -> Outcome {
+    const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
+    (1..=3).for_each(|id| cluster.define(id, &voter_command(id)));
+    cluster.start_all()?;
+    for topic in INTERNAL {
+        let defaults =
+            "--partitions 1 --replication-factor 1 --config cleanup.policy=delete --config min.insync.replicas=1";
+        cluster.admin(&format!("vltava topic create {topic} {defaults}"))?;
+    }
+    cluster.populate()?;
+    let doctor = cluster.documented("doctor")?;
+    for topic in INTERNAL {
+        ensure(cluster.attempt(&doctor)?.1.contains(topic), format!("doctor does not report {topic}"))?;
+        // Interruption: the controller crashes between the commands, and the operator starts over.
+        cluster.step(&format!("alter {topic}"))?;
+        let controller = cluster.controller()?;
+        cluster.kill(controller)?;
+        cluster.start_all()?;
+        ensure(cluster.attempt(&doctor)?.1.contains(topic), format!("doctor accepts one replica of {topic}"))?;
+        for _ in 0..2 {
+            cluster.step(&format!("alter {topic}"))?;
+            cluster.step(&format!("set-replication-factor {topic}"))?;
+        }
+    }
+    cluster.step("min.insync.replicas")?;
+    cluster.wait("a clean report", |cluster| {
+        let report = cluster.run(&doctor)?;
+        ensure(!INTERNAL.iter().any(|topic| report.contains(topic)), report)
+    })
+}
