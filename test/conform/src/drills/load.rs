@@ -5,9 +5,9 @@ use super::ledger::{Ledger, Position, Status};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use tokio::runtime::Handle;
-use tokio::task::JoinSet;
-use vltava_client::{Client, Offset, PartitionIndex, Producer, ProducerOptions, ProducerRecord};
+use std::thread::{self, JoinHandle};
+use tokio::sync::oneshot;
+use vltava_client::{AdminConfig, Client, Offset, PartitionIndex, Producer, ProducerOptions, ProducerRecord};
 
 pub const TOPICS: [&str; 2] = ["rivers", "payments"];
 pub const PARTITIONS: i32 = 3;
@@ -18,7 +18,8 @@ const PAUSE: Duration = Duration::from_millis(150);
 #[derive(Default)]
 pub struct Load {
     ledger: SharedLedger,
-    tasks: JoinSet<()>,
+    /// The thread runs the clients until the sender is dropped.
+    thread: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
 }
 
 impl Load {
@@ -27,19 +28,27 @@ impl Load {
     }
 
     pub fn is_running(&self) -> bool {
-        !self.tasks.is_empty()
+        self.thread.is_some()
     }
 
-    pub fn start(&mut self, client: &Client, runtime: &Handle, has_transactions: bool) {
+    /// The clients get a runtime of their own, because a dropped producer keeps retrying as long as its runtime lives.
+    pub fn start(&mut self, config: AdminConfig, has_transactions: bool) -> Outcome {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let client = runtime.block_on(Client::new(config))?;
         for role in [Role::Produce, Role::Transact, Role::Commit] {
-            let worker = Worker { client: client.clone(), ledger: self.ledger.clone(), role, has_transactions };
-            self.tasks.spawn_on(worker.run(), runtime);
+            runtime.spawn(Worker { client: client.clone(), ledger: self.ledger.clone(), role, has_transactions }.run());
         }
+        let (guard, dropped) = oneshot::channel();
+        self.thread = Some((guard, thread::spawn(move || runtime.block_on(dropped).unwrap_or_default())));
+        Ok(())
     }
 
-    /// Drops the clients as a crash would, possibly inside a transaction.
-    pub fn stop(&mut self, runtime: &Handle) {
-        runtime.block_on(self.tasks.shutdown());
+    /// Ends the clients as a crash would, possibly inside a transaction.
+    pub fn stop(&mut self) {
+        if let Some((guard, thread)) = self.thread.take() {
+            drop(guard);
+            thread.join().expect("the thread only waits");
+        }
     }
 }
 

@@ -12,8 +12,6 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
-use tokio::runtime::Handle;
-use tokio::sync::oneshot;
 
 const PORTS_PER_SITE: u16 = 40;
 /// The distance from a node's first listener to its HTTP port.
@@ -28,9 +26,6 @@ pub struct Site {
     pub options: Options,
     /// The binary under test.
     pub binary: PathBuf,
-    pub runtime: Handle,
-    /// Dropping it ends the thread that drives the runtime.
-    _runtime_guard: oneshot::Sender<()>,
     /// The ports of the manual, in the order in which they were assigned local ones.
     ports: RefCell<Vec<u16>>,
     first_port: u16,
@@ -48,16 +43,10 @@ impl Site {
         fs::create_dir(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
         fs::create_dir(directory.join("output"))?;
         let reservation = reserve_ports()?;
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let handle = runtime.handle().clone();
-        let (guard, dropped) = oneshot::channel();
-        std::thread::spawn(move || runtime.block_on(dropped));
         Ok(Site {
             manual,
             options: options.clone(),
             binary: options.binary.clone().unwrap_or_else(broker::binary),
-            runtime: handle,
-            _runtime_guard: guard,
             ports: RefCell::default(),
             first_port: reservation.local_addr()?.port() + 1,
             _reservation: reservation,
@@ -123,8 +112,10 @@ impl Site {
         Process::spawn(command, self.directory.join(format!("output/{number}")))
     }
 
+    /// Runs requests on a runtime that ends with them, so that no client outlives the call.
     pub fn block_on<T>(&self, request: impl Future<Output = Outcome<T>>) -> Outcome<T> {
-        self.runtime.block_on(async { tokio::time::timeout(REQUEST_TIMEOUT, request).await })?
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(async { tokio::time::timeout(REQUEST_TIMEOUT, request).await })?
     }
 
     /// Appends to the transcript.

@@ -75,8 +75,7 @@ impl Cluster {
     /// Starts the load if it is stopped, and waits for new acknowledgements from every partition and both coordinators.
     pub fn progress(&mut self) -> Outcome {
         if !self.load.is_running() {
-            let client = self.wait("a connection", |cluster| cluster.query(async |client| Ok(client.clone())))?;
-            self.load.start(&client, &self.site.runtime, self.has_all_features);
+            self.wait("a connection", |cluster| cluster.load.start(cluster.admin_config()?, cluster.has_all_features))?;
         }
         let before = self.load.ledger().rounds;
         self.wait("acknowledgements", |cluster| {
@@ -89,7 +88,7 @@ impl Cluster {
     }
 
     pub fn stop_load(&mut self) {
-        self.load.stop(&self.site.runtime);
+        self.load.stop();
     }
 
     /// Fails if any error has reached the application.
