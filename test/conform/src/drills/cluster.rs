@@ -220,14 +220,14 @@ impl Cluster {
 
     /// Sends requests through a new client.
     pub fn query<T>(&self, requests: impl AsyncFnOnce(&Client) -> Outcome<T>) -> Outcome<T> {
-self.site.block_on(async { requests(&Client::new(self.admin_config()?).await?).await })
-}
+        self.site.block_on(async { requests(&Client::new(self.admin_config()?).await?).await })
+    }
 
-fn admin_config(&self) -> Outcome<AdminConfig> {
+    fn admin_config(&self) -> Outcome<AdminConfig> {
         let mut options = self.client_config.as_ref().map_or(Ok(Vec::new()), vltava_client::read_properties)?;
         options.retain(|(key, _)| key != "bootstrap.servers");
         options.push(("bootstrap.servers".to_owned(), self.bootstrap()));
-Ok(AdminConfig::from_map(options)?)
+        Ok(AdminConfig::from_map(options)?)
     }
 }
 

@@ -4,8 +4,8 @@ use super::Outcome;
 use super::ledger::{Ledger, Position, Status};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 use tokio::sync::oneshot;
 use vltava_client::{AdminConfig, Client, Offset, PartitionIndex, Producer, ProducerOptions, ProducerRecord};
 

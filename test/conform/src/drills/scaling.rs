@@ -96,11 +96,11 @@ fn reassign(cluster: &mut Cluster) -> Outcome {
         cluster.wait_output(&cluster.documented("--verify")?, "is completed")?;
         cluster.run(&execute)?;
         if from == 4 {
-cluster.start(from)?;
-cluster.wait_unhealthy(from, "stray_replicas")?;
-cluster.run("rm -r data/4/rivers-0*-stray")?;
-}
-cluster.wait_healthy()?;
+            cluster.start(from)?;
+            cluster.wait_unhealthy(from, "stray_replicas")?;
+            cluster.run("rm -r data/4/rivers-0*-stray")?;
+        }
+        cluster.wait_healthy()?;
         let moved = format!("test -d data/{to}/rivers-0 && test ! -e data/{from}/rivers-0");
         cluster.wait("the old replica to be removed", |cluster| cluster.run(&moved))?;
     }

@@ -117,6 +117,8 @@ impl Cluster {
 }
 
 fn is_healthy(health: &str) -> bool {
-    let is_fine = |line: &str| line == "healthy" || line.starts_with("ready") || TOLERATED.iter().any(|kind| line.starts_with(kind));
+    let is_fine = |line: &str| {
+        line == "healthy" || line.starts_with("ready") || TOLERATED.iter().any(|kind| line.starts_with(kind))
+    };
     !health.is_empty() && health.lines().all(is_fine)
 }
