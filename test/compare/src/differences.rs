@@ -65,6 +65,13 @@ pub fn between(kafka: &Exchange, vltava: &Exchange, accepted: &[Accepted]) -> Ve
 }
 
 impl Accepted {
+    /// Whether this row accepts a difference that `directories` found in the value called `name`.
+    pub(crate) fn explains_directories(&self, name: &str, [kafka, vltava]: [&str; 2]) -> bool {
+        let [key, patterns @ ..] = &self.patterns;
+        key == "directories"
+            && patterns.iter().zip([name, kafka, vltava]).all(|(pattern, value)| matches(pattern, value))
+    }
+
     fn explains(&self, difference: &Difference, asked: &str) -> bool {
         let values = [&difference.key, &difference.path, &difference.kafka, &difference.vltava];
         self.patterns.iter().zip(values).all(|(pattern, value)| matches(pattern, value)) && matches(&self.asked, asked)

@@ -5,6 +5,7 @@
 pub mod batches;
 pub mod dice;
 pub mod differences;
+pub mod directories;
 pub mod peers;
 pub mod run;
 pub mod side;

@@ -1,11 +1,12 @@
 //! `vltava-compare`: the same stories told to Apache Kafka and to Vltava.
 
-use compare_suite::differences;
 use compare_suite::peers::Peers;
 use compare_suite::run::{self, Options};
+use compare_suite::{differences, directories};
 use std::process::ExitCode;
 
 const USAGE: &str = "usage: cargo xtask compare [OPTIONS]
+       cargo xtask compare directories [OPTIONS]   (see `directories --help`)
 
   --seconds N      how long (60)
   --from N         the first seed (0)
@@ -17,11 +18,11 @@ const USAGE: &str = "usage: cargo xtask compare [OPTIONS]
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    match parse(&arguments).and_then(|(options, kafka, vltava)| {
-        let accepted = differences::accepted()?;
-        let mut peers = Peers::start(kafka, vltava);
-        run::run(&options, &mut peers, &accepted)
-    }) {
+    let result = match arguments.split_first() {
+        Some((command, options)) if command == "directories" => directories::run(options),
+        _ => run_stories(&arguments),
+    };
+    match result {
         Ok(passed) => {
             println!("{passed} passed, 0 failed");
             ExitCode::SUCCESS
@@ -31,6 +32,12 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn run_stories(arguments: &[String]) -> Result<u64, String> {
+    let (options, kafka, vltava) = parse(arguments)?;
+    let accepted = differences::accepted()?;
+    run::run(&options, &mut Peers::start(kafka, vltava), &accepted)
 }
 
 type Parsed = (Options, Option<String>, Option<String>);
