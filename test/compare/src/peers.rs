@@ -4,13 +4,14 @@ use conform::broker::Broker;
 use conform::kafka::Kafka;
 
 /// What both are told beside their addresses.
-const SETTINGS: [&str; 13] = [
+const SETTINGS: [&str; 14] = [
     "num.partitions=1",
     "offsets.topic.num.partitions=5",
     "offsets.topic.replication.factor=1",
     "transaction.state.log.num.partitions=5",
     "transaction.state.log.replication.factor=1",
     "transaction.state.log.min.isr=1",
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms=50",
     "group.initial.rebalance.delay.ms=0",
     "group.min.session.timeout.ms=100",
     "log.retention.check.interval.ms=3600000",

@@ -23,7 +23,7 @@ pub use config::Config;
 pub use state::State;
 
 use crate::machine::{self, Machine};
-use command::{AddPartitions, Described, End, Init, List, Listed};
+use command::{AddPartitions, Described, EPOCH_MAX, End, Init, List, Listed};
 use state::{Begin, Metadata, described};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{ErrorCode, Instant, LeaderEpoch, Now, ProducerEpoch, ProducerId, Text, Timestamp};
@@ -301,6 +301,13 @@ impl Coordinator {
         let answer = |result| (token, Reply::End(result));
         match self.may_end(end) {
             Ok(()) => {}
+            // A timeout used up the last epoch, and the timer had no producer id to continue with.
+            Err(Ok(producer)) if end.bumps_epoch && !end.commit && producer.epoch > EPOCH_MAX => {
+                let Some(next_id) = end.fresh else { return out.now_replies.push((token, Reply::WantsProducerId)) };
+                let next = Metadata { next_id, ..self.transactions[&end.id].metadata.clone() }.completed(now.wall);
+                out.replies.push(answer(Ok(next.producer)));
+                return self.change(out, &end.id, next);
+            }
             Err(told) => {
                 out.replies.push(answer(told));
                 return self.affirm(out, &end.id);
@@ -433,8 +440,8 @@ impl Coordinator {
                 producer.id
             );
             out.notes.push(Note { of: id.clone(), what, is_news: true });
-            let fenced = known.metadata.fenced(now.wall);
-            self.change(out, &id, fenced);
+            let aborted = known.metadata.timed_out(self.config.version, now.wall);
+            self.change(out, &id, aborted);
         }
     }
 

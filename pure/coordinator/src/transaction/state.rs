@@ -177,6 +177,12 @@ impl Metadata {
         Metadata { last_epoch: ProducerEpoch::NONE, ..self.renewed(now) }
     }
 
+    /// Aborted after its timeout. From `transaction.version` 2 on this is the abort that the producer could have sent, so
+    /// that its own abort, or its request for the next epoch, counts as a retry and it can continue.
+    pub fn timed_out(&self, transaction_version: i16, now: Timestamp) -> Metadata {
+        if transaction_version >= 2 { self.decided(false, true, ProducerId::NONE, now) } else { self.fenced(now) }
+    }
+
     /// Aborted by its producer, which goes on with the next epoch.
     pub fn renewed(&self, now: Timestamp) -> Metadata {
         let aborted = self.decided(false, false, ProducerId::NONE, now);

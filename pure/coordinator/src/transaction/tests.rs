@@ -4,6 +4,7 @@
 //! `CLIENT init ID`, `add`, `verify`, `commit` and `abort` are a producer's; `new` behind them says that it takes a new epoch
 //! with each transaction (KIP-890), `patient` that it waits. `marked` has all markers written, `wait MS` passes time,
 //! `restart` reads the log anew, `full` and `free` have appends fail and succeed, `slow` and `quick` keep back what is committed.
+//! `version N` sets `transaction.version`, and `epoch CLIENT N` skips to a producer epoch.
 
 use super::command::{AddPartitions, Command, End, Init, List, Reply};
 use super::{Config, Coordinator, Decision, Marking, Next, Place, Producer, State, Token};
@@ -117,6 +118,15 @@ impl World {
                 }
                 let decision = self.machine.loaded(self.now, self.epoch);
                 self.carry_out(decision);
+            }
+            ["version", level] => {
+                self.machine.configure(Config { version: level.parse().expect("a level"), ..Config::default() });
+            }
+            ["epoch", client, epoch] => {
+                let client = self.clients.get_mut(client).expect("it is initialized");
+                client.producer.epoch = ProducerEpoch(epoch.parse().expect("an epoch"));
+                self.machine.transactions.get_mut(&client.id).expect("it is initialized").metadata.producer =
+                    client.producer;
             }
             ["full"] => self.is_full = true,
             ["free"] => self.is_full = false,
@@ -366,9 +376,10 @@ fn who_waits_for_too_long_is_told_to_come_again() {
 }
 
 #[test]
-fn a_transaction_that_is_open_for_too_long_is_aborted() {
+fn a_timeout_fences_the_producer_before_transaction_version_2() {
     check(
-        "a init x timeout=5000
+        "version 1
+         a init x timeout=5000
          a add t-0
          wait 4000
          a add t-1
@@ -388,6 +399,88 @@ fn a_transaction_that_is_open_for_too_long_is_aborted() {
             a: PRODUCER_FENCED
             a: PRODUCER_FENCED
             a: 1000/2
+        "#]],
+    );
+}
+
+#[test]
+fn after_a_timeout_the_producer_can_abort_but_not_commit() {
+    check(
+        "a init x timeout=5000
+         a add t-0 new
+         wait 20000
+         marked
+         restart
+         a add t-0 new
+         a commit new
+         a abort new
+         a add t-0 new",
+        expect![[r#"
+            a: 1000/0
+            a: done
+              note of x: the transaction of a (producer id 1000) was open for longer than its 5000 ms and is aborted
+              markers of 1000/1, coordinator 7: abort t-0
+            a: PRODUCER_FENCED
+            a: INVALID_TXN_STATE
+            a: 1000/1
+            a: done
+        "#]],
+    );
+}
+
+#[test]
+fn after_a_timeout_an_older_producer_gets_the_next_epoch_unless_it_was_replaced() {
+    check(
+        "a init x timeout=5000
+         a add t-0
+         wait 20000
+         marked
+         a commit
+         a init x again timeout=5000
+         a add t-0
+         wait 20000
+         marked
+         b init x
+         a abort new
+         a init x again",
+        expect![[r#"
+            a: 1000/0
+            a: done
+              note of x: the transaction of a (producer id 1000) was open for longer than its 5000 ms and is aborted
+              markers of 1000/1, coordinator 7: abort t-0
+            a: PRODUCER_FENCED
+            a: 1000/1
+            a: done
+              note of x: the transaction of a (producer id 1000) was open for longer than its 5000 ms and is aborted
+              markers of 1000/2, coordinator 7: abort t-0
+            b: 1000/3
+            a: PRODUCER_FENCED
+            a: PRODUCER_FENCED
+        "#]],
+    );
+}
+
+#[test]
+fn a_timeout_in_the_last_epoch_leads_to_a_new_producer_id() {
+    check(
+        "a init x timeout=5000
+         epoch a 32766
+         a add t-0 new
+         wait 20000
+         marked
+         slow
+         a abort new
+         restart
+         a abort new
+         a add t-0 new",
+        expect![[r#"
+            a: 1000/0
+            a: done
+              note of x: the transaction of a (producer id 1000) was open for longer than its 5000 ms and is aborted
+              markers of 1000/32767, coordinator 7: abort t-0
+            a: NOT_COORDINATOR
+            a: 1001/0
+            a: done
         "#]],
     );
 }

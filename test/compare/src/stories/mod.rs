@@ -25,12 +25,13 @@ use wire::{
 
 pub type Story = fn(&mut Side, &mut Dice);
 
-pub const STORIES: [(&str, Story); 9] = [
+pub const STORIES: [(&str, Story); 10] = [
     ("records", records::tell),
     ("offsets", offsets::tell),
     ("producers", producers::tell),
     ("groups", groups::tell),
     ("transactions", transactions::tell),
+    ("timeouts", transactions::tell_timeout),
     ("topics", topics::tell),
     ("configs", configs::tell),
     ("operators", operators::tell),

@@ -48,6 +48,52 @@ struct Plot {
 }
 
 pub fn tell(side: &mut Side, dice: &mut Dice) {
+    let mut plot = prepare(side, dice);
+    if !dice.one_in(12) {
+        init(side, dice, &mut plot, false);
+    }
+    run_steps(side, dice, plot);
+}
+
+/// A transaction exceeds `transaction.timeout.ms`, and its producer tries to continue.
+pub fn tell_timeout(side: &mut Side, dice: &mut Dice) {
+    let mut plot = prepare(side, dice);
+    let request = InitProducerIdRequest {
+        transactional_id: Some(plot.id.clone()),
+        transaction_timeout_ms: 1,
+        ..Default::default()
+    };
+    let Some(response) = ask(side, 4, &request, |response| response.error_code) else { return };
+    side.call_it(response.producer_id, "the producer");
+    plot.current = Producer::new(response.producer_id, response.producer_epoch);
+    // Only requests whose result does not depend on when the next timeout strikes.
+    for _ in 0..dice.count(1, 3) {
+        add_partitions(side, dice, &plot);
+        wait_for_timeout(side, &plot);
+        describe(side, dice, &plot);
+        describe_producers(side, &plot);
+        for _ in 0..dice.count(0, 3) {
+            end(side, dice, &mut plot);
+        }
+    }
+    let Producer { id: producer_id, epoch: producer_epoch, .. } = plot.current;
+    let renew = InitProducerIdRequest { producer_id, producer_epoch, transaction_timeout_ms: 60_000, ..request };
+    match ask(side, 4, &renew, |response| response.error_code).filter(|response| response.error_code.is_ok()) {
+        Some(response) => plot.current = Producer::new(response.producer_id, response.producer_epoch),
+        None => init(side, dice, &mut plot, false),
+    }
+    run_steps(side, dice, plot);
+}
+
+fn wait_for_timeout(side: &mut Side, plot: &Plot) {
+    let request = DescribeTransactionsRequest { transactional_ids: vec![plot.id.clone()], ..Default::default() };
+    side.wait_until(0, &request, |response| {
+        response.transaction_states.iter().all(|one| one.transaction_state != "Ongoing")
+    });
+    settle(side, plot);
+}
+
+fn prepare(side: &mut Side, dice: &mut Dice) -> Plot {
     let topic = side.name("t");
     make_topic(side, &topic, PARTITIONS, &[]);
     let (id, group) = (side.name("x"), side.name("g"));
@@ -56,10 +102,10 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
     side.wait_until(4, &find, |answer| answer.coordinators.iter().all(|one| one.error_code.is_ok()));
     let is_new = dice.one_in(2);
     let current = Producer::new(-1, -1);
-    let mut plot = Plot { id, topic, group, is_new, current, former: None };
-    if !dice.one_in(12) {
-        init(side, dice, &mut plot, false);
-    }
+    Plot { id, topic, group, is_new, current, former: None }
+}
+
+fn run_steps(side: &mut Side, dice: &mut Dice, mut plot: Plot) {
     for _ in 0..dice.count(3, 24) {
         step(side, dice, &mut plot);
     }
