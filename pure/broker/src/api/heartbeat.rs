@@ -7,7 +7,7 @@ use super::{Disk, Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{Command, Generation, Heartbeat, Reply};
-use types::Text;
+use types::{ErrorCode, Text};
 use wire::{HeartbeatRequest, HeartbeatResponse};
 
 pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: HeartbeatRequest) -> Step<D> {
@@ -19,10 +19,16 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Hear
     };
     let allowed = Who::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &asked.group_id);
     let work = Groups::work(&shard.here, &asked.group_id, Command::Heartbeat(heartbeat)).where_allowed(allowed);
+    let has_group_id = !asked.group_id.is_empty();
     Step::one(work, move |shard, outcome| {
         let error_code = match outcome {
             Outcome::Group(Reply::Heartbeat(code)) => code,
-            other => other.into_failure().0,
+            other => match other.into_failure().0 {
+                // Java consumers treat this error as fatal here. The member is checked once the group is loaded.
+                ErrorCode::COORDINATOR_LOAD_IN_PROGRESS if has_group_id => ErrorCode::NONE,
+                ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => ErrorCode::INVALID_GROUP_ID,
+                code => code,
+            },
         };
         shard.here.figures.error(request.key, error_code);
         request.reply(&HeartbeatResponse { error_code, ..Default::default() })

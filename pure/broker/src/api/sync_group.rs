@@ -31,10 +31,14 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Sync
     let allowed = Who::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &asked.group_id);
     let work = Groups::work(&shard.here, &asked.group_id, Command::Sync(sync)).where_allowed(allowed);
     Step::one(work, move |shard, outcome| {
-        let reply = match outcome {
+        let mut reply = match outcome {
             Outcome::Group(Reply::Sync(reply)) => reply,
             other => SyncReply::refused(other.into_failure().0),
         };
+        if reply.error == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS {
+            // Java consumers treat that error as fatal here. With this one, which Kafka 3.9 returns, they rejoin.
+            reply.error = ErrorCode::REBALANCE_IN_PROGRESS;
+        }
         shard.here.figures.error(request.key, reply.error);
         request.reply(&SyncGroupResponse {
             error_code: reply.error,

@@ -138,7 +138,11 @@ fn answer<D: Disk>(
         }
     };
     let mut part = |topic: &Text, (partition_index, known): (i32, ErrorCode)| {
-        let error_code = if known.is_ok() { code(topic, partition_index) } else { known };
+        let mut error_code = if known.is_ok() { code(topic, partition_index) } else { known };
+        if error_code == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS && request.version < 2 {
+            // Producers of these versions do not retry it.
+            error_code = ErrorCode::COORDINATOR_NOT_AVAILABLE;
+        }
         shard.here.figures.error(request.key, error_code);
         TxnOffsetCommitResponsePartition { partition_index, error_code, ..Default::default() }
     };

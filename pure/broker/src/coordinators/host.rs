@@ -35,6 +35,10 @@ pub(crate) trait Tenant: Machine {
 
 pub(crate) struct Host<M: Tenant> {
     hosted: BTreeMap<PartitionIndex, Hosted<M>>,
+    /// The read job in flight for each partition, with the generation that started it. There is at most one.
+    reads: BTreeMap<TopicPartition, u64>,
+    /// The generation of the machine that was hosted last.
+    generation: u64,
     wake: Option<Instant>,
     /// Replies that leave when the records they depend on are committed, by waiter.
     committing: BTreeMap<u64, Committing<M>>,
@@ -54,6 +58,8 @@ struct Committing<M: Tenant> {
 struct Hosted<M> {
     machine: M,
     state: State,
+    /// Distinguishes this machine from those of earlier leaderships of its partition.
+    generation: u64,
 }
 
 enum State {
@@ -68,6 +74,8 @@ impl<M: Tenant> Default for Host<M> {
     fn default() -> Self {
         Host {
             hosted: BTreeMap::new(),
+            reads: BTreeMap::new(),
+            generation: 0,
             wake: None,
             committing: BTreeMap::new(),
             following: BTreeMap::new(),
@@ -354,7 +362,8 @@ impl<M: Tenant> Host<M> {
             return;
         };
         let state = State::Loading(replica.log().map_or(Offset::ZERO, log::Log::start_offset));
-        self.hosted.insert(partition.partition, Hosted { machine, state });
+        self.generation += 1;
+        self.hosted.insert(partition.partition, Hosted { machine, state, generation: self.generation });
         self.load(here, replicas, partition);
     }
 
@@ -392,9 +401,16 @@ impl<M: Tenant> Host<M> {
             let decision = hosted.machine.loaded(here.now, replica.leader_epoch());
             return self.carry_out(here, replicas, index, decision);
         }
+        if self.reads.contains_key(&partition) {
+            // An earlier generation's read is still running. Loading resumes when it completes.
+            return;
+        }
         let read = Read { offset, max_bytes: LOAD_BYTES, isolation: Isolation::LogEnd, ..Read::default() };
         match replica.read(here.now, &read) {
-            Ok(slice) if slice.length() > 0 => here.start_job(M::reading(partition), Job::Read(slice.pieces)),
+            Ok(slice) if slice.length() > 0 => {
+                self.reads.insert(partition, hosted.generation);
+                here.start_job(M::reading(partition), Job::Read(slice.pieces));
+            }
             Ok(_) => self.give_up_on(here, partition, "its log ends before its end offset"),
             Err(error) => self.give_up_on(here, partition, &error.to_string()),
         }
@@ -408,6 +424,11 @@ impl<M: Tenant> Host<M> {
         partition: TopicPartition,
         read: Result<Bytes, log::DiskError>,
     ) {
+        let generation = self.hosted.get(&partition.partition).map(|hosted| hosted.generation);
+        if self.reads.remove(&partition) != generation {
+            // The result is from another position, and the log may have been truncated since.
+            return self.load(here, replicas, partition);
+        }
         let replayed = match read {
             Ok(bytes) => self.replay_loaded(partition.partition, &bytes),
             Err(error) => Err(error.to_string()),

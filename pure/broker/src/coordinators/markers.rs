@@ -2,12 +2,13 @@
 //! or the partition is gone. Only then is the transaction completed.
 
 use crate::coordinators::Transactions;
+use crate::coordinators::host;
 use crate::coordinators::transactions::{News, by_topic, find};
 use crate::here::{Deadline, Here};
 use crate::replicas::Replicas;
 use crate::seam::question::{Lane, Question, Unanswered, read_answer};
 use crate::seam::work::{Marker, Outcome, PartitionOp, Work};
-use coordinator::transaction::{Marking, Next, Place, Producer};
+use coordinator::transaction::{Coordinator, Marking, Next, Place, Producer};
 use log::Disk;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text};
@@ -68,6 +69,11 @@ impl<D: Disk> Transactions<D> {
         let Some(Underway { marking, asked }) = self.markers.underway.get_mut(&key) else {
             return;
         };
+        // The leader epoch can advance while the coordinator stays loaded. If another broker led in between and wrote
+        // markers, partitions would reject the epoch of the load forever.
+        if let Some(replica) = host::place::<Coordinator, D>(here, key.0).and_then(|own| replicas.leader(own)) {
+            marking.coordinator_epoch = replica.leader_epoch();
+        }
         // What is gone needs none.
         marking.partitions.retain(|place| find(here, place).is_some());
         let mut by_leader: BTreeMap<NodeId, Vec<Place>> = BTreeMap::new();

@@ -51,6 +51,9 @@ pub struct Brokers {
     stopped: BTreeSet<Place>,
     /// A broker whose threads stand still, and until when.
     held: Option<(usize, Instant)>,
+    /// A broker, numbered from 1, whose read jobs complete only through `finish_read`.
+    pub slow_reader: Option<usize>,
+    pending_reads: VecDeque<(Place, Input<MemoryDisk>)>,
 }
 
 impl Brokers {
@@ -85,6 +88,8 @@ impl Brokers {
             observed: Vec::new(),
             stopped: BTreeSet::new(),
             held: None,
+            slow_reader: None,
+            pending_reads: VecDeque::new(),
         };
         (0..count).for_each(|_| brokers.add(disks));
         brokers.sleep_ms(3000);
@@ -166,6 +171,13 @@ impl Brokers {
     /// Gives a broker, numbered from 1, no processor for a while.
     pub fn hold(&mut self, node: i32, ms: u64) {
         self.held = Some((usize::try_from(node).expect("a node") - 1, self.now.at.plus_ms(ms)));
+    }
+
+    /// Completes the oldest read job of the `slow_reader`. Returns false if there is none.
+    pub fn finish_read(&mut self) -> bool {
+        let Some((place, done)) = self.pending_reads.pop_front() else { return false };
+        self.input(place, done);
+        true
     }
 
     /// Until when a broker stands still, if it does.
@@ -279,6 +291,11 @@ impl Brokers {
             self.shards[place.0][place.1].handle(self.now, input, &mut out);
             for output in out.outputs {
                 match output {
+                    Output::Job { ticket, job: job @ broker::Job::Read(_) }
+                        if self.slow_reader == Some(place.0 + 1) =>
+                    {
+                        self.pending_reads.push_back((place, Input::JobDone { ticket, done: job.run() }));
+                    }
                     Output::Job { ticket, job } => queue.push_back((place, Input::JobDone { ticket, done: job.run() })),
                     Output::ToShard { to, message } => {
                         let from = ShardId(u16::try_from(place.1).expect("few shards"));

@@ -333,7 +333,12 @@ impl Reply {
                 partitions.filter(|partition| partition.1.is_ok()).for_each(|partition| partition.1 = error);
                 Reply::OffsetCommit(reply)
             }
-            Reply::OffsetFetch(_) => Reply::OffsetFetch(OffsetFetchReply { error, topics: Vec::new() }),
+            Reply::OffsetFetch(_) => {
+                // Java consumers before 3.9 do not retry COORDINATOR_NOT_AVAILABLE here.
+                let is_unavailable = error == ErrorCode::COORDINATOR_NOT_AVAILABLE;
+                let error = if is_unavailable { ErrorCode::NOT_COORDINATOR } else { error };
+                Reply::OffsetFetch(OffsetFetchReply { error, topics: Vec::new() })
+            }
             Reply::OffsetDelete(_) => Reply::OffsetDelete(OffsetDeleteReply { error, topics: Vec::new() }),
             Reply::DeleteGroups(mut groups) => {
                 groups.iter_mut().filter(|group| group.1.is_ok()).for_each(|group| group.1 = error);
