@@ -23,13 +23,8 @@ pub fn create_canaries(client: &mut Client) -> Result<()> {
     })
 }
 
-pub fn resume_compaction(client: &mut Client) -> Result<()> {
-    client.configure(BROKER, "", &[(COMPACTION_LAG, None)])
-}
-
-pub fn pause_compaction(client: &mut Client) -> Result<()> {
-    client.configure(BROKER, "", &[(COMPACTION_LAG, Some(YEAR_MS))])?;
-    wait_until_idle(client)
+pub fn set_compaction(client: &mut Client, is_enabled: bool) -> Result<()> {
+    client.configure(BROKER, "", &[(COMPACTION_LAG, (!is_enabled).then_some(YEAR_MS))])
 }
 
 /// Waits until a full pass of retention and of the cleaner changes no replica's size.

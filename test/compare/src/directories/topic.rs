@@ -64,8 +64,11 @@ impl Kind {
         configs.push(("segment.ms", dice.pick(&["100", "60000", "200000"])));
         configs.push(("index.interval.bytes", dice.pick(&["1", "300", "4096"])));
         configs.push(("delete.retention.ms", dice.pick(&["0", "86400000"])));
-        if dice.one_in(2) {
-            // Small indexes roll segments early and keep Kafka's cleaner from merging them.
+        if matches!(self, Kind::Compact | Kind::CompactDelete) {
+            // Small segments keep Kafka's cleaner from merging them, which leaves gaps and empty segments.
+            configs.push(("internal.segment.bytes", dice.pick(&["1200", "1200", "4000"])));
+        } else if dice.one_in(2) {
+            // Full indexes. Kafka's cleaner fails on those.
             configs.push(("segment.index.bytes", dice.pick(&["48", "96"])));
         }
         match dice.range(0, 7) {

@@ -23,6 +23,7 @@ const NON_TRANSACTIONAL: usize = 3;
 impl Workload {
     pub fn start(client: &mut Client, dice: &mut Dice) -> Result<Workload> {
         background::create_canaries(client)?;
+        background::set_compaction(client, false)?;
         let mut producers = vec![Producer::default()];
         for number in 1..NON_TRANSACTIONAL + 4 {
             let id = (number >= NON_TRANSACTIONAL).then(|| format!("transactional-{number}").into());
@@ -41,7 +42,7 @@ impl Workload {
                 client.configure(
                     TOPIC,
                     internal,
-                    &[("segment.ms", Some("300")), ("segment.index.bytes", Some("48"))],
+                    &[("segment.ms", Some("300")), ("internal.segment.bytes", Some("4096"))],
                 )?;
             }
         }
@@ -50,21 +51,24 @@ impl Workload {
 
     /// Extends the history. Afterwards the logs no longer change by themselves, and some transactions are open.
     pub fn run(&mut self, client: &mut Client, dice: &mut Dice) -> Result<()> {
-        background::resume_compaction(client)?;
         // Tombstones and markers are removed only by a second compaction.
         for _ in 0..2 {
+            // A cleaner that keeps up merges segments one by one. One with a backlog leaves gaps between them.
+            background::set_compaction(client, dice.one_in(3))?;
             let kind = dice.pick(&Kind::all(client.layout));
             self.create_topic(client, dice, kind)?;
             for _ in 0..dice.count(80, 160) {
                 self.step(client, dice)?;
             }
+            background::set_compaction(client, true)?;
             background::wait_until_idle(client)?;
         }
         // A log start offset that only this run's checkpoint knows, in a topic that the previous broker never saw.
         let newest = self.create_topic(client, dice, Kind::Plain)?;
         client.delete_records(&self.topics[newest].partitions()[0], dice.range(20, 80))?;
         client.wait_until_ready()?;
-        background::pause_compaction(client)
+        background::set_compaction(client, false)?;
+        background::wait_until_idle(client)
     }
 
     /// Writes records that no checkpoint covers if the broker is killed next.
@@ -88,7 +92,7 @@ impl Workload {
         }
         self.topics.push(topic);
         let index = self.topics.len() - 1;
-        (0..3).try_for_each(|_| self.produce(client, dice, index))?;
+        (0..dice.count(3, 12)).try_for_each(|_| self.produce(client, dice, index))?;
         Ok(index)
     }
 
