@@ -3,6 +3,7 @@
 use super::{ControllerWork, Disk, Outcome, Request, Shard, Step, Work};
 use crate::coordinators::Transactions;
 use ::metadata::controller::Reply as Decided;
+use ::metadata::upgrade::TRANSACTIONS;
 use coordinator::machine::Producer;
 use coordinator::transaction::command::AddPartitions;
 use coordinator::transaction::{Command, Place, Reply};
@@ -50,6 +51,9 @@ pub(super) fn coordinate<D: Disk>(
     command: Command,
     then: impl FnOnce(&mut Shard<D>, Result<Reply, ErrorCode>) -> Step<D> + Send + 'static,
 ) -> Step<D> {
+    if let Err(gated) = shard.here.image.require(TRANSACTIONS) {
+        return then(shard, Err(gated.code));
+    }
     let (work, id, again) = (Transactions::work(&shard.here, id, command.clone()), id.clone(), command);
     Step::one(work, move |shard, outcome| match outcome {
         Outcome::Transaction(Reply::WantsProducerId) => with_producer_id(shard, move |shard, fresh| match fresh {

@@ -9,6 +9,7 @@ use super::{Disk, Outcome, Request, Shard, Step, Work};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::names::CONSUMER_OFFSETS;
+use ::metadata::upgrade::TRANSACTIONS;
 use coordinator::group::command::{
     Command, CommitPartition, CommitTopic, Generation, OffsetCommit, OffsetCommitReply, Reply,
 };
@@ -26,7 +27,8 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: TxnO
     let who = Who::of(shard, &request);
     let allowed = who
         .may(shard, Operation::Write, ResourceType::TransactionalId, &asked.transactional_id)
-        .and_then(|()| who.may(shard, Operation::Read, ResourceType::Group, &asked.group_id));
+        .and_then(|()| who.may(shard, Operation::Read, ResourceType::Group, &asked.group_id))
+        .and_then(|()| shard.here.image.require(TRANSACTIONS).map_err(|gated| gated.code));
     for topic in asked.topics {
         let may = allowed.and_then(|()| who.may(shard, Operation::Read, ResourceType::Topic, &topic.name));
         let (known, errors) = known(shard, may, &topic);

@@ -6,6 +6,7 @@ use super::transactions::producer;
 use super::{Disk, Outcome, PartitionOp, Request, Shard, Step, Work};
 use crate::seam::work::Marker;
 use ::metadata::acl::Operation;
+use ::metadata::upgrade::TRANSACTIONS;
 use types::{ErrorCode, LeaderEpoch, PartitionIndex, TopicId};
 use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use wire::write_txn_markers_response::{
@@ -23,6 +24,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Writ
         true => Ok(()),
         false => who.may_on_cluster(shard, Operation::ClusterAction),
     };
+    let allowed = allowed.and_then(|()| shard.here.image.require(TRANSACTIONS).map_err(|gated| gated.code));
     let mut works = Vec::new();
     for entry in &asked.markers {
         let marker = Marker {
