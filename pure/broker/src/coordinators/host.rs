@@ -405,13 +405,23 @@ impl<M: Tenant> Host<M> {
             // An earlier generation's read is still running. Loading resumes when it completes.
             return;
         }
-        let read = Read { offset, max_bytes: LOAD_BYTES, isolation: Isolation::LogEnd, ..Read::default() };
+        let read = Read {
+            offset,
+            max_bytes: LOAD_BYTES,
+            min_one_batch: true,
+            isolation: Isolation::LogEnd,
+            ..Read::default()
+        };
         match replica.read(here.now, &read) {
             Ok(slice) if slice.length() > 0 => {
                 self.reads.insert(partition, hosted.generation);
                 here.start_job(M::reading(partition), Job::Read(slice.pieces));
             }
-            Ok(_) => self.give_up_on(here, partition, "its log ends before its end offset"),
+            Ok(_) => {
+                // Compaction removed everything between here and an empty active segment.
+                hosted.state = State::Loading(end);
+                self.load(here, replicas, partition);
+            }
             Err(error) => self.give_up_on(here, partition, &error.to_string()),
         }
     }

@@ -1,6 +1,7 @@
 //! Group and transaction coordinators while they load and change leaders.
 
 use crate::brokers::Brokers;
+use log::Disk;
 use types::{ErrorCode, Text};
 use wire::*;
 
@@ -184,6 +185,22 @@ fn a_read_from_an_earlier_leadership_does_not_skip_records() {
     while brokers.finish_read() {}
     let listed = brokers.ask(2, 4, &ListGroupsRequest::default());
     assert_eq!((listed.error_code, listed.groups.len()), (ErrorCode::NONE, GROUPS));
+}
+
+#[test]
+fn a_log_that_ends_in_a_compacted_gap_loads() {
+    let mut brokers = cluster();
+    assign(&mut brokers, OFFSETS, &[2]);
+    assert_eq!(commit(&mut brokers, 2, &ID, ""), ErrorCode::NONE);
+    brokers.stop(2);
+    // As Kafka leaves it after a clean shutdown.
+    let disk = &brokers.disks[1][0];
+    disk.write_small(&format!("{OFFSETS}-0/{:020}.log", 10), b"", true).expect("the disk has room");
+    disk.write_small(".kafka_cleanshutdown", br#"{"version":0,"brokerEpoch":1}"#, true).expect("the disk has room");
+    brokers.restart(2, &[0]);
+    brokers.sleep_ms(5000);
+    let listed = brokers.ask(2, 4, &ListGroupsRequest::default());
+    assert_eq!((listed.error_code, listed.groups.len()), (ErrorCode::NONE, 1));
 }
 
 #[test]
