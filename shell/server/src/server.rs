@@ -83,6 +83,7 @@ impl Server {
             .map(|(disk, given)| disk.as_ref().map_or_else(|_| given.clone(), |disk| disk.root().to_owned()));
         let data_dirs = data_dirs.collect();
         let present: Vec<LocalDisk> = disks.iter().flatten().cloned().collect();
+        crate::inspect::reimport::refuse_stale(&config, &present)?;
         let has_metadata = broker::has_metadata(&present);
         let zookeeper = config.zookeeper.as_ref().filter(|_| !has_metadata);
         let zookeeper_id = zookeeper.map(keeper::prepare).transpose()?;

@@ -7,6 +7,7 @@ mod directories;
 mod disks;
 pub mod exact;
 mod failover;
+mod restore;
 
 use crate::actors::{Inspector, Migrant, Sender, Warden, options};
 use crate::broker::{BrokerProgram, NODE};
@@ -130,6 +131,7 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
     }
     cluster.scenario.people(&mut world);
     cluster.inspect(&mut world);
+    cluster.restore_zookeeper(&mut world, seed);
     cluster.move_replicas(&mut world);
     cluster.move_metadata(&mut world);
     cluster.change_rights(&mut world);
