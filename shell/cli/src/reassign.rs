@@ -10,7 +10,7 @@ use indicatif::ProgressBar;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::{Pin, pin};
 use std::time::Duration;
-use vltava_client::{Error, ErrorCode, NodeId, PartitionIndex, Refused, Spot, Text};
+use vltava_client::{Error, ErrorCode, NodeId, PartitionIndex, Reassignment, Refused, Spot, Text};
 
 /// Partitions that move at the same time: enough to keep brokers busy, few enough that stopping leaves little under way.
 const MOVING_MAX: usize = 32;
@@ -28,7 +28,7 @@ pub struct Work<'a> {
     /// The brokers that are alive.
     pub living: BTreeSet<NodeId>,
     /// Moves that were under way before: waited for, and not begun again.
-    pub under_way: BTreeSet<Spot>,
+    pub under_way: BTreeMap<Spot, Reassignment>,
     /// Partitions that are to elect their preferred leader besides those that move.
     pub elect: Vec<Spot>,
     /// The command that goes on where this one was stopped.
@@ -51,9 +51,10 @@ impl Work<'_> {
         let mut outcome = Outcome::default();
         // From here on stopping is not just ending: what was set is to be told of.
         let mut stop = pin!(stopped());
-        let throttle = self.throttle.filter(|_| self.moves.iter().any(|known| known.adding().next().is_some()));
+        let all: Vec<Move> = self.under_way.iter().map(as_move).chain(self.moves.iter().cloned()).collect();
+        let throttle = self.throttle.filter(|_| all.iter().any(|known| known.adding().next().is_some()));
         if let Some(rate) = throttle {
-            let refused = throttle::set(self.session, rate, &self.living, &self.moves).await;
+            let refused = throttle::set(self.session, rate, &self.living, &all).await;
             let words =
                 |said: String| format!("the cluster does not take the throttle, and copies at full speed: {said}");
             outcome.warnings.extend(refused.into_iter().map(words));
@@ -64,10 +65,10 @@ impl Work<'_> {
             Err(stopped) => Some(stopped.problem),
             Ok(()) => None,
         };
-        if throttle.is_some() || !self.under_way.is_empty() {
+        if self.throttle.is_some() || !self.under_way.is_empty() {
             // What was under way may have been throttled by a command that was stopped.
-            let topics = self.moves.iter().map(|known| known.topic.clone());
-            let topics = topics.chain(self.under_way.iter().map(|(topic, _)| topic.to_string())).collect();
+            let mut topics = throttle::leftovers(self.session).await;
+            topics.extend(all.into_iter().map(|known| known.topic));
             let refused = throttle::clear(self.session, &self.living, &topics).await;
             if throttle.is_some() && outcome.warnings.is_empty() {
                 let words = |said| format!("a throttle could not be taken away: {said}");
@@ -100,7 +101,7 @@ impl Work<'_> {
             }
             let moving = patiently(async || self.session.client.reassignments().await).await;
             let moving = moving.map_err(self.session.while_doing("asking which moves go on"))?;
-            before.retain(|spot| moving.contains_key(spot));
+            before.retain(|spot, _| moving.contains_key(spot));
             let done: Vec<Spot> = flying.keys().filter(|spot| !moving.contains_key(*spot)).cloned().collect();
             for known in done.iter().filter_map(|spot| flying.remove(spot)) {
                 outcome.moved += 1;
@@ -238,6 +239,13 @@ async fn patiently<T>(ask: impl AsyncFn() -> Result<T, Error>) -> Result<T, Erro
             done => return done,
         }
     }
+}
+
+fn as_move(((topic, index), moving): (&Spot, &Reassignment)) -> Move {
+    let target = moving.target();
+    let from = target.iter().chain(&moving.removing).filter(|node| !moving.adding.contains(node));
+    let (from, to) = (from.map(|node| node.0).collect(), target.iter().map(|node| node.0).collect());
+    Move { topic: topic.to_string(), index: index.0, from, to, bytes: 0 }
 }
 
 fn spot(known: &Move) -> Spot {

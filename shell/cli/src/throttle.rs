@@ -79,6 +79,23 @@ pub async fn clear(session: &Session, brokers: &BTreeSet<NodeId>, topics: &BTree
     refused.said
 }
 
+/// Topics that list throttled replicas although nothing of them moves: an interrupted command left the lists behind. A list of
+/// `*` was set by the operator and does not count.
+pub async fn leftovers(session: &Session) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    let (Ok(overview), Ok(moving)) = (session.client.overview().await, session.client.reassignments().await) else {
+        return found;
+    };
+    for topic in overview.topics.iter().filter(|topic| !moving.keys().any(|spot| spot.0 == topic.name)) {
+        let configs = session.client.configs(Resource::Topic(topic.name.clone())).await.unwrap_or_default();
+        let mut lists = configs.iter().filter(|config| config.name == LEADERS || config.name == FOLLOWERS);
+        if lists.any(|list| list.value.as_deref().is_some_and(|replicas| replicas.contains(':'))) {
+            found.insert(topic.name.to_string());
+        }
+    }
+    found
+}
+
 /// Each cause once: all brokers refuse for the same one.
 #[derive(Default)]
 struct Refusals {

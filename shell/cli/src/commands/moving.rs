@@ -6,7 +6,7 @@ use crate::reassign::{Outcome, Work};
 use crate::session::{Session, write_out};
 use crate::survey::{Survey, some};
 use crate::table::{Table, size};
-use crate::throttle::{Rate, rate};
+use crate::throttle::{self, Rate, rate};
 use clap::Args;
 use serde_json::{Value, json};
 use vltava_client::Spot;
@@ -48,6 +48,15 @@ pub struct Plan {
 impl Plan {
     pub async fn run(self, session: &Session, survey: &Survey, how: &Moving) -> Result<(), Problem> {
         let has_nothing = self.moves.is_empty() && self.elect.is_empty() && survey.moving.is_empty();
+        if has_nothing && !how.dry_run && how.throttle.is_some() {
+            // The moves of an interrupted run have finished by themselves, and its throttle is still set.
+            let topics = throttle::leftovers(session).await;
+            if !topics.is_empty() {
+                for reason in throttle::clear(session, &survey.living(), &topics).await {
+                    eprintln!("warning: failed to remove a throttle: {reason}");
+                }
+            }
+        }
         if how.dry_run || has_nothing {
             return session.print(|| self.json(how, None), || self.text(how, usize::MAX));
         }
@@ -59,7 +68,7 @@ impl Plan {
             moves: self.moves.clone(),
             throttle: how.throttle,
             living: survey.living(),
-            under_way: survey.moving.keys().cloned().collect(),
+            under_way: survey.moving.clone(),
             elect: self.elect.clone(),
             again: self.again(how),
         };
