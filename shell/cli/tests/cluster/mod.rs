@@ -1,5 +1,7 @@
 //! The commands about a cluster as a whole, against one broker and against addresses at which something is wrong.
 
+mod upgrade;
+
 use crate::check;
 use crate::world::World;
 use expect_test::expect;

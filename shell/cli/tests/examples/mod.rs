@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Output, Stdio};
 
 /// They speak of other machines or disks, or of more brokers than there are here: their words are understood, no more.
-const ELSEWHERE: [&str; 9] = [
+const ELSEWHERE: [&str; 10] = [
     "/mnt/first",
     "/opt/kafka",
     "broker drain 3",
@@ -13,6 +13,7 @@ const ELSEWHERE: [&str; 9] = [
     "cluster add-voter",
     "cluster move-metadata",
     "elect-leaders rivers:3",
+    "set-replication-factor rivers 3",
     "example.com",
     "10.0.0.",
 ];
@@ -91,6 +92,9 @@ fn every_example_works() {
         if line.contains("example.com") || line.contains("10.0.0.") {
             continue;
         }
+        // These would work on the default data directory of this machine, so only their options are checked.
+        let is_offline = line.contains("cluster recover") || line.contains("cluster repair-zookeeper");
+        let line = if is_offline { format!("{line} --help") } else { line };
         let output = run(&world, &line);
         let said = format!(
             "{line}: {}\n{}{}",

@@ -304,12 +304,12 @@ fn the_cluster_and_its_speed() {
         transaction.version was disabled.
         $ kafka-metadata-quorum describe --replication --human-readable
         NodeId	DirectoryId           	LogEndOffset	Lag	LastFetchTimestamp	LastCaughtUpTimestamp	Status
-        1     	ID	13          	0  	0 ms ago          	0 ms ago             	Leader
+        1     	ID	14          	0  	0 ms ago          	0 ms ago             	Leader
         $ kafka-metadata-quorum describe --status
         ClusterId:              ID
         LeaderId:               1
         LeaderEpoch:            1
-        HighWatermark:          13
+        HighWatermark:          14
         MaxFollowerLag:         0
         MaxFollowerLagTimeMs:   0
         CurrentVoters:          [{"id": 1, "directoryId": "ID", "endpoints": ["CONTROLLER://BROKER"]}]

@@ -649,7 +649,8 @@ fn fewer_replicas_wait_for_all_that_stay() {
 /// The values of `min.insync.replicas` that the metadata has, besides those of topics.
 fn minimums(image: &Image) -> String {
     let of_brokers = image.configured().filter(|(resource, _)| resource.kind == ResourceKind::Broker);
-    let shown = of_brokers.map(|(resource, set)| format!("{:?}={}", resource.name, set["min.insync.replicas"]));
+    let shown = of_brokers
+        .filter_map(|(resource, set)| Some(format!("{:?}={}", resource.name, set.get("min.insync.replicas")?)));
     shown.collect::<Vec<_>>().join(" ")
 }
 

@@ -3,6 +3,7 @@
 mod cluster;
 mod invariants;
 mod random;
+mod upgrades;
 
 use super::*;
 use crate::config::Operation;
@@ -386,7 +387,7 @@ fn records_are_bytes_of_kafka() {
     let records = cluster.committed.snapshot();
     let partition = records.iter().find(|record| matches!(record, Record::Partition(_))).expect("created");
     let mut second = broker(2, None);
-    second.features.retain(|(name, _, high)| *high != 1 || name == "metadata.version");
+    second.features.retain(|(name, _, high)| *high != 1 && name != crate::upgrade::FEATURE);
     assert_eq!(
         hex(&crate::snapshot::broker_record(&second)),
         "010003000000020009090909090909090909090909090909000000000000000c020a504c41494e544558540a6c6f\

@@ -1,0 +1,151 @@
+//! The finalized level of clusters with different histories, and the replication factor of internal topics.
+
+use super::*;
+use crate::generated::ClientQuotaRecord;
+use crate::snapshot::{broker_record, config_record, feature_record};
+use crate::upgrade::{self, LATEST};
+
+type Features = &'static [(&'static str, i16, i16)];
+
+/// What these releases register, without the features that all have in common.
+const BUILD_6BB0077: Features = &[("metadata.version", 7, 30), ("group.version", 0, 0), ("transaction.version", 0, 0)];
+const BUILD_9A06232: Features = &[("metadata.version", 7, 30), ("group.version", 0, 0), ("transaction.version", 0, 2)];
+const KAFKA: Features = &[("metadata.version", 7, 30), ("group.version", 0, 1), ("transaction.version", 0, 2)];
+
+fn running(id: i32, features: Features) -> Broker {
+    Broker {
+        features: features.iter().map(|(name, min, max)| (Text::from(*name), *min, *max)).collect(),
+        ..broker(id, None)
+    }
+}
+
+impl Cluster {
+    /// Brokers 1 and 2 as another release registered them, under a controller of this build.
+    fn left_by(release: Features, more: &[Record]) -> Cluster {
+        let mut records = vec![feature_record(&Text::from("metadata.version"), 30)];
+        records.extend([1, 2].map(|id| broker_record(&running(id, release))));
+        let mut committed = Image::default();
+        committed.apply_all(records.iter().chain(more)).expect("consistent");
+        let controller = Controller::new(committed.clone(), Settings::default());
+        Cluster { controller, committed, rng: Rng::new(5), decided: 0 }
+    }
+
+    fn restart_as(&mut self, id: i32, release: Features) -> Option<Refused> {
+        let broker = Broker { incarnation: Uuid::random(&mut self.rng), ..running(id, release) };
+        self.decide(start(broker, LastStop::Clean)).into_refused()
+    }
+
+    fn update(&mut self, name: &str, level: i16) -> String {
+        let updates = vec![FeatureUpdate { name: Text::from(name), level, upgrade_type: UpgradeType::Upgrade }];
+        let refused = self.decide(Command::UpdateFeatures { updates, validate_only: false }).into_refused();
+        refused.as_ref().map_or("ok".to_owned(), shown)
+    }
+
+    /// Adds brokers, and returns how many partitions of internal topics get more replicas.
+    fn grow(&mut self, ids: &[i32]) -> usize {
+        ids.iter().for_each(|id| assert!(self.restart_as(*id, SUPPORTED_FEATURES).is_none()));
+        self.decide(Command::RaiseInternalReplication);
+        self.decided
+    }
+
+    fn reassign_offsets(&mut self, replicas: Option<Vec<NodeId>>) {
+        let partitions =
+            vec![Reassignment { topic: Text::from(CONSUMER_OFFSETS), partition: PartitionIndex(0), replicas }];
+        self.decide(Command::AlterPartitionReassignments { partitions, allow_replication_factor_change: true });
+    }
+}
+
+#[test]
+fn rollback_stays_possible_until_the_upgrade_is_finalized() {
+    for (release, level) in [(BUILD_6BB0077, 1), (BUILD_9A06232, 2)] {
+        let mut cluster = Cluster::left_by(release, &[]);
+        for (id, release) in [(1, SUPPORTED_FEATURES), (2, SUPPORTED_FEATURES), (2, release)] {
+            assert!(cluster.restart_as(id, release).is_none());
+            assert_eq!(cluster.committed.finalized_level(), level);
+        }
+        assert!(cluster.update(upgrade::FEATURE, LATEST).contains(&format!("broker 2 supports only {level}")));
+        cluster.restart_as(2, SUPPORTED_FEATURES);
+        cluster.decide(Command::FenceBroker { broker: NodeId(2), epoch: 12 });
+        assert!(cluster.update(upgrade::FEATURE, LATEST).contains("broker 2 is not running"));
+        cluster.restart_as(2, SUPPORTED_FEATURES);
+        assert_eq!(cluster.update(upgrade::FEATURE, LATEST), "ok");
+        assert!(cluster.update(upgrade::FEATURE, level).contains("Cannot lower"));
+        assert_eq!(cluster.restart_as(2, release).map(|refused| refused.code), Some(ErrorCode::UNSUPPORTED_VERSION));
+        assert_eq!(cluster.committed.feature(upgrade::FEATURE), None, "Kafka stops at an unknown feature");
+    }
+}
+
+#[test]
+fn nothing_is_decided_that_the_first_release_cannot_read() {
+    let mut cluster = Cluster::left_by(BUILD_6BB0077, &[]);
+    cluster.grow(&[1, 2]);
+    for refusal in [
+        cluster.create(vec![topic("__transaction_state", 1, 1)]),
+        cluster.alter(Resource::new(ResourceKind::Broker, ""), set("vltava.log.free.bytes.min", "1")),
+        cluster.update("transaction.version", 2),
+    ] {
+        assert!(refusal.contains("until the upgrade is finalized"), "{refusal}");
+    }
+    let quota = [Record::ClientQuota(ClientQuotaRecord::default())];
+    assert!(upgrade::check_records(1, &quota).is_err() && upgrade::check_records(2, &quota).is_ok());
+}
+
+#[test]
+fn the_level_survives_the_removal_of_its_evidence() {
+    let key = Text::from("producer_byte_rate");
+    let entity: crate::quotas::Entity = [(Text::from("user"), None)].into_iter().collect();
+    let mut cluster = Cluster::left_by(BUILD_6BB0077, &[crate::quotas::record(&entity, &key, Some(1.0))]);
+    let changes = vec![QuotaChange { entity, limits: vec![(key, None)] }];
+    cluster.decide(Command::AlterQuotas { changes, validate_only: false });
+    assert!(cluster.committed.quotas().is_empty());
+    assert_eq!(cluster.committed.finalized_level(), 2);
+}
+
+#[test]
+fn new_and_taken_over_clusters_start_finalized() {
+    assert_eq!(Cluster::one().committed.finalized_level(), LATEST);
+    let mut cluster = Cluster::left_by(KAFKA, &[]);
+    cluster.restart_as(1, SUPPORTED_FEATURES);
+    assert_eq!(cluster.committed.finalized_level(), LATEST);
+}
+
+#[test]
+fn an_unknown_stored_config_does_not_block_other_changes() {
+    let (cluster_wide, name) = (Resource::new(ResourceKind::Broker, ""), Text::from("plugin.option"));
+    let stored = config_record(cluster_wide.kind, &cluster_wide.name, &name, Some(&Text::from("x")));
+    let mut cluster = Cluster::left_by(KAFKA, &[stored]);
+    assert_eq!(cluster.alter(cluster_wide.clone(), set("log.retention.ms", "1000")), "ok");
+    assert!(cluster.committed.overrides(&cluster_wide).is_some_and(|configs| configs.contains_key(&name)));
+}
+
+fn with_offsets_topic(brokers: &[i32], factor: i16, given: &[(&str, &str)]) -> Cluster {
+    let mut cluster = Cluster::new(&[], given);
+    cluster.grow(brokers);
+    cluster.create(vec![topic(CONSUMER_OFFSETS, 1, factor), topic("ordinary", 1, 1)]);
+    cluster
+}
+
+#[test]
+fn internal_topics_gain_replicas_when_the_cluster_grows() {
+    let mut cluster = with_offsets_topic(&[1], 1, &[]);
+    assert_eq!([cluster.grow(&[2]), cluster.grow(&[3]), cluster.grow(&[4])], [0, 1, 0]);
+    assert_eq!(cluster.layout(CONSUMER_OFFSETS), "1@0 [1,2,3] isr [1]");
+}
+
+#[test]
+fn a_replication_factor_that_the_operator_chose_is_kept() {
+    assert_eq!(with_offsets_topic(&[1], 1, &[("offsets.topic.replication.factor", "1")]).grow(&[2, 3]), 0);
+    assert_eq!(with_offsets_topic(&[1], 1, &[("node.id", "9")]).grow(&[2, 3]), 0, "a controller-only node cannot know");
+    assert_eq!(with_offsets_topic(&[1, 2, 3], 2, &[]).grow(&[4]), 0);
+
+    let mut cancelled = with_offsets_topic(&[1], 1, &[]);
+    cancelled.grow(&[2, 3]);
+    cancelled.reassign_offsets(None);
+    assert_eq!(cancelled.grow(&[]), 0);
+
+    let mut drained = with_offsets_topic(&[1, 2, 3], 3, &[]);
+    drained.reassign_offsets(Some(vec![NodeId(1), NodeId(2)]));
+    assert_eq!(drained.grow(&[]), 0);
+    drained.decide(Command::UnregisterBroker { broker: NodeId(3) });
+    assert_eq!(drained.grow(&[4]), 1, "the factor was lowered only to remove a broker");
+}
