@@ -1,5 +1,7 @@
 //! Clusters whose metadata is in a real ZooKeeper, or comes from there. Ignored by a plain `cargo test`, because it installs one.
 
+mod zookeeper_mistakes;
+
 use conform_suite::broker::vltava;
 use conform_suite::case::command;
 use conform_suite::foreign;

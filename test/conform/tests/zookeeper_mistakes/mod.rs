@@ -1,0 +1,202 @@
+//! Operator mistakes and unusual metadata, against a real ZooKeeper.
+
+use super::{Node, START_MAX, ZooKeeper, free_port, say, say_until, serve};
+use conform_suite::broker::vltava;
+use std::fs::{self, File};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+const SEAS: &str = r#"{"version":3,"topic_id":"R4AYIRt4TJ-3Myh-uDwpCQ","partitions":{"0":[1]}}"#;
+
+#[track_caller]
+fn expect(words: &[&str], wanted: &str) -> String {
+    let output = say(words);
+    assert!(output.contains(wanted), "expected \"{wanted}\" in: {output}");
+    output
+}
+
+#[track_caller]
+fn wait_for(wanted: &str, read: impl Fn() -> String) -> String {
+    let deadline = Instant::now() + START_MAX;
+    loop {
+        let text = read();
+        if text.contains(wanted) {
+            return text;
+        }
+        assert!(Instant::now() < deadline, "expected \"{wanted}\" in: {text}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+/// Starts a broker whose log is next to its configuration file, and waits for a message.
+#[track_caller]
+fn serve_until(file: &str, message: &str) -> Node {
+    let log = File::create(format!("{file}.log")).expect("our own directory");
+    let mut command = vltava();
+    command.args(["serve", "--config", file]).stdout(log.try_clone().expect("a file can be shared")).stderr(log);
+    let node = Node(Some(command.spawn().expect("the binary is built")));
+    wait_log(file, message);
+    node
+}
+
+#[track_caller]
+fn wait_log(file: &str, message: &str) {
+    wait_for(message, || fs::read_to_string(format!("{file}.log")).unwrap_or_default());
+}
+
+impl ZooKeeper {
+    /// The configuration file and the address of a broker with id 1 in a new cluster.
+    fn new_broker(&self, name: &str) -> (String, String) {
+        let (data, address) = (self.folder.join(name).display().to_string(), format!("127.0.0.1:{}", free_port()));
+        let settings = format!(
+            "node.id=1\nlisteners=PLAINTEXT://{address}\nlog.dirs={data}\nzookeeper.connect=127.0.0.1:{}/rivers\n\
+             zookeeper.session.timeout.ms=4000\nvltava.http.listen=none\nsuper.users=User:ANONYMOUS\n\
+             authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n",
+            self.port
+        );
+        fs::write(format!("{data}.properties"), settings).expect("our own directory");
+        (format!("{data}.properties"), address)
+    }
+
+    /// Empty if the znode does not exist.
+    fn get(&self, path: &str) -> String {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
+        runtime.block_on(async {
+            let client = zookeeper_client::Client::connect(&format!("127.0.0.1:{}", self.port)).await.expect("it runs");
+            client.get_data(path).await.map(|(data, _)| String::from_utf8_lossy(&data).into_owned()).unwrap_or_default()
+        })
+    }
+
+    fn shell(&self, line: &str) {
+        let status = Command::new("sh").args(["-c", line]).current_dir(&self.folder).status();
+        assert!(status.is_ok_and(|status| status.success()), "{line}");
+    }
+}
+
+#[test]
+#[ignore = "needs a ZooKeeper: `cargo xtask test` runs it"]
+fn tiered_topics_are_refused() {
+    let mut zookeeper = ZooKeeper::start("tiered");
+    let (file, _) = zookeeper.node_of_kafka();
+    zookeeper.change("/config/topics/plain", Some(r#"{"version":1,"config":{"remote.storage.enable":"true"}}"#));
+    zookeeper.shell("cp -r data before");
+    for command in ["takeover", "takeover --apply", "takeover --apply --in-zookeeper", "serve --config"] {
+        expect(&Vec::from_iter(command.split(' ').chain([file.as_str()])), "remote.storage.enable=true: plain.");
+    }
+    zookeeper.shell("diff -r -x .lock before data");
+    assert_eq!(zookeeper.get("/kafka/vltava/snapshot"), "");
+}
+
+#[test]
+#[ignore = "needs a ZooKeeper: `cargo xtask test` runs it"]
+fn a_second_takeover_imports_again() {
+    let mut zookeeper = ZooKeeper::start("second-takeover");
+    let (file, address) = zookeeper.node_of_kafka();
+    let apply = ["takeover", "--apply", &file];
+    expect(&apply, "4 topics");
+    zookeeper.change("/brokers/topics/seas", Some(SEAS));
+    expect(&apply, "5 topics");
+    let mut node = serve(&["--config", &file], &address);
+    say_until(&["topic", "create", "lakes", "-b", &address], "created");
+    expect(&["topic", "list", "-b", &address], "seas");
+    node.kill();
+    expect(&apply, "nothing was imported");
+
+    // Kafka elects a controller.
+    zookeeper.change("/controller_epoch", Some("2"));
+    drop(serve_until(&file, "the import is out of date"));
+    expect(&apply, "ZooKeeper does not have the topics lakes");
+    expect(&["takeover", "--apply", "--force", &file], "the earlier import is kept in");
+    serve_until(&file, "is ready").stop();
+}
+
+#[test]
+#[ignore = "needs a ZooKeeper: `cargo xtask test` runs it"]
+fn a_restored_zookeeper_is_detected_and_repaired() {
+    let mut zookeeper = ZooKeeper::start("restore");
+    let (file, address) = zookeeper.new_broker("one");
+    let node = serve_until(&file, "is ready");
+    say_until(&["topic", "create", "before", "-b", &address], "created");
+    zookeeper.shell("cp -r zookeeper backup");
+    say_until(&["topic", "create", "between", "-b", &address], "created");
+    zookeeper.stop();
+    zookeeper.shell("rm -r zookeeper && mv backup zookeeper");
+    (zookeeper.process, zookeeper.says) = ZooKeeper::serve(&zookeeper.folder, zookeeper.port);
+    let output = say(&["topic", "create", "early", "-b", &address]);
+    assert!(!output.contains("created topic"), "{output}");
+    node.stop();
+
+    let node = serve_until(&file, "ZooKeeper lacks metadata");
+    let repair = ["cluster", "repair-zookeeper", "--config", &file, "--apply"];
+    say_until(&repair[..4], "topics restored: between");
+    say_until(&repair, "is repaired");
+    expect(&repair, "nothing to repair");
+    say_until(&["topic", "create", "after", "-b", &address], "created");
+    node.stop();
+    let _node = serve_until(&file, "is ready");
+    let topics = expect(&["topic", "list", "-b", &address], "after");
+    assert!(topics.contains("before") && topics.contains("between"), "{topics}");
+}
+
+#[test]
+#[ignore = "needs a ZooKeeper: `cargo xtask test` runs it"]
+fn a_duplicate_node_id_does_not_displace_the_controller() {
+    let zookeeper = ZooKeeper::start("duplicate");
+    let (file, address) = zookeeper.new_broker("one");
+    let _node = serve_until(&file, "is ready");
+    let mut second = serve_until(&zookeeper.new_broker("two").0, &format!("in use by another broker at {address}"));
+    assert!(!second.0.take().expect("it was started").wait().expect("it is our child").success());
+    assert!(zookeeper.get("/rivers/controller").contains(&format!("\"port\":{}", &address["127.0.0.1:".len()..])));
+}
+
+#[test]
+#[ignore = "needs a ZooKeeper: `cargo xtask test` runs it"]
+fn znodes_that_cannot_be_written_do_not_stop_the_mirror() {
+    let zookeeper = ZooKeeper::start("mirror");
+    let (file, address) = zookeeper.new_broker("one");
+    let node = serve_until(&file, "is ready");
+    say_until(&["topic", "create", "before", "-b", &address], "created");
+    let principals: Vec<String> = (0..110).map(|number| format!("User:{number:010000}")).collect();
+    let mut add =
+        vec!["kafka-acls", "--bootstrap-server", &address, "--add", "--operation", "Read", "--topic", "before"];
+    add.extend(principals.iter().flat_map(|principal| ["--allow-principal", principal]));
+    assert!(vltava().args(add).output().expect("the binary is built").status.success());
+    say(&["acl", "allow", "alice", "--group", "..", "-b", &address]);
+    say_until(&["topic", "create", "after", "-b", &address], "created");
+    wait_for("partitions", || zookeeper.get("/rivers/brokers/topics/after"));
+    wait_log(&file, "failed to mirror /kafka-acl/Topic/before");
+    node.stop();
+    say_until(&["takeover", "--back", &file], "NOT find the ACLs of the resource \"..\"");
+    expect(&["takeover", "--back", "--apply", &file], "exceed jute.maxbuffer");
+}
+
+#[test]
+#[ignore = "needs a ZooKeeper: `cargo xtask test` runs it"]
+fn passwords_are_not_copied_verbatim() {
+    let mut zookeeper = ZooKeeper::start("passwords");
+    let (file, address) = zookeeper.node_of_kafka();
+    let (name, ciphertext) =
+        ("listener.name.ssl.ssl.key.password", "cipherAlgorithm:AES/CBC/PKCS5Padding,encryptedPassword:AAAA");
+    zookeeper.change("/config/brokers/2", Some(&format!(r#"{{"version":1,"config":{{"{name}":"{ciphertext}"}}}}"#)));
+    let report = say(&["takeover", "--apply", &file]);
+    zookeeper.shell("! grep -r encryptedPassword data");
+    assert!(report.contains(name), "{report}");
+
+    expect(&["takeover", "--apply", "--in-zookeeper", &file], name);
+    let node = serve_until(&file, "is ready");
+    let alter =
+        ["config", "alter", "--broker", "1", "sasl.jaas.config=secret", "log.retention.ms=7654321", "-b", &address];
+    println!("{}", say(&alter));
+    let znode = wait_for("7654321", || zookeeper.get("/kafka/config/brokers/1"));
+    assert!(zookeeper.get("/kafka/config/brokers/2").contains(ciphertext));
+    assert!(!znode.contains("secret"), "{znode}");
+    node.stop();
+    say_until(&["takeover", "--back", &file], "NOT find the dynamic password sasl.jaas.config");
+}
+
+#[test]
+#[ignore = "needs a ZooKeeper: `cargo xtask test` runs it"]
+fn a_lone_broker_logs_why_consumer_groups_wait() {
+    let zookeeper = ZooKeeper::start("lone");
+    serve_until(&zookeeper.new_broker("one").0, "offsets.topic.replication.factor=3").stop();
+}
