@@ -1,5 +1,7 @@
 //! One simulation from one seed: what kind of world it is, what goes wrong in it, and what must hold at its end.
 
+mod kafka_logs;
+
 use crate::actor::Actor;
 use crate::actors::{Administrator, Auditor, GroupMember, NewTopic, Sender, SharedOracle, options};
 use crate::broker::BrokerProgram;
@@ -44,6 +46,8 @@ pub enum Kind {
     ZooKeeper,
     /// As `Cluster`, with rules, users and quotas that change.
     Rights,
+    /// As `PowerLosses`, on compacted topics, and Kafka runs on the directory in between.
+    Kafka,
 }
 
 impl Kind {
@@ -59,6 +63,7 @@ impl Kind {
             "exact" => Some(Kind::Exact),
             "zookeeper" => Some(Kind::ZooKeeper),
             "rights" => Some(Kind::Rights),
+            "kafka" => Some(Kind::Kafka),
             _ => None,
         }
     }
@@ -76,6 +81,7 @@ impl Kind {
             Kind::Exact => " --kind exact",
             Kind::ZooKeeper => " --kind zookeeper",
             Kind::Rights => " --kind rights",
+            Kind::Kafka => " --kind kafka",
         }
     }
 }
@@ -114,7 +120,7 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
     let kind = kind.unwrap_or(drawn);
     let alone = !matches!(kind, Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights);
     let leader_acks_last =
-        !matches!(kind, Kind::PowerLosses | Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights);
+        !matches!(kind, Kind::PowerLosses | Kind::Kafka | Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights);
     let oracle = Rc::new(RefCell::new(Oracle::new(Promise {
         leader_acks_last,
         high_watermark_lasts: alone,
@@ -149,7 +155,8 @@ impl Scenario {
         for number in 0..1 + rng.below(3) {
             let mut configs: Vec<(&str, String)> = Vec::new();
             let mut nature = Nature::default();
-            if rng.one_in(2) {
+            let for_kafka = self.kind == Kind::Kafka && number == 0;
+            if rng.one_in(2) || for_kafka {
                 configs.push(("internal.segment.bytes", (3000 + rng.below(8000)).to_string()));
             }
             if rng.one_in(4) {
@@ -162,7 +169,7 @@ impl Scenario {
                 let codec = ["gzip", "snappy", "lz4", "zstd", "uncompressed"];
                 configs.push(("compression.type", codec[usize::try_from(rng.below(5)).expect("small")].to_owned()));
             }
-            match rng.below(5) {
+            match if for_kafka { 0 } else { rng.below(5) } {
                 0 => {
                     nature.compacted = true;
                     configs.push(("cleanup.policy", "compact".to_owned()));
@@ -208,7 +215,7 @@ impl Scenario {
             ("log.cleaner.backoff.ms", (50 + rng.below(500)).to_string()),
             ("log.segment.delete.delay.ms", rng.below(1000).to_string()),
         ];
-        if self.kind == Kind::PowerLosses {
+        if matches!(self.kind, Kind::PowerLosses | Kind::Kafka) {
             given.push(("log.flush.interval.messages", "1".to_owned()));
         }
         let settings = Settings::read(given.iter().map(|(name, value)| (*name, value.as_str())));
@@ -323,6 +330,7 @@ impl Scenario {
         let is_up = world.processes[0].is_up();
         let down_us = 1000 * self.rng.below(400);
         match self.rng.below(12) {
+            0 | 1 if is_up && self.kind == Kind::Kafka => self.run_kafka(world),
             0..4 => world.reset(),
             4 | 5 => world.hold_up(1000 * self.rng.below(800)),
             6 | 7 => {
@@ -334,7 +342,7 @@ impl Scenario {
                 world.crash(0, Crash::Kill);
                 world.boot_later(0, down_us);
             }
-            9 | 10 if is_up && self.kind == Kind::PowerLosses => {
+            9 | 10 if is_up && matches!(self.kind, Kind::PowerLosses | Kind::Kafka) => {
                 world.crash(0, Crash::PowerLoss);
                 world.boot_later(0, down_us);
             }
@@ -357,6 +365,16 @@ impl Scenario {
             world.run(world.now().at.plus_ms(5));
             assert!(world.now().at < bound, "the broker has not stopped {STOP_MS} ms after it was asked to");
         }
+    }
+
+    /// Stops the broker and lets Kafka use its directory.
+    fn run_kafka(&mut self, world: &mut Sim) {
+        self.restart(world);
+        let oracle = self.oracle.borrow();
+        let is_compacted = |topic: &str| {
+            topic == "__consumer_offsets" || oracle.natures.get(topic).is_some_and(|nature| nature.compacted)
+        };
+        kafka_logs::run_kafka(&world.processes[0].program.disks[0], &mut self.rng, is_compacted);
     }
 
     /// Some other process takes all space but a little, or gives it back.
@@ -413,11 +431,16 @@ impl Scenario {
             }
             assert!(world.now().at < bound, "{open} records have no answer {HEAL_MS} ms after the last fault");
         }
+        if self.kind == Kind::Kafka {
+            self.run_kafka(world);
+            world.boot_later(0, 0);
+            world.run(world.now().at.plus_ms(1 + self.rng.below(100)));
+        }
         // Once more before the end: what is there must still be there.
         let last = match self.kind {
             Kind::Calm | Kind::FullDisk => None,
             Kind::Kills | Kind::BadDisk => Some(Crash::Kill),
-            Kind::PowerLosses => Some(Crash::PowerLoss),
+            Kind::PowerLosses | Kind::Kafka => Some(Crash::PowerLoss),
             Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights => None,
         };
         if let Some(crash) = last.filter(|_| self.rng.one_in(2)) {
