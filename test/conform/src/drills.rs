@@ -106,6 +106,7 @@ fn run_one(drill: &Drill, options: &Options) -> Outcome<String> {
     let outcome = (drill.run)(&mut cluster).and_then(|()| site.manual.check_all_used()).and_then(|()| cluster.finish());
     drop(cluster);
     match outcome {
+        Ok(summary) if options.keep => Ok(format!("{summary}; kept in {}", site.directory.display())),
         Ok(summary) => {
             std::fs::remove_dir_all(&site.directory)?;
             Ok(summary)

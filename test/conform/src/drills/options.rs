@@ -9,6 +9,7 @@ pub const USAGE: &str = "usage: cargo xtask drills [NAME...] [OPTIONS]
   NAME                   run only the drills whose names start with this
   --list                 list the drills and the sections of the manual that they cover
   --quick                run only the selection that is part of `cargo xtask test`
+  --keep                 keep the transcripts, logs and data of drills that pass
   --jobs N               drills to run at a time (2)
   --bin PATH             the binary to test
   --release COMMIT=PATH  the binary of an earlier release, instead of building it from git history; may be repeated
@@ -20,6 +21,7 @@ pub struct Options {
     pub names: Vec<String>,
     pub list: bool,
     pub quick: bool,
+    pub keep: bool,
     pub jobs: usize,
     pub binary: Option<PathBuf>,
     pub releases: BTreeMap<String, PathBuf>,
@@ -36,6 +38,7 @@ impl Options {
             let mut value = || arguments.next().ok_or_else(|| format!("{argument} needs a value\n{USAGE}"));
             match argument.as_str() {
                 "--list" => options.list = true,
+                "--keep" => options.keep = true,
                 "--quick" => options.quick = true,
                 "--jobs" => {
                     let jobs = value()?.parse().ok().filter(|jobs| (1..=16).contains(jobs));

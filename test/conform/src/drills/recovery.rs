@@ -34,9 +34,9 @@ fn quorum(cluster: &mut Cluster) -> Outcome {
         let replacements = [documented("serve --data-dir data/2")?, documented("serve --data-dir data/3")?];
 
         // Mistakes: recovering a running node, and recovering while the other voters are alive.
-        cluster.refuse(&apply, "")?;
+        cluster.refuse(&apply, "uses the data directory")?;
         cluster.stop(&[survivor])?;
-        cluster.refuse(&apply, "--force")?;
+        cluster.refuse(&apply, "still running")?;
         cluster.start_all()?;
         cluster.progress()?;
 

@@ -33,6 +33,8 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
     }
     cluster.start_all()?;
     cluster.populate()?;
+    // 6bb0077 checkpoints log start offsets only periodically, so killing it below would undo the history's DeleteRecords.
+    cluster.restart(3)?;
     let (status, finalize) = (cluster.documented("cluster upgrade$")?, cluster.documented("--finalize")?);
 
     // Mistakes: finalizing early, and using a new feature, under an old and then under a new controller.
