@@ -74,6 +74,7 @@ async fn fill(client: &Client) -> Outcome {
     producer.init_transactions().await?;
     for commits in [true, false, true] {
         producer.begin_transaction()?;
+        let mut pending = Vec::new();
         let pairs = contents().into_iter().flat_map(|key| contents().map(|value| (key.clone(), value)));
         for (number, (key, value)) in (0..).zip(pairs) {
             let record = ProducerRecord {
@@ -84,7 +85,10 @@ async fn fill(client: &Client) -> Outcome {
                 key,
                 value,
             };
-            producer.deliver(record).await?;
+            pending.push(producer.send(record).await?);
+        }
+        for response in pending {
+            response.await?;
         }
         if commits { producer.commit_transaction().await? } else { producer.abort_transaction().await? }
     }

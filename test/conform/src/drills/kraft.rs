@@ -23,7 +23,7 @@ fn takeover(cluster: &mut Cluster) -> Outcome {
 
     // Mistakes: Kafka is still running on this node, or on the others.
     cluster.refuse(&on(1, &check), "Kafka")?;
-    cluster.refuse(&on(1, &vltava), "")?;
+    cluster.refuse(&on(1, &vltava), "Kafka")?;
     cluster.stop(&[1])?;
     cluster.refuse(&on(1, &vltava), "Kafka")?;
     cluster.progress()?;
@@ -35,7 +35,7 @@ fn takeover(cluster: &mut Cluster) -> Outcome {
     cluster.change_metadata()?;
 
     // Mistake: Vltava is still running.
-    cluster.refuse(&on(1, &back), "")?;
+    cluster.refuse(&on(1, &back), "uses the data directory")?;
     cluster.stop_all()?;
     run_on_all(cluster, &back)?;
     run_on_all(cluster, &back)?;

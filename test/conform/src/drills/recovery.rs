@@ -54,7 +54,7 @@ fn quorum(cluster: &mut Cluster) -> Outcome {
         cluster.stop_all()?;
         cluster.run(&format!("cp -a data/{survivor} before"))?;
         cluster.run(&dry_run)?;
-        cluster.run(&format!("diff -r before data/{survivor} && rm -r before"))?;
+        cluster.run(&format!("diff -r -x .lock before data/{survivor} && rm -r before"))?;
         cluster.run(&apply)?;
         cluster.run(&apply)?;
 

@@ -39,7 +39,7 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
 
     // Mistakes: finalizing early, and using a new feature, under an old and then under a new controller.
     switch(cluster, 1, &new)?;
-    cluster.refuse(&finalize, "")?;
+    cluster.refuse(&finalize, "not upgraded")?;
     use_features(cluster)?;
     switch(cluster, 2, &new)?;
     cluster.wait("an upgraded controller", |cluster| {
@@ -48,7 +48,7 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
         }
         ensure(cluster.controller()? != 3, "node 3 was elected again")
     })?;
-    cluster.refuse(&finalize, "3")?;
+    cluster.refuse(&finalize, "broker 3 is not upgraded")?;
     use_features(cluster)?;
     cluster.wait_output(&status, "\nincomplete")?;
 
@@ -62,7 +62,7 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
     cluster.wait_output(&status, "\nready")?;
     use_features(cluster)?;
     (1..=3).try_for_each(|id| switch(cluster, id, &old))?;
-    cluster.refuse(&finalize, "")?;
+    cluster.refuse(&finalize, "not upgraded")?;
     cluster.change_metadata()?;
     cluster.verify()?;
 
