@@ -13,7 +13,6 @@ use types::Timestamp;
 /// Topics whose records expire at once. Kafka applies retention to the second one in its cleaner thread.
 const CANARIES: [(&str, &str); 2] = [("canary-retention", "delete"), ("canary-cleaner", "compact,delete")];
 const COMPACTION_LAG: &str = "log.cleaner.min.compaction.lag.ms";
-const YEAR_MS: &str = "31536000000";
 
 pub fn create_canaries(client: &mut Client) -> Result<()> {
     CANARIES.into_iter().try_for_each(|(name, policy)| {
@@ -24,7 +23,7 @@ pub fn create_canaries(client: &mut Client) -> Result<()> {
 }
 
 pub fn set_compaction(client: &mut Client, is_enabled: bool) -> Result<()> {
-    client.configure(BROKER, "", &[(COMPACTION_LAG, (!is_enabled).then_some(YEAR_MS))])
+    client.configure(BROKER, "", &[(COMPACTION_LAG, is_enabled.then_some("0"))])
 }
 
 /// Waits until a full pass of retention and of the cleaner changes no replica's size.

@@ -5,7 +5,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 /// Background work runs often, so that a history of seconds is compacted and checkpointed. Sessions, transactions and
-/// producer ids outlast a seed, so that nothing expires between two observations.
+/// producer ids outlast a seed, so that nothing expires between two observations. The compaction lag of a year
+/// pauses the cleaner. It is static because Kafka starts cleaning before it applies dynamic configuration.
 const COMMON_SETTINGS: &str = "process.roles=broker,controller
 inter.broker.listener.name=PLAINTEXT
 auto.create.topics.enable=false
@@ -25,6 +26,7 @@ log.initial.task.delay.ms=0
 log.retention.check.interval.ms=300
 log.cleaner.backoff.ms=300
 log.cleaner.min.cleanable.ratio=0.01
+log.cleaner.min.compaction.lag.ms=31536000000
 log.cleaner.dedupe.buffer.size=2097152
 log.index.size.max.bytes=262144
 log.flush.start.offset.checkpoint.interval.ms=500
@@ -42,7 +44,7 @@ pub struct Layout {
     /// Whether the workload creates compacted topics.
     pub compacts: bool,
     controller_listener: &'static str,
-    has_dynamic_quorum: bool,
+    pub has_dynamic_quorum: bool,
     /// The release whose `metadata.version` the cluster is formatted with.
     release: &'static str,
     has_metadata_dir: bool,

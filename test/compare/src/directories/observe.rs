@@ -33,7 +33,9 @@ fn cluster(client: &mut Client, view: &mut View) -> Result<()> {
         message!(TopicData { topic_name: "__cluster_metadata".into(), partitions: vec![PartitionData::default()] });
     let quorum = client.call(Target::Any, 2, &message!(DescribeQuorumRequest { topics: vec![log] }))?;
     for voter in &quorum.topics[0].partitions[0].current_voters {
-        view.add(format!("cluster voter {} directory", voter.replica_id), voter.replica_directory_id);
+        // A static quorum stores no directory ids.
+        let directory = client.layout.has_dynamic_quorum.then_some(voter.replica_directory_id);
+        view.add(format!("cluster voter {} directory", voter.replica_id), directory);
     }
     for node in quorum.nodes {
         view.add(format!("cluster voter {} listeners", node.node_id), node.listeners);

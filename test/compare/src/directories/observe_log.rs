@@ -7,6 +7,7 @@ use super::view::View;
 use record::{Batches, Header};
 use std::collections::BTreeSet;
 use wire::describe_producers_request::TopicRequest;
+use wire::describe_producers_response::ProducerState;
 use wire::fetch_request::{FetchPartition, FetchTopic};
 use wire::fetch_response::PartitionData;
 use wire::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
@@ -109,17 +110,28 @@ fn fetch(client: &mut Client, partition: &Partition, offset: i64, mode: Mode) ->
 }
 
 /// Marks values of logs whose beginning was deleted. `differences.txt` accepts some differences only for those.
-pub fn deletion_note(client: &mut Client, partition: &Partition) -> Result<&'static str> {
+fn deletion_note(client: &mut Client, partition: &Partition) -> Result<&'static str> {
     Ok(if client.list_offset(partition, EARLIEST)?.offset > 0 { " after deletion" } else { "" })
 }
 
 fn timestamps(client: &mut Client, view: &mut View, partition: &Partition, headers: &[Header]) -> Result<()> {
-    let note = deletion_note(client, partition)?;
+    let start = client.list_offset(partition, EARLIEST)?.offset;
     let sample = headers.iter().rev().step_by(headers.len() / usize::from(LOOKUPS) + 1);
     for timestamp in sample.map(|header| header.max_timestamp.0).chain([0, MAX_TIMESTAMP]).filter(|at| *at != LATEST) {
         let found = client.list_offset(partition, timestamp)?;
-        let name = format!("log {partition} lookup of time {timestamp} (error, offset, time, leader epoch){note}");
-        view.add(name, (found.error_code, found.offset, found.timestamp, found.leader_epoch));
+        // Kafka's lookup can miss records, so the result is also checked against the fetched batches. In a partly
+        // deleted batch, the matching record may be gone.
+        let with_records = || headers.iter().filter(|header| header.record_count > 0);
+        let whole = with_records().filter(|header| header.base_offset.0 >= start);
+        let latest = whole.map(|header| header.max_timestamp.0).max().unwrap_or(0);
+        let wanted = if timestamp == MAX_TIMESTAMP { latest } else { timestamp };
+        let contains = |header: &Header| (header.base_offset.0..=header.last_offset().0).contains(&found.offset);
+        let mut matching = with_records().filter(|header| header.max_timestamp.0 >= wanted);
+        let first = matching.find(|header| header.base_offset.0 >= start || contains(header));
+        let is_right_batch = first.map_or(found.offset < 0, |header| contains(header) && found.offset >= start);
+        let name =
+            format!("log {partition} lookup of time {timestamp} (error, offset, time, leader epoch, right batch)");
+        view.add(name, (found.error_code, found.offset, found.timestamp, found.leader_epoch, is_right_batch));
     }
     Ok(())
 }
@@ -137,15 +149,19 @@ fn leader_epochs(client: &mut Client, view: &mut View, partition: &Partition, he
 }
 
 fn producers(client: &mut Client, view: &mut View, partition: &Partition) -> Result<()> {
-    let topics =
-        vec![message!(TopicRequest { name: partition.topic.clone(), partition_indexes: vec![partition.index] })];
-    let response = client.attempt(Target::Leader(partition), 0, &message!(DescribeProducersRequest { topics }))?;
     let note = deletion_note(client, partition)?;
-    for one in &response.topics[0].partitions[0].active_producers {
+    for one in active_producers(client, partition)? {
         let name =
             format!("producers {partition} {} (epoch, sequence, time, coordinator, open at){note}", one.producer_id);
         let open_at = one.current_txn_start_offset;
         view.add(name, (one.producer_epoch, one.last_sequence, one.last_timestamp, one.coordinator_epoch, open_at));
     }
     Ok(())
+}
+
+pub fn active_producers(client: &mut Client, partition: &Partition) -> Result<Vec<ProducerState>> {
+    let topics =
+        vec![message!(TopicRequest { name: partition.topic.clone(), partition_indexes: vec![partition.index] })];
+    let response = client.attempt(Target::Leader(partition), 0, &message!(DescribeProducersRequest { topics }))?;
+    Ok(response.topics[0].partitions[0].active_producers.clone())
 }

@@ -1,6 +1,7 @@
 //! Idempotent and transactional producers, whose state outlives the broker they started on.
 
 use super::Result;
+use super::admin::EARLIEST;
 use super::client::{Client, Partition, REQUEST_TIMEOUT_MS, Target};
 use super::layout::CLIENT_TIMEOUT_MS;
 use bytes::Bytes;
@@ -24,10 +25,16 @@ pub struct Producer {
     bumps_epoch: bool,
     /// Producer id and epoch.
     identity: Option<(i64, i16)>,
-    /// Per partition: the next sequence and the last batch.
-    sent: BTreeMap<Partition, (i32, Bytes)>,
+    sent: BTreeMap<Partition, LastBatch>,
     /// Topics with records or offsets in the open transaction.
     open_topics: BTreeSet<Text>,
+}
+
+#[derive(Clone)]
+struct LastBatch {
+    bytes: Bytes,
+    base_offset: i64,
+    next_sequence: i32,
 }
 
 impl Producer {
@@ -53,7 +60,11 @@ impl Producer {
         self.transactional_id.clone().zip(self.identity)
     }
 
-    pub fn is_transactional(&self) -> bool {
+    pub fn has_id(&self, producer_id: i64) -> bool {
+        self.identity.is_some_and(|(id, _)| id == producer_id)
+    }
+
+    fn is_transactional(&self) -> bool {
         self.transactional_id.is_some()
     }
 
@@ -72,14 +83,18 @@ impl Producer {
 
     pub fn produce(&mut self, client: &mut Client, partition: &Partition, mut batch: Builder) -> Result<()> {
         self.add_partition(client, partition)?;
-        let sequence = self.sent.get(partition).map_or(0, |(next, _)| *next);
+        let sequence = self.sent.get(partition).map_or(0, |last| last.next_sequence);
         if let Some((id, epoch)) = self.identity {
             batch.set_producer(ProducerId(id), ProducerEpoch(epoch), Sequence(sequence));
         }
         let (count, batch) = (batch.count(), batch.finish());
         let response = self.send(client, partition, batch.clone())?;
         match response.error_code {
-            ErrorCode::NONE => drop(self.sent.insert(partition.clone(), (sequence + count, batch))),
+            ErrorCode::NONE => {
+                let last =
+                    LastBatch { bytes: batch, base_offset: response.base_offset, next_sequence: sequence + count };
+                self.sent.insert(partition.clone(), last);
+            }
             // A replica that was copied after compaction or deletion lacks the producer's last batch.
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
                 if client.layout.node_count > 1 || client.layout.log_dir_count > 1 =>
@@ -94,7 +109,10 @@ impl Producer {
     /// Sends an idempotent producer's last batch again, as after a lost response.
     pub fn retry(&self, client: &mut Client, partition: &Partition) -> Result<Option<PartitionProduceResponse>> {
         let last = self.sent.get(partition).filter(|_| self.identity.is_some() && !self.is_transactional());
-        last.map(|(_, batch)| self.send(client, partition, batch.clone())).transpose()
+        // Kafka may have forgotten a batch that is deleted.
+        let start = client.list_offset(partition, EARLIEST)?.offset;
+        let last = last.filter(|last| last.base_offset >= start);
+        last.map(|last| self.send(client, partition, last.bytes.clone())).transpose()
     }
 
     fn send(&self, client: &mut Client, partition: &Partition, batch: Bytes) -> Result<PartitionProduceResponse> {

@@ -6,7 +6,7 @@ use super::group::Group;
 use super::producer::Producer;
 use super::topic::{Kind, Topic};
 use super::view::View;
-use super::{Result, background, observe, observe_log};
+use super::{Result, background, observe, observe_log, wait_for};
 use crate::dice::Dice;
 
 #[derive(Clone)]
@@ -23,7 +23,6 @@ const NON_TRANSACTIONAL: usize = 3;
 impl Workload {
     pub fn start(client: &mut Client, dice: &mut Dice) -> Result<Workload> {
         background::create_canaries(client)?;
-        background::set_compaction(client, false)?;
         let mut producers = vec![Producer::default()];
         for number in 1..NON_TRANSACTIONAL + 4 {
             let id = (number >= NON_TRANSACTIONAL).then(|| format!("transactional-{number}").into());
@@ -68,7 +67,27 @@ impl Workload {
         client.delete_records(&self.topics[newest].partitions()[0], dice.range(20, 80))?;
         client.wait_until_ready()?;
         background::set_compaction(client, false)?;
-        background::wait_until_idle(client)
+        let commits = dice.one_in(2);
+        wait_for("transactions that begin below the log start offset to end", || {
+            background::wait_until_idle(client)?;
+            Ok((!self.end_truncated_transactions(client, commits)?).then_some(()))
+        })
+    }
+
+    /// Ends open transactions whose first records are deleted, because Kafka may lose track of them on restart. Returns
+    /// whether there were any.
+    fn end_truncated_transactions(&mut self, client: &mut Client, commits: bool) -> Result<bool> {
+        let mut found = false;
+        for partition in self.topics.iter().flat_map(Topic::partitions) {
+            let deleted = 0..client.list_offset(&partition, EARLIEST)?.offset;
+            let states = observe_log::active_producers(client, &partition)?;
+            for state in states.iter().filter(|state| deleted.contains(&state.current_txn_start_offset)) {
+                found = true;
+                let mut owners = self.producers.iter_mut().filter(|producer| producer.has_id(state.producer_id));
+                owners.try_for_each(|producer| producer.end_transaction(client, commits))?;
+            }
+        }
+        Ok(found)
     }
 
     /// Writes records that no checkpoint covers if the broker is killed next.
