@@ -200,7 +200,9 @@ impl Client<'_> {
     pub fn change_user(&mut self, dice: &mut Dice) -> Result<()> {
         let name = Text::from(format!("user-{}", dice.range(0, 2)));
         let (mechanism, key_bytes) = dice.pick(&[(1, 32), (2, 64)]);
-        if dice.one_in(4) {
+        // When Kafka 4.3 replays a removal that leaves a mechanism without users, its brokers lose the users that follow in
+        // hash order within the same metadata delta. None follows this one.
+        if dice.one_in(2) && name == "user-2" {
             // The credential may not exist.
             let deletions = vec![message!(ScramCredentialDeletion { name, mechanism })];
             return self.attempt(Target::Any, 0, &message!(AlterUserScramCredentialsRequest { deletions })).map(drop);

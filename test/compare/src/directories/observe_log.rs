@@ -143,7 +143,12 @@ fn leader_epochs(client: &mut Client, view: &mut View, partition: &Partition, he
         let topics = vec![message!(OffsetForLeaderTopic { topic: partition.topic.clone(), partitions })];
         let request = message!(OffsetForLeaderEpochRequest { replica_id: -1, topics });
         let response = client.attempt(Target::Leader(partition), 4, &request)?;
-        view.add(format!("log {partition} leader epoch {leader_epoch}"), &response.topics[0].partitions);
+        let found = &response.topics[0].partitions[0];
+        // Where an epoch ends inside a compacted gap, Vltava reports the end of the gap. The same records precede both.
+        let next = headers.iter().find(|header| found.end_offset >= 0 && header.next_offset().0 > found.end_offset);
+        let end = next.map_or(found.end_offset, |header| header.base_offset.0.max(found.end_offset));
+        let name = format!("log {partition} leader epoch {leader_epoch} (error, epoch, end)");
+        view.add(name, (found.error_code, found.leader_epoch, end));
     }
     Ok(())
 }
