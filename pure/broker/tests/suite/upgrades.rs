@@ -1,1 +1,65 @@
 //! Clusters with nodes of different releases, and internal topics.
+
+use crate::requests::{create, produce};
+use crate::world::World;
+use log::MemoryDisk;
+use record::{Builder, Template};
+use types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, Text, Timestamp};
+use wire::txn_offset_commit_request::TxnOffsetCommitRequestTopic;
+use wire::update_features_request::FeatureUpdateKey;
+use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use wire::*;
+
+const NAME: Text = Text::from_static("t");
+
+/// Sends every request that can put transactional data in a log, including those that need no coordinator.
+fn transactional_writes(world: &mut World, connection: broker::ConnId) -> [ErrorCode; 5] {
+    let find = FindCoordinatorRequest { key_type: 1, key: NAME, ..Default::default() };
+    let init =
+        InitProducerIdRequest { transactional_id: Some(NAME), transaction_timeout_ms: 1000, ..Default::default() };
+    let mut batch = Builder::new(Template {
+        producer_id: ProducerId(7),
+        producer_epoch: ProducerEpoch(0),
+        base_sequence: Sequence(0),
+        transactional: true,
+        ..Template::default()
+    });
+    batch.append(Timestamp(1_700_000_000_000), None, Some(b"x"), &[]);
+    let write = ProduceRequest { transactional_id: Some(NAME), ..produce("t", 0, -1, batch.finish()) };
+    let topics =
+        vec![TxnOffsetCommitRequestTopic { name: NAME, partitions: vec![Default::default()], ..Default::default() }];
+    let commit = TxnOffsetCommitRequest { transactional_id: NAME, group_id: NAME, topics, ..Default::default() };
+    let topics = vec![WritableTxnMarkerTopic { name: NAME, partition_indexes: vec![0], ..Default::default() }];
+    let markers = vec![WritableTxnMarker { producer_id: 7, topics, ..Default::default() }];
+    let mark = WriteTxnMarkersRequest { markers, ..Default::default() };
+    [
+        world.ask(connection, 3, &find).error_code,
+        world.ask(connection, 4, &init).error_code,
+        world.ask(connection, 9, &write).responses[0].partition_responses[0].error_code,
+        world.ask(connection, 3, &commit).topics[0].partitions[0].error_code,
+        world.ask(connection, 1, &mark).markers[0].topics[0].partitions[0].error_code,
+    ]
+}
+
+#[test]
+fn no_transactional_data_is_written_before_finalizing() {
+    let disk = World::start(MemoryDisk::new(1), 2, &[("vltava.version.max", "1")]).stop();
+    let settings =
+        [("transaction.partition.verification.enable", "false"), ("transaction.state.log.num.partitions", "1")];
+    let mut world = World::start(disk, 2, &settings);
+    create(&mut world, "t", 1);
+    let connection = world.connect(1);
+    assert_eq!(transactional_writes(&mut world, connection), [ErrorCode::UNSUPPORTED_VERSION; 5]);
+
+    let update = FeatureUpdateKey { feature: Text::from("vltava.version"), max_version_level: 3, ..Default::default() };
+    let finalize = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
+    assert_eq!(world.ask(connection, 2, &finalize).error_code, ErrorCode::NONE);
+    assert!(!transactional_writes(&mut world, connection).contains(&ErrorCode::UNSUPPORTED_VERSION));
+}
+
+#[test]
+#[should_panic(expected = "supports vltava.version 2 at most, but the cluster is finalized at")]
+fn a_node_below_the_finalized_level_does_not_start() {
+    let disk = World::start(MemoryDisk::new(1), 1, &[]).stop();
+    World::start(disk, 1, &[("vltava.version.max", "2")]);
+}
