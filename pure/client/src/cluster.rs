@@ -99,6 +99,8 @@ struct Attempts {
     failed: u32,
     not_before: Instant,
     is_denied: bool,
+    /// A caller has wanted the connection during the backoff, and must be woken when that ends.
+    is_awaited: bool,
 }
 
 #[derive(Debug)]
@@ -257,6 +259,8 @@ impl Cluster {
         let held = self.held.iter().map(|(_, held)| held.deadline);
         let attempts = self.attempts.values().map(|attempts| attempts.not_before);
         let attempts = attempts.chain([self.beside_at]).filter(|at| !self.held.is_empty() && *at > self.now);
+        let awaited = self.attempts.values().filter(|attempts| attempts.is_awaited && attempts.not_before > self.now);
+        let attempts = attempts.chain(awaited.map(|attempts| attempts.not_before));
         let refresh = self.refresh.is_none().then_some(self.refresh_at).filter(|at| at.0 != u64::MAX);
         // What is sent without an answer is answered for at once, and looked at when next woken; what is to be sent, too.
         let answered = (!self.answers.is_empty() || !self.transmits.is_empty()).then_some(self.now);
@@ -473,7 +477,8 @@ impl Cluster {
             return Some(*id);
         }
         let (host, port) = self.address(peer)?;
-        if self.attempts.get(&peer).is_some_and(|attempts| now < attempts.not_before) {
+        if let Some(attempts) = self.attempts.get_mut(&peer).filter(|attempts| now < attempts.not_before) {
+            attempts.is_awaited = true;
             return None;
         }
         let id = LinkId(self.next_link);
@@ -519,7 +524,10 @@ impl Cluster {
         let failed = self.attempts.get(&peer).map_or(0, |attempts| attempts.failed);
         let range = self.options.reconnect_backoff_ms;
         let not_before = now.plus_ms(self.spread(range, failed));
-        self.attempts.insert(peer, Attempts { failed: failed + 1, not_before, is_denied: failure == Failure::Denied });
+        self.attempts.insert(
+            peer,
+            Attempts { failed: failed + 1, not_before, is_denied: failure == Failure::Denied, is_awaited: false },
+        );
         self.refresh_soon(now);
     }
 

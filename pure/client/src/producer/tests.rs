@@ -949,3 +949,25 @@ fn who_may_not_be_idempotent_is_told_so_and_may_try_again() {
         ",
     );
 }
+
+/// `Fake::pass` wakes the engine every 10 ms. A real driver wakes it only when it asks.
+#[test]
+fn a_waiting_batch_is_sent_when_the_reconnect_backoff_ends() {
+    let mut fake = Fake::new(0, ProducerOptions::default());
+    // Longer than the metadata refresh and the retry backoff, so that nothing else wakes the engine afterwards.
+    fake.engine.cluster.options.reconnect_backoff_ms = (2000, 2000);
+    fake.engine.cluster.want(fake.now().at, &TOPIC);
+    fake.pass(100);
+    let leader = fake.engine.cluster.topic("a").and_then(|topic| topic.partitions[0].leader).expect("a leader");
+    fake.engine.cluster.load(fake.now().at, leader);
+    let Some(Transmit::Connect { link, .. }) = fake.engine.poll_transmit() else { panic!("it connects to the leader") };
+    fake.engine.handle(fake.now(), Event::Closed(link));
+    fake.send(0);
+    fake.pass(1000);
+    assert!(!fake.engine.is_idle());
+
+    fake.now = fake.engine.next_wake().expect("a batch is waiting").0 / 1000;
+    assert!(fake.now < 3000, "the engine sleeps until {} ms", fake.now);
+    fake.pass(10);
+    assert_eq!(fake.logs[0].len(), 1);
+}
