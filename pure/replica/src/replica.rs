@@ -108,6 +108,12 @@ impl<D: Disk> Replica<D> {
         self.full_at.is_some()
     }
 
+    /// As `is_full`, for health checks: changes nothing.
+    #[must_use]
+    pub fn was_full_recently(&self, now: Instant) -> bool {
+        self.full_at.is_some_and(|at| now.ms_since(at) < FULL_MS)
+    }
+
     /// Why the partition serves nothing, where that is so.
     #[must_use]
     pub fn offline_reason(&self) -> Option<&str> {

@@ -24,6 +24,9 @@ const ASSIGNMENTS_MAX: usize = 2_250;
 /// How soon the controller is told again of what it did not take.
 const RETRY_MS: u64 = 500;
 
+/// With this much free space a directory no longer counts as full: about one batch of the default maximum size.
+const FREE_BYTES_MIN: u64 = 1 << 20;
+
 /// A log directory that cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Missing {
@@ -91,7 +94,7 @@ impl<D: Disk> Replicas<D> {
         for at in self.failed.iter().filter(|_| here.me == ShardId(0)) {
             add("failed_directory", format!("the log directory {} cannot be used", self.directories[*at].path));
         }
-        if self.refusing_writes {
+        if self.refusing_writes || self.has_full_follower(here) {
             add("refused_writes", "the disk takes no more records: it is full, or fails".to_owned());
         }
         let offline: Vec<TopicPartition> = self.offline.iter().copied().collect();
@@ -116,6 +119,23 @@ impl<D: Disk> Replicas<D> {
         }
         found.extend(self.stray_warning());
         found
+    }
+
+    fn has_full_follower(&self, here: &Here<D>) -> bool {
+        self.all_open().any(|(_, replica)| !replica.is_leader() && replica.was_full_recently(here.now.at))
+    }
+
+    /// Clears `refused_writes` without waiting for a produce request: a full broker has handed its leaderships away.
+    pub(super) fn check_free_space(&mut self, here: &mut Here<D>) {
+        let has_space = |at| self.disk(at).space().is_ok_and(|space| space.usable_bytes >= FREE_BYTES_MIN);
+        if self.refusing_writes
+            && !self.all_open().any(|(_, replica)| replica.was_full_recently(here.now.at))
+            && self.offline.iter().all(|partition| !self.partitions.hosted.contains_key(partition))
+            && self.online_directories().all(has_space)
+        {
+            self.refusing_writes = false;
+            here.log(Level::Info, "writes are taken again".to_owned());
+        }
     }
 
     /// Where the cluster believes this node's replica to be; zero where it does not know.

@@ -547,6 +547,7 @@ impl<D: Disk> Replicas<D> {
     /// Looks after all partitions: what time alone brings about, such as retention.
     pub(crate) fn tick_partitions(&mut self, here: &mut Here<D>) {
         self.reopen_partitions(here);
+        self.check_free_space(here);
         self.changes.tick(here.now.at);
         self.end_old_questions(here);
         let all: Vec<TopicPartition> = self.partitions.hosted.keys().copied().collect();

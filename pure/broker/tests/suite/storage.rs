@@ -220,3 +220,17 @@ fn a_fetch_lists_only_the_aborts_that_overlap_its_batches() {
         assert_eq!(listed, overlapping.map(|(first, _)| *first).collect::<Vec<_>>(), "from {fetch_offset} to {end}");
     }
 }
+
+#[test]
+fn refused_writes_ends_when_space_is_freed_even_without_traffic() {
+    let (mut brokers, disk) = stopped();
+    restart(&mut brokers, 1);
+    let used: u64 = disk.files().iter().map(|(_, bytes)| bytes.len() as u64).sum();
+    disk.set_capacity_bytes(used + 2000);
+    assert_eq!(produce(&mut brokers, 1, "t", 0, &"x".repeat(10_000)), ErrorCode::KAFKA_STORAGE_ERROR);
+    for is_full in [true, false] {
+        brokers.sleep_ms(15_000);
+        assert_eq!(brokers.ailments(1).iter().any(|found| found.kind == "refused_writes"), is_full);
+        disk.set_capacity_bytes(u64::MAX);
+    }
+}
