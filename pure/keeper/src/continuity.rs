@@ -148,6 +148,8 @@ impl Keeper {
         }
         let reported = names.iter().filter_map(|name| parse_report(name)).map(|(_, end)| end);
         let known = batches().chain(reported).chain(self.position().map(|position| position.end_offset));
+        // A report disappears when its broker stops, but the records are still missing.
+        let known = known.chain(self.continuity.gap.map(|(_, end)| end));
         let gap = known.filter(|offset| *offset > self.applied).min().map(|next| (self.applied, next));
         let had_gap = std::mem::replace(&mut self.continuity.gap, gap).is_some();
         if gap.is_some() {

@@ -282,11 +282,9 @@ mod tests {
         }
     }
 
-    /// Far more than is looked at, or written, at once.
-    #[test]
-    fn a_large_topic_is_shown_whole_and_goes_whole() {
+    fn start() -> (Keeper, BTreeMap<String, Node>) {
         let node = |data: &str| Node { data: Bytes::copy_from_slice(data.as_bytes()), version: 0 };
-        let mut nodes: BTreeMap<String, Node> =
+        let nodes: BTreeMap<String, Node> =
             FOLDERS.iter().map(|(path, data)| ((*path).to_owned(), node(data))).collect();
         let config = Config {
             node: NodeId(1),
@@ -298,6 +296,27 @@ mod tests {
         };
         let mut keeper = Keeper::new(config, Now::default());
         keeper.handle(Now::default(), Input::Session(1));
+        (keeper, nodes)
+    }
+
+    /// A broker that was down since before a backup must not overwrite the mirror with the restored metadata.
+    #[test]
+    fn a_reported_gap_prevents_an_election_even_after_the_reporter_stops() {
+        let (mut keeper, mut nodes) = start();
+        let report = "/vltava/log/00000000000000000007-broker-2";
+        nodes.insert(report.to_owned(), Node { data: Bytes::new(), version: 0 });
+        settle(&mut keeper, &mut nodes);
+        nodes.remove(report);
+        let at = keeper.next_wake().expect("it checks again");
+        keeper.handle(Now { at, ..Now::default() }, Input::Wake);
+        settle(&mut keeper, &mut nodes);
+        assert!(keeper.data_loss().is_some() && keeper.leading.is_none() && !nodes.contains_key("/controller"));
+    }
+
+    /// Far more than is looked at, or written, at once.
+    #[test]
+    fn a_large_topic_is_shown_whole_and_goes_whole() {
+        let (mut keeper, mut nodes) = start();
         settle(&mut keeper, &mut nodes);
         let before = nodes.len();
         let put = |path: String| Shown::Put { path, data: Bytes::from_static(b"x") };

@@ -3,6 +3,7 @@
 
 mod allocations;
 mod damage;
+mod local_copy;
 
 use bytes::Bytes;
 use std::fmt;
@@ -30,6 +31,9 @@ pub struct Tally {
 impl Tally {
     /// Runs one case; a broken promise is a panic, whose message names the case.
     pub fn run(&mut self, case: u64) {
+        if case.is_multiple_of(16) {
+            local_copy::run(case);
+        }
         let mut rng = Rng::new(case);
         let subject = Subject::choose(&mut rng);
         let bytes = Bytes::from(subject.bytes(&mut rng));
