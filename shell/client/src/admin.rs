@@ -219,6 +219,8 @@ impl Client {
             Ok(_) | Err(_) => {}
         }
         match self.ask_coordinator(&id, DescribeConsumerGroup(id.clone())).await {
+            // Kafka 3.9 with ZooKeeper advertises the request, but does not serve it.
+            Err(error) if error.code() == Some(client::ErrorCode::UNSUPPORTED_VERSION) => Err(unknown),
             Err(Error::Unsupported) => Err(unknown),
             other => other,
         }
