@@ -8,6 +8,8 @@ mod disks;
 pub mod exact;
 mod failover;
 mod restore;
+#[cfg(test)]
+mod upgrade;
 
 use crate::actors::{Inspector, Migrant, Sender, Warden, options};
 use crate::broker::{BrokerProgram, NODE};
