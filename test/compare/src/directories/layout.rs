@@ -93,6 +93,11 @@ impl Layout {
         self.release.starts_with('4')
     }
 
+    /// Whether histories include reassignments or moves between log directories.
+    pub fn copies_replicas(&self) -> bool {
+        self.node_count > 1 || self.log_dir_count > 1
+    }
+
     pub fn address(&self, node: i32) -> String {
         format!("127.0.0.1:{}", i32::from(self.base_port) + 2 * node)
     }

@@ -118,7 +118,11 @@ fn timestamps(client: &mut Client, view: &mut View, partition: &Partition, heade
     let start = client.list_offset(partition, EARLIEST)?.offset;
     let sample = headers.iter().rev().step_by(headers.len() / usize::from(LOOKUPS) + 1);
     for timestamp in sample.map(|header| header.max_timestamp.0).chain([0, MAX_TIMESTAMP]).filter(|at| *at != LATEST) {
-        let found = client.list_offset(partition, timestamp)?;
+        let mut found = client.list_offset(partition, timestamp)?;
+        if timestamp == MAX_TIMESTAMP && found.offset < start {
+            // If that record is deleted, Kafka still returns its offset, and Vltava none.
+            (found.offset, found.timestamp, found.leader_epoch) = (-1, -1, -1);
+        }
         // Kafka's lookup can miss records, so the result is also checked against the fetched batches. In a partly
         // deleted batch, the matching record may be gone.
         let with_records = || headers.iter().filter(|header| header.record_count > 0);

@@ -96,9 +96,7 @@ impl Producer {
                 self.sent.insert(partition.clone(), last);
             }
             // A replica that was copied after compaction or deletion lacks the producer's last batch.
-            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
-                if client.layout.node_count > 1 || client.layout.log_dir_count > 1 =>
-            {
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if client.layout.copies_replicas() => {
                 self.restart(client)?;
             }
             _ => return Err(format!("producer {:?} cannot write to {partition}: {response:?}", self.identity)),

@@ -11,6 +11,16 @@ use types::{Text, Timestamp};
 const DAY_MS: i64 = 86_400_000;
 /// Two days. Records are about three days or about one day old, so none expires while a seed runs.
 const RETENTION_MS: &str = "172800000";
+/// The configurations that only some topics of a kind have.
+pub const OPTIONAL_CONFIGS: [&str; 7] = [
+    "segment.index.bytes",
+    "compression.type",
+    "message.timestamp.type",
+    "preallocate",
+    "segment.bytes",
+    "max.message.bytes",
+    "flush.messages",
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -52,7 +62,7 @@ impl Kind {
         nodes
     }
 
-    fn configs(self, dice: &mut Dice) -> Vec<(&'static str, &'static str)> {
+    fn configs(self, dice: &mut Dice, layout: &Layout) -> Vec<(&'static str, &'static str)> {
         let mut configs = match self {
             Kind::Plain => vec![("retention.ms", "-1")],
             Kind::TimeRetention => vec![("retention.ms", RETENTION_MS)],
@@ -67,8 +77,8 @@ impl Kind {
         if matches!(self, Kind::Compact | Kind::CompactDelete) {
             // Small segments keep Kafka's cleaner from merging them, which leaves gaps and empty segments.
             configs.push(("internal.segment.bytes", dice.pick(&["1200", "1200", "4000"])));
-        } else if dice.one_in(2) {
-            // Full indexes. Kafka's cleaner fails on those.
+        } else if dice.one_in(2) && !layout.copies_replicas() {
+            // Full indexes. Kafka overflows them when it appends many batches at once, as its cleaner and fetchers do.
             configs.push(("segment.index.bytes", dice.pick(&["48", "96"])));
         }
         match dice.range(0, 7) {
@@ -99,7 +109,7 @@ impl Topic {
         let partition_count = if kind == Kind::Bulk { 1 } else { dice.pick(&[1, 1, 2]) };
         let is_replicated = dice.one_in(2);
         let replicas = (0..partition_count).map(|_| kind.replicas(dice, client.layout, is_replicated)).collect();
-        client.create_topic(&name, replicas, &kind.configs(dice))?;
+        client.create_topic(&name, replicas, &kind.configs(dice, client.layout))?;
         Ok(Topic {
             name,
             kind,

@@ -4,7 +4,7 @@ use super::admin::{BROKER, EARLIEST, TOPIC};
 use super::client::Client;
 use super::group::Group;
 use super::producer::Producer;
-use super::topic::{Kind, Topic};
+use super::topic::{Kind, OPTIONAL_CONFIGS, Topic};
 use super::view::View;
 use super::{Result, background, observe, observe_log, wait_for};
 use crate::dice::Dice;
@@ -154,6 +154,10 @@ impl Workload {
                 client.grow_topic(&partition.topic, self.topics[topic].partition_count)
             }
             36 if kind != Kind::Bulk => {
+                // When Kafka 4.3 replays a topic's creation and deletion in one metadata delta, its brokers apply the
+                // deleted topic's configuration to the next topic of that name.
+                let removals = OPTIONAL_CONFIGS.map(|name| (name, None));
+                client.configure(TOPIC, &partition.topic, &removals)?;
                 let deleted = self.delete_topic(client, topic)?;
                 self.topics.push(Topic::create(client, dice, deleted.name, kind)?);
                 Ok(())
@@ -197,6 +201,10 @@ impl Workload {
             view.add(format!("log {partition} start offset after lowering {}", limit.0), start);
         }
         self.delete_topic(client, index)?;
+        // A segment that spans a restart has fewer index entries than Kafka's recovery would give it, so those may not fit.
+        for topic in &self.topics {
+            client.configure(TOPIC, &topic.name, &[("segment.index.bytes", None)])?;
+        }
         Ok(view)
     }
 }
