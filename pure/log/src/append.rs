@@ -233,6 +233,13 @@ impl<D: Disk> Log<D> {
         longest.saturating_sub(hasher.finish() % config.segment_jitter_ms)
     }
 
+    /// How many more entries fit into both indexes of the active segment. Kafka reserves the last slot of the time index for
+    /// sealing, and fails to start if it has to recover a segment that needs more.
+    pub(crate) fn free_index_entries(&self) -> u32 {
+        let (active, bytes) = (self.active_ref(), self.config.segment_index_bytes);
+        (bytes / 8).saturating_sub(active.offsets.len()).min((bytes / 12).saturating_sub(active.times.len() + 1))
+    }
+
     /// Kafka's reasons to begin a new segment.
     fn must_roll(&self, now: Timestamp, incoming: Incoming) -> bool {
         let Incoming { newest, bytes, next } = incoming;
@@ -245,11 +252,9 @@ impl<D: Disk> Log<D> {
             Timestamp::NONE => now.0.saturating_sub(active.created.0),
             first => newest.0.saturating_sub(first.0),
         };
-        let full = |bytes: u64, entry: u64| bytes + entry > u64::from(self.config.segment_index_bytes);
         u64::from(active.bytes) + u64::from(bytes) > u64::from(self.config.segment_bytes)
             || u64::try_from(waited).unwrap_or(0) > self.segment_ms(active.base)
-            || full(active.offsets.bytes(), 8)
-            || full(active.times.bytes(), 12)
+            || self.free_index_entries() == 0
             || next.minus(active.base) > RELATIVE_MAX
     }
 }

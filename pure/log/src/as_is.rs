@@ -88,7 +88,8 @@ impl<D: Disk> Log<D> {
         let from = pieces[0].range.start;
         let fits =
             |piece: &&Piece| piece.range.end - from <= room && piece.header.next_offset().minus(base) <= RELATIVE_MAX;
-        pieces.iter().take_while(fits).count().max(1)
+        // Each batch can add an index entry.
+        pieces.iter().take(self.free_index_entries() as usize).take_while(fits).count().max(1)
     }
 
     fn append_group(&mut self, now: Now, group: &[Piece], records: &[u8]) -> Result<(), Error> {

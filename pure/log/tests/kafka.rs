@@ -336,3 +336,18 @@ fn producer_state_matches_kafkas() {
     log.stop().unwrap();
     assert_eq!(directory.open(Trust::Stopped).producers().next().unwrap().1.last_timestamp, Timestamp(5000));
 }
+
+#[test]
+fn indexes_stay_within_the_size_that_kafka_can_recover() {
+    for per_append in [1, 40] {
+        let mut directory = Directory::new(&[]);
+        directory.config.segment_index_bytes = 48;
+        let mut log = directory.open(Trust::Stopped);
+        for offsets in Vec::from_iter(0..40).chunks(per_append) {
+            log.append_as_is(NOW, &batches(offsets)).unwrap();
+        }
+        log.stop().unwrap();
+        let indexes = directory.disk.files().into_iter().filter(|(path, _)| path.ends_with(".timeindex"));
+        assert_eq!(indexes.map(|(_, bytes)| bytes.len()).max(), Some(36), "one slot is reserved");
+    }
+}
