@@ -6,7 +6,9 @@ use super::cluster::Cluster;
 use super::manual::swap_nodes;
 use super::{Drill, Outcome, ensure, releases};
 use crate::foreign;
+use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
+use std::time::Duration;
 
 const PAGE: &str = "zookeeper.md";
 const START: (&str, &str) = (PAGE, "Start a cluster");
@@ -215,7 +217,14 @@ fn start_zookeeper(cluster: &mut Cluster) -> Outcome {
     let server = cluster
         .spawn(&format!("exec {JAVA} -cp '{classpath}' org.apache.zookeeper.server.ZooKeeperServerMain ./zoo.cfg"))?;
     cluster.services.push(server);
-    cluster.wait("ZooKeeper", |_| Ok(TcpStream::connect((Ipv4Addr::LOCALHOST, port)).map(drop)?))
+    // It accepts connections before it serves.
+    cluster.wait("ZooKeeper", |_| {
+        let (mut stream, mut status) = (TcpStream::connect((Ipv4Addr::LOCALHOST, port))?, String::new());
+        stream.set_read_timeout(Some(Duration::from_secs(5)))?;
+        stream.write_all(b"srvr")?;
+        stream.read_to_string(&mut status)?;
+        ensure(status.contains("Mode: standalone"), status)
+    })
 }
 
 fn restore_backup(cluster: &mut Cluster) -> Outcome {
