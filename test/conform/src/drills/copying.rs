@@ -37,7 +37,7 @@ fn copy(cluster: &mut Cluster) -> Outcome {
     cluster.refuse(&import, "orders-copy")?;
     cluster.admin("vltava topic create orders-copy")?;
     cluster.wait_healthy()?;
-    cluster.refuse(&import, "partition")?;
+    cluster.refuse(&format!("{import} -X max.block.ms=5000"), "partition")?;
 
     for is_interrupted in [false, true] {
         cluster.admin("vltava topic delete orders-copy")?;
