@@ -6,6 +6,7 @@ pub mod reimport;
 pub mod repair;
 pub(crate) mod tiered;
 
+use crate::membership::home::local_copy;
 use crate::membership::mirror;
 use crate::replicas::{self, CLEAN_SHUTDOWN, META_PROPERTIES, has_metadata_log, was_kafka};
 use bytes::Bytes;
@@ -120,6 +121,7 @@ pub(crate) fn older_properties(known: &str) -> Option<String> {
 
 /// Has Kafka with ZooKeeper know these directories of a node as its own.
 pub fn give_back<D: Disk>(disks: &[D]) -> Result<(), String> {
+    disks.iter().try_for_each(local_copy::set_aside)?;
     for disk in disks.iter().filter(|disk| disk.exists(META_PROPERTIES)) {
         if let Some(text) = older_properties(&read_properties(disk)?) {
             disk.write_small(META_PROPERTIES, text.as_bytes(), true).map_err(|error| error.to_string())?;
@@ -265,6 +267,9 @@ fn encoded(cluster: &Cluster) -> impl Iterator<Item = Bytes> {
 /// Gives each directory of a node of this cluster the id that it has from now on; returns the first.
 fn identify<'a, D: Disk>(disks: &'a [D], rng: &mut Rng) -> Result<&'a D, String> {
     let Some(home) = disks.first() else { return Err("log.dirs names no directory".to_owned()) };
+    if last_user(disks)? == LastUser::Kafka {
+        disks.iter().try_for_each(local_copy::set_aside)?;
+    }
     if has_metadata(disks) {
         return Err(format!("{}: this node has a metadata log of its own already", home.describe("")));
     }
@@ -312,7 +317,7 @@ fn without_metadata<D: Disk>(disks: &[D]) -> String {
 }
 
 /// Kafka leaves no mark where it has the metadata log alone.
-fn last_user<D: Disk>(disks: &[D]) -> Result<LastUser, String> {
+pub fn last_user<D: Disk>(disks: &[D]) -> Result<LastUser, String> {
     let Some(marked) = disks.iter().find(|disk| disk.exists(CLEAN_SHUTDOWN)) else { return Ok(LastUser::Crashed) };
     let was_kafka = was_kafka(marked).map_err(|error| error.to_string())?;
     Ok(if was_kafka { LastUser::Kafka } else { LastUser::Vltava })

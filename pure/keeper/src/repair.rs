@@ -2,7 +2,7 @@
 
 use crate::content::{
     BROKERS, Batch, EPOCH, FOLDERS, HOLDER, LOG, MARK, POINTER, Pointer, batch_part_path, from_parts, is_batch,
-    offset_of, snapshot_nodes,
+    offset_of, snapshot_nodes, voter,
 };
 use crate::continuity::{Position, parse_report};
 use crate::operation::Change;
@@ -97,6 +97,19 @@ pub fn put(tree: &Tree, path: &str, data: Bytes) -> Change {
     }
 }
 
+/// Creates the znodes that brokers need in order to register and to report.
+#[must_use]
+pub fn missing_parents(tree: &Tree) -> Vec<Change> {
+    let missing = FOLDERS.iter().filter(|(path, _)| !tree.contains_key(*path));
+    missing.map(|(path, data)| put(tree, path, Bytes::from(*data))).collect()
+}
+
+/// Whether a broker of Apache Kafka is registered.
+#[must_use]
+pub fn has_kafka_broker(tree: &Tree) -> bool {
+    below(tree, BROKERS).any(|(_, data)| voter(NodeId(0), data).is_none())
+}
+
 /// Replaces the log with a snapshot of `records` that lies beyond both its end and `position`.
 #[must_use]
 pub fn rewrite(tree: &Tree, records: &[Bytes], position: Option<&Position>) -> Rewrite {
@@ -106,8 +119,7 @@ pub fn rewrite(tree: &Tree, records: &[Bytes], position: Option<&Position>) -> R
         epoch: LeaderEpoch(epoch.max(last_epoch(tree)).0.saturating_add(EPOCH_MARGIN)),
     };
     let (parts, pointer) = snapshot_nodes(id, id.end_offset, records);
-    let missing = FOLDERS.iter().filter(|(path, _)| !tree.contains_key(*path));
-    let mut prepare: Vec<Change> = missing.map(|(path, data)| put(tree, path, Bytes::from(*data))).collect();
+    let mut prepare = missing_parents(tree);
     prepare.extend(parts.into_iter().map(|(path, data)| put(tree, &path, data)));
     let set = |path: &str, data: Bytes| Change::Set { path: path.to_owned(), data, version: None };
     let epoch = Bytes::from(id.epoch.to_string());

@@ -39,6 +39,9 @@ const KEPT: &str = "/vltava/snapshot";
 const PRODUCER_IDS_APART: i64 = 1 << 40;
 /// How many such ranges there are.
 const RANGES: i64 = i64::MAX / PRODUCER_IDS_APART;
+/// Leader epochs that are left to each takeover, and the highest epoch that a takeover raises them to.
+const LEADER_EPOCHS_APART: i32 = 10_000;
+const LEADER_EPOCH_FLOOR_MAX: i32 = 1 << 30;
 /// What ends a name that stands for all without settings of their own.
 const DEFAULT: &str = "<default>";
 
@@ -182,6 +185,12 @@ fn producer_ids(tree: &Tree) -> Result<ProducerIdsRecord, String> {
     Ok(ProducerIdsRecord { broker_id: -1, broker_epoch: -1, next_producer_id, ..Default::default() })
 }
 
+/// After an earlier import, logs have leader epochs that ZooKeeper never saw, and a replica cannot lead in a lower one.
+fn leader_epoch_floor(tree: &Tree) -> Result<i32, String> {
+    let epoch = json(tree, "/controller_epoch")?.as_i64().and_then(|epoch| i32::try_from(epoch).ok()).unwrap_or(0);
+    Ok(epoch.saturating_sub(1).saturating_mul(LEADER_EPOCHS_APART).clamp(0, LEADER_EPOCH_FLOOR_MAX))
+}
+
 /// The nodes right below a path, with the ends of their names.
 fn children<'a>(tree: &'a Tree, path: &str) -> impl Iterator<Item = (&'a str, &'a [u8])> + use<'a> {
     let lead = format!("{path}/");
@@ -211,6 +220,7 @@ fn topic(tree: &Tree, name: &str, records: &mut Vec<Record>) -> Result<(), Strin
     records.push(Record::Topic(TopicRecord { name: Text::from(name), topic_id, ..Default::default() }));
     let partitions =
         known["partitions"].as_object().ok_or_else(|| format!("{path} of ZooKeeper names no partitions"))?;
+    let floor = leader_epoch_floor(tree)?;
     for partition_id in 0..i32::try_from(partitions.len()).unwrap_or(i32::MAX) {
         let key = partition_id.to_string();
         let replicas = ids(&partitions.get(&key).cloned().unwrap_or_default());
@@ -231,7 +241,7 @@ fn topic(tree: &Tree, name: &str, records: &mut Vec<Record>) -> Result<(), Strin
             removing_replicas: ids(&known["removing_replicas"][&key]),
             // No broker runs: the first of those in sync that comes back leads.
             leader: -1,
-            leader_epoch: number("leader_epoch").unwrap_or(-1) + 1,
+            leader_epoch: number("leader_epoch").unwrap_or(-1).saturating_add(1).max(floor),
             partition_epoch: 0,
             ..Default::default()
         }));

@@ -315,4 +315,5 @@ fn brokers_of_one_path_are_a_cluster() {
     lines.sort_unstable();
     assert_eq!(lines, ["before", "moved", "moved", "moved", "moved", "without ZooKeeper", "without the controller"]);
     nodes.into_iter().for_each(Node::stop);
+    assert!(!folder.join("node0/.vltava_zookeeper_metadata").exists());
 }

@@ -8,7 +8,7 @@
 
 use crate::here::Here;
 use crate::membership::Membership;
-use crate::membership::home::Home;
+use crate::membership::home::{Home, local_copy};
 use crate::seam::{Level, Output};
 use log::Disk;
 use metadata::config::{METADATA_HOME, Resource, ResourceKind};
@@ -119,6 +119,9 @@ impl<D: Disk> Membership<D> {
         } else if controlling.image().features().next().is_some() && controlling.home.forget_former() {
             let text = "zookeeper.connect has no effect: the cluster's metadata is in the brokers' own quorum";
             here.log(Level::Warn, text.to_owned());
+            if let Err(error) = local_copy::remove(controlling.home.disk()) {
+                here.log(Level::Warn, format!("failed to remove the local copy of the metadata in ZooKeeper: {error}"));
+            }
             // It may have been away when the quorum began, and since then.
             self.ask_for_vote(here);
         }

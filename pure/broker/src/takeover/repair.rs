@@ -1,10 +1,10 @@
 //! Plans the repair of a ZooKeeper that has lost metadata: from a broker's local copy, or, if a release that kept no copy has left a
 //! gap in the log, from the znodes in Kafka's layout. Writes nothing.
 
-use super::image_of;
+use super::{LastUser, image_of, last_user};
 use crate::membership::home::local_copy;
 use bytes::Bytes;
-use keeper::repair::{LogState, Rewrite, contains, put, rewrite};
+use keeper::repair::{LogState, Rewrite, contains, has_kafka_broker, put, rewrite};
 use keeper::{LocalCopy, Tree};
 use metadata::config::ResourceKind;
 use metadata::{Image, ProducerIdsRecord, Record, wire_version, zookeeper};
@@ -51,6 +51,8 @@ pub struct Plan {
     pub removed_topics: Vec<String>,
     /// Why the result may lack committed changes.
     pub risks: Vec<String>,
+    /// Whether a broker has not reported its offset.
+    pub lacks_reports: bool,
     pub rewrite: Rewrite,
 }
 
@@ -64,8 +66,9 @@ pub fn plan(tree: &Tree, source: &Source) -> Result<Option<Plan>, String> {
     if let Some((node, end)) = newest.filter(|(_, end)| **end > local_offset.unwrap_or(log.end_offset)) {
         return Err(format!("broker {node} has newer metadata (offset {end}): run this command on that broker"));
     }
-    let (current, is_consistent) = replay(tree);
-    let (image, risks) = match copy {
+    let shows_kafka = is_kafkas(tree) && keeper::last_epoch(tree).0 > 0;
+    let (current, is_consistent) = if shows_kafka { (kafka_image(tree)?, true) } else { replay(tree) };
+    let (image, mut risks) = match copy {
         Some(copy) => {
             check_suspended(tree, &log)?;
             let image = image_of(copy.records.clone())?;
@@ -88,13 +91,32 @@ pub fn plan(tree: &Tree, source: &Source) -> Result<Option<Plan>, String> {
     rewrite.prepare.push(put(tree, "/cluster", Bytes::new()));
     rewrite.commit.push(put(tree, CLUSTER_ID, identity.into()));
     let (restored_topics, removed_topics) = (only_in(&image, &current), only_in(&current, &image));
-    Ok(Some(Plan { zookeeper_offset: log.end_offset, local_offset, restored_topics, removed_topics, risks, rewrite }))
+    if shows_kafka {
+        risks.push(
+            "ZooKeeper holds Kafka's metadata: if Kafka has run since Vltava did, its changes will be discarded"
+                .to_owned(),
+        );
+    }
+    if !removed_topics.is_empty() {
+        risks.push(format!("these topics will be removed: {}", removed_topics.join(", ")));
+    }
+    let lacks_reports = unreported(&image, &log, source.node).is_some();
+    Ok(Some(Plan {
+        zookeeper_offset: log.end_offset,
+        local_offset,
+        restored_topics,
+        removed_topics,
+        risks,
+        lacks_reports,
+        rewrite,
+    }))
 }
 
 /// Fails if ZooKeeper has lost metadata, so that neither Kafka nor an import may use it.
 pub fn refuse_incomplete<D: log::Disk>(tree: &Tree, disks: &[D]) -> Result<(), String> {
     let mut is_incomplete = !is_kafkas(tree) && LogState::of(tree).gap.is_some();
-    for disk in disks {
+    let has_kafka_run = last_user(disks)? == LastUser::Kafka;
+    for disk in disks.iter().filter(|_| !has_kafka_run) {
         let copy = local_copy::read(disk)?;
         is_incomplete |= copy.is_some_and(|copy| !contains(tree, &copy.position) && !has_kafka_run_since(tree, &copy));
     }
@@ -109,6 +131,19 @@ pub fn refuse_incomplete<D: log::Disk>(tree: &Tree, disks: &[D]) -> Result<(), S
 
 fn is_kafkas(tree: &Tree) -> bool {
     keeper::is_overtaken(tree) || !tree.contains_key(keeper::LOG)
+}
+
+/// The metadata in Kafka's layout, which is what counts where Kafka elected the last controller.
+fn kafka_image(tree: &Tree) -> Result<Image, String> {
+    if has_kafka_broker(tree) {
+        return Err("brokers of Apache Kafka are registered in this ZooKeeper; nothing was changed".to_owned());
+    }
+    // Suspended brokers are registered too.
+    let mut tree = tree.clone();
+    tree.retain(|path, _| !path.starts_with("/brokers/ids/") && !path.starts_with("/admin/"));
+    let mut image = Image::default();
+    image.apply_all(&zookeeper::read(&tree)?.records).map_err(|error| error.to_string())?;
+    Ok(image)
 }
 
 fn has_kafka_run_since(tree: &Tree, copy: &LocalCopy) -> bool {

@@ -96,8 +96,7 @@ fn restore(cluster: &mut Cluster) -> Outcome {
     cluster.run("rm -r backup && mkdir backup")?;
     restore_backup(cluster)?;
     (1..=3).try_for_each(|id| cluster.wait_unhealthy(id, "zookeeper_behind"))?;
-    cluster.refuse(&apply, "--force")?;
-    cluster.wait_output(&format!("{apply} --force"), "is repaired")
+    repair(cluster, &apply)
 }
 
 /// Only a broker with the newest copy accepts the command.

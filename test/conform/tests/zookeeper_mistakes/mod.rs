@@ -200,3 +200,68 @@ fn a_lone_broker_logs_why_consumer_groups_wait() {
     let zookeeper = ZooKeeper::start("lone");
     serve_until(&zookeeper.new_broker("one").0, "offsets.topic.replication.factor=3").stop();
 }
+
+#[test]
+#[ignore = "needs a ZooKeeper: `cargo xtask test` runs it"]
+fn a_second_import_starts_above_the_leader_epochs_in_the_logs() {
+    let mut zookeeper = ZooKeeper::start("epochs");
+    let (file, address) = zookeeper.node_of_kafka();
+    let binary = conform_suite::broker::binary();
+    let produce = format!("echo a | '{}' produce compact --key k -b {address}", binary.display());
+    expect(&["takeover", "--apply", &file], "To take it over");
+    // Each crash raises the leader epoch.
+    for _ in 0..3 {
+        let _node = serve_until(&file, "is ready");
+        zookeeper.shell(&produce);
+    }
+    zookeeper.change("/controller_epoch", Some("2"));
+    expect(&["takeover", "--apply", "--force", &file], "To take it over");
+    let _node = serve_until(&file, "is ready");
+    zookeeper.shell(&produce);
+}
+
+#[test]
+#[ignore = "needs a ZooKeeper: `cargo xtask test` runs it"]
+fn a_repair_does_not_discard_newer_metadata_of_kafka() {
+    let mut zookeeper = ZooKeeper::start("newer-kafka");
+    let (file, _) = zookeeper.node_of_kafka();
+    expect(&["takeover", "--apply", "--in-zookeeper", &file], "To take it over");
+    serve_until(&file, "is ready").stop();
+    say_until(&["takeover", "--back", "--apply", &file], "Kafka can go on");
+    // Kafka runs on a backup from before the takeover, and reaches the same controller epoch.
+    zookeeper.change("/vltava", None);
+    zookeeper.change("/brokers/topics/seas", Some(SEAS));
+    let repair = ["cluster", "repair-zookeeper", "--config", &file, "--apply"];
+    expect(&repair, "use `vltava takeover`");
+    expect(&["takeover", &file], "5 topics");
+
+    // The same, had the rollback command been skipped.
+    zookeeper.shell("mv data/.vltava_zookeeper_metadata.old data/.vltava_zookeeper_metadata");
+    assert!(!expect(&repair, "RISK  these topics will be removed: seas").contains("is repaired"));
+    zookeeper.change("/brokers/ids/1", Some("{}"));
+    expect(&repair, "brokers of Apache Kafka are registered");
+    zookeeper.change("/brokers/ids/1", None);
+    zookeeper.shell(r#"printf '{"version":0,"brokerEpoch":7}' > data/.kafka_cleanshutdown"#);
+    expect(&repair, "use `vltava takeover`");
+    expect(&["takeover", "--apply", "--in-zookeeper", &file], "5 topics");
+    serve_until(&file, "is ready").stop();
+}
+
+#[test]
+#[ignore = "needs a ZooKeeper: `cargo xtask test` runs it"]
+fn an_empty_zookeeper_is_not_repaired_from_a_stale_broker() {
+    let mut zookeeper = ZooKeeper::start("wiped");
+    let ((file, address), (stale, _)) = (zookeeper.new_broker("one"), zookeeper.new_broker("two"));
+    zookeeper.shell("sed -i s/node.id=1/node.id=2/ two.properties");
+    let _node = serve_until(&file, "is ready");
+    serve_until(&stale, "is ready").stop();
+    say_until(&["topic", "create", "newer", "-b", &address], "created");
+    zookeeper.stop();
+    zookeeper.shell("rm -r zookeeper/*");
+    (zookeeper.process, zookeeper.says) = ZooKeeper::serve(&zookeeper.folder, zookeeper.port);
+    let repair = |file| ["cluster", "repair-zookeeper", "--apply", "--force", "--config", file];
+    expect(&repair(&stale), "broker 1 has newer metadata");
+    expect(&repair(&file), "is repaired");
+    say_until(&["topic", "create", "after", "-b", &address], "created");
+    expect(&["topic", "list", "-b", &address], "newer");
+}

@@ -48,7 +48,8 @@ impl Cluster {
         };
         let plans: Vec<_> = (0..self.count()).map(plan_on).collect();
         let plan = plans.iter().flatten().flatten().next().unwrap_or_else(|| panic!("no broker can repair: {plans:?}"));
-        assert!(plan.risks.is_empty(), "{:?}", plan.risks);
+        // Clients may have deleted topics since the backup.
+        assert_eq!(plan.risks.len(), usize::from(!plan.removed_topics.is_empty()), "{:?}", plan.risks);
         world.rewrite_zookeeper(&plan.rewrite);
     }
 }

@@ -12,6 +12,7 @@ use quorum::Entry;
 use types::{Instant, Offset};
 
 pub(crate) const FILE: &str = ".vltava_zookeeper_metadata";
+const OUTDATED: &str = ".vltava_zookeeper_metadata.old";
 const FILE_BYTES_MAX: usize = 1 << 31;
 /// The file is rewritten once the appended records exceed its snapshot by this much.
 const SLACK_BYTES: u64 = 1 << 20;
@@ -24,6 +25,19 @@ pub(crate) fn read<D: Disk>(disk: &D) -> Result<Option<LocalCopy>, String> {
     }
     let bytes = disk.read_small(FILE, FILE_BYTES_MAX).map_err(|error| error.to_string())?;
     decode(bytes, &disk.describe(FILE)).map(Some)
+}
+
+/// Once Kafka runs the cluster, the copy must not be used for a repair.
+pub(crate) fn set_aside<D: Disk>(disk: &D) -> Result<(), String> {
+    if !disk.exists(FILE) {
+        return Ok(());
+    }
+    disk.rename(FILE, OUTDATED).and_then(|()| disk.sync_folder("")).map_err(|error| error.to_string())
+}
+
+/// The metadata has left ZooKeeper for good.
+pub(crate) fn remove<D: Disk>(disk: &D) -> Result<(), DiskError> {
+    [FILE, OUTDATED].into_iter().try_for_each(|name| disk.remove(name))
 }
 
 /// Decodes the contents of the file at `path`.

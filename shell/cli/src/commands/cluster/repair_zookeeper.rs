@@ -40,7 +40,8 @@ impl RepairZookeeper {
     pub fn run(&self, as_json: bool) -> Result<(), Problem> {
         let (data_dir, config, set) = (self.data_dir.clone(), self.config.clone(), self.set.clone());
         let config = read_config(&Options { data_dir, config, set, ..Options::default() })?;
-        let Some(plan) = repair::plan(&config).map_err(Problem::failed)? else {
+        let plan = if self.apply { repair::plan_with_reports(&config) } else { repair::plan(&config) };
+        let Some(plan) = plan.map_err(Problem::failed)? else {
             return write_out(match as_json {
                 true => format!("{}\n", json!({ "needed": false, "applied": false })),
                 false => "nothing to repair: ZooKeeper has all metadata that this broker has applied\n".to_owned(),
@@ -74,7 +75,7 @@ fn to_text(plan: &Plan, is_applied: bool) -> String {
     lines.extend(plan.risks.iter().map(|risk| format!("RISK  {risk}")));
     let result = match is_applied {
         true => "ZooKeeper is repaired; running brokers resume by themselves",
-        false => "nothing was changed; --apply writes this to ZooKeeper",
+        false => "the metadata is unchanged; --apply writes this to ZooKeeper",
     };
     format!("{}\n\n{result}\n", lines.join("\n"))
 }
