@@ -103,6 +103,7 @@ impl Connection {
             let options = read_properties(file).map_err(|error| Problem::usage(error.to_string()))?;
             self.options.splice(..0, options);
         }
+        vltava_client::sources::resolve_all(&mut self.options).map_err(Problem::usage)?;
         let servers = self.options.extract_if(.., |(name, _)| name == "bootstrap.servers").last();
         if self.bootstrap.is_empty() {
             self.bootstrap = servers.map_or("127.0.0.1:9092".to_owned(), |(_, servers)| servers);

@@ -85,3 +85,10 @@ pub mod stores {
     pub use crate::security::tls::explain;
     pub use crate::security::trust::{Stamp, Trust, suites};
 }
+
+/// Configuration sources shared with Vltava's broker and CLI. Not part of this crate's stable API.
+#[doc(hidden)]
+pub mod sources {
+    pub use crate::options::properties::read as read_properties_text;
+    pub use crate::options::providers::{Providers, environment, resolve_all};
+}

@@ -4,6 +4,7 @@
 mod allocations;
 mod damage;
 mod local_copy;
+mod placeholders;
 
 use bytes::Bytes;
 use std::fmt;
@@ -33,6 +34,7 @@ impl Tally {
     pub fn run(&mut self, case: u64) {
         if case.is_multiple_of(16) {
             local_copy::run(case);
+            placeholders::run(&mut Rng::new(case));
         }
         let mut rng = Rng::new(case);
         let subject = Subject::choose(&mut rng);

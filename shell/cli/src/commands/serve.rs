@@ -69,9 +69,7 @@ impl Serve {
 
 /// The node's configuration from these options and the environment.
 pub fn read_config(options: &Options) -> Result<Config, Problem> {
-    let environment: Vec<(String, String)> = std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect();
+    let environment = vltava_client::sources::environment();
     Config::read(options, &environment).map_err(|problems| Problem::failed(problems.join("\nvltava: ")))
 }
 

@@ -1,7 +1,8 @@
 //! The options of clients under Kafka's names: from a map, a `.properties` file or typed structs, checked before anything
 //! is started. Must never know a socket; what an option means is its row's in the table.
 
-mod properties;
+pub(crate) mod properties;
+pub(crate) mod providers;
 mod table;
 mod value;
 
@@ -157,7 +158,7 @@ impl<O: Kind> Config<O> {
 /// [`Error::BadOption`] where it cannot be read.
 pub fn read_properties(path: impl AsRef<Path>) -> Result<Vec<(String, String)>, Error> {
     let path = path.as_ref();
-    let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
+    let text = properties::read(path);
     text.and_then(|text| properties::parse(&text)).map_err(|why| Error::BadOption(format!("{}: {why}", path.display())))
 }
 
@@ -325,8 +326,11 @@ impl Settings {
         options: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Settings, Error> {
         let mut settings = Settings::new();
+        let owned = |(name, value): (K, V)| (name.as_ref().trim().to_owned(), value.as_ref().to_owned());
+        let mut options = options.into_iter().map(owned).collect();
+        providers::resolve_all(&mut options).map_err(Error::BadOption)?;
         for (name, value) in options {
-            settings.set(clients, name.as_ref().trim(), value.as_ref().trim()).map_err(Error::BadOption)?;
+            settings.set(clients, &name, value.trim()).map_err(Error::BadOption)?;
         }
         Ok(settings)
     }
@@ -336,7 +340,10 @@ impl Settings {
             return Err(unknown(clients, name));
         };
         self.given.insert(row.name);
-        row.set(self, value).map_err(|problem| format!("{name}={value}: {problem}"))
+        let is_secret = ["password", "secret", "jaas.config", ".key"].iter().any(|end| name.ends_with(end));
+        row.set(self, value).map_err(|problem| {
+            if is_secret { format!("{name}: {problem}") } else { format!("{name}={value}: {problem}") }
+        })
     }
 }
 

@@ -215,7 +215,6 @@ pub const REFUSED: &[(&str, u8, &str)] = &[
     ("interceptor.classes", ALL, "Java classes cannot be loaded: wrap `send` and `poll` in your own code"),
     ("metric.reporters", ALL, "Java classes cannot be loaded: read `metrics()` of the client"),
     ("metrics.", ALL, "metrics are counts and are not sampled: leave this option out and read `metrics()`"),
-    ("config.providers", ALL, "Java classes cannot be loaded: fill values in before the options are read"),
     ("bootstrap.controllers", ADMIN, "brokers answer every request or pass it on: give bootstrap.servers"),
     ("metadata.recovery.rebootstrap.trigger.ms", ALL,
         "bootstrap.servers are tried as soon as no known broker answers: leave this option out"),

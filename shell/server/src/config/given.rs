@@ -6,6 +6,7 @@ use super::properties;
 use super::security::{self, OfListeners};
 use super::zookeeper::{self, ZooKeeper};
 use broker::config::{ResourceKind, find, foreign, nearest};
+use vltava_client::sources::{Providers, read_properties_text};
 
 const PREFIX: &str = "VLTAVA_";
 /// Settings of our own carry this before a name that Kafka does not know.
@@ -28,6 +29,7 @@ pub struct Gathered {
     /// Weakest first.
     pub settings: Vec<Given>,
     pub of_listeners: OfListeners,
+    pub providers: Providers,
     pub foreign: Vec<Foreign>,
     /// Where the metadata is, or was until now.
     pub zookeeper: Option<ZooKeeper>,
@@ -40,9 +42,23 @@ pub fn gather(options: &Options, environment: &[(String, String)]) -> Result<Gat
         problems.push(problem);
         Vec::new()
     });
-    let mut elsewhere = from_environment(environment);
+    // A variable that a placeholder refers to is a value, not a setting.
+    let values =
+        || given.iter().map(|given| &given.value).chain(&options.set).chain(environment.iter().map(|(_, value)| value));
+    let mut variables = environment.to_vec();
+    variables.retain(|(variable, _)| !values().any(|value| value.contains(&format!(":{variable}}}"))));
+    let mut elsewhere = from_environment(&variables);
     elsewhere.extend(from_flags(options));
     elsewhere.extend(from_sets(options, &mut problems));
+    let all = given.iter().chain(&elsewhere).map(|given| (given.name.as_str(), given.value.as_str()));
+    let providers = Providers::new(all, environment.iter().cloned());
+    for settings in [&mut given, &mut elsewhere] {
+        settings.retain(|given| given.name == "config.providers" || !Providers::owns(&given.name));
+        settings.retain_mut(|given| {
+            let resolved = providers.resolve(&given.value).map(|value| given.value = value);
+            resolved.map_err(|why| problems.push(format!("{}: {}: {why}", given.place, given.name))).is_ok()
+        });
+    }
     let zookeeper = zookeeper::take(&mut given, &mut elsewhere).unwrap_or_else(|problem| {
         problems.push(problem);
         None
@@ -62,7 +78,11 @@ pub fn gather(options: &Options, environment: &[(String, String)]) -> Result<Gat
     });
     given.extend(elsewhere);
     problems.extend(given.iter().filter_map(refusal));
-    if problems.is_empty() { Ok(Gathered { settings: given, of_listeners, foreign, zookeeper }) } else { Err(problems) }
+    if problems.is_empty() {
+        Ok(Gathered { settings: given, of_listeners, providers, foreign, zookeeper })
+    } else {
+        Err(problems)
+    }
 }
 
 /// Why a setting of a file is passed over. One that looks like a known one is a mistake all the same.
@@ -90,7 +110,7 @@ fn refusal(given: &Given) -> Option<String> {
 fn from_file(options: &Options) -> Result<Vec<Given>, String> {
     let Some(path) = &options.config else { return Ok(Vec::new()) };
     let shown = path.display();
-    let text = std::fs::read_to_string(path).map_err(|error| format!("cannot read --config {shown}: {error}"))?;
+    let text = read_properties_text(path).map_err(|error| format!("cannot read --config {shown}: {error}"))?;
     let properties = properties::parse(&text).map_err(|problem| format!("{shown}, {problem}"))?;
     let given = properties.into_iter().map(|property| Given {
         name: property.name,
@@ -102,7 +122,8 @@ fn from_file(options: &Options) -> Result<Vec<Given>, String> {
 
 /// `VLTAVA_LOG_RETENTION_MS` is `log.retention.ms`.
 fn from_environment(environment: &[(String, String)]) -> Vec<Given> {
-    let own = environment.iter().filter(|(variable, _)| variable.starts_with(PREFIX) && !is_foreign(variable));
+    let own =
+        environment.iter().filter(|(variable, value)| variable.starts_with(PREFIX) && !is_foreign(variable, value));
     let given = own.map(|(variable, value)| {
         let plain = variable[PREFIX.len()..].to_ascii_lowercase().replace('_', ".");
         let ours = format!("{OWN}{plain}");
@@ -117,10 +138,12 @@ fn from_environment(environment: &[(String, String)]) -> Vec<Given> {
 }
 
 /// Variables with our prefix that are not settings: the log level, where clients connect, and what Kubernetes tells
-/// every container of a pod about a service that is called `vltava`.
-fn is_foreign(variable: &str) -> bool {
+/// every container of a pod about services called `vltava` or `vltava-SOMETHING`.
+fn is_foreign(variable: &str, value: &str) -> bool {
     let name = &variable[PREFIX.len()..];
-    name == "LOG" || name == "BOOTSTRAP" || name == "PORT" || name.starts_with("PORT_") || name.starts_with("SERVICE_")
+    let is_link = ["_SERVICE_HOST", "_SERVICE_PORT", "_PORT_"].iter().any(|part| variable.contains(part))
+        || variable.ends_with("_PORT") && value.contains("://");
+    is_link || ["LOG", "BOOTSTRAP", "PORT"].contains(&name) || name.starts_with("SERVICE_")
 }
 
 fn from_flags(options: &Options) -> Vec<Given> {

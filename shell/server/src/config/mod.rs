@@ -126,7 +126,7 @@ pub struct Http {
 impl Config {
     /// Reads everything that was given; the error lists every problem, each with its place.
     pub fn read(options: &Options, environment: &[(String, String)]) -> Result<Config, Vec<String>> {
-        let given::Gathered { settings: given, of_listeners, foreign, zookeeper } =
+        let given::Gathered { settings: given, of_listeners, foreign, zookeeper, .. } =
             given::gather(options, environment)?;
         let settings = Settings::read(given.iter().map(|given| (given.name.as_str(), given.value.as_str())))?;
         let problems = listeners::problems(&settings);

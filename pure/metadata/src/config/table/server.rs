@@ -31,7 +31,7 @@ pub const TABLE: &[Definition] = &[
         .between(-131_072, 22)
         .cluster_wide()
         .doc("The level used when the broker compresses with zstd."),
-    list("config.providers", "").cluster_wide().inactive(JVM),
+    list("config.providers", "").cluster_wide().doc("Names of the env, file and directory providers that resolve placeholders. Only those declared at startup are used."),
     long("connections.max.idle.ms", "600000").doc("A connection without a request for this long is closed."),
     class("create.topic.policy.class.name", NULL).inactive(JVM),
     int("default.replication.factor", "1").doc("Replicas of a new topic whose creator did not say."),
