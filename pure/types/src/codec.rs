@@ -59,6 +59,8 @@ type Result<T> = std::result::Result<T, DecodeError>;
 pub struct Reader {
     buffer: Bytes,
     at: usize,
+    /// Bytes that decoded arrays and unknown tagged fields may still occupy.
+    budget: usize,
 }
 
 macro_rules! fixed {
@@ -79,7 +81,19 @@ macro_rules! fixed {
 impl Reader {
     #[must_use]
     pub fn new(buffer: Bytes) -> Reader {
-        Reader { buffer, at: 0 }
+        Reader { buffer, at: 0, budget: usize::MAX }
+    }
+
+    /// Limits the memory of what is decoded from here on: an element of one byte on the wire may take a hundred in memory.
+    #[must_use]
+    pub fn with_budget(self, budget: usize) -> Reader {
+        Reader { budget, ..self }
+    }
+
+    fn charge(&mut self, count: usize, element_bytes: usize) -> Result<()> {
+        let too_many = DecodeError::BadLength { at: self.at, length: i64::try_from(count).unwrap_or(i64::MAX) };
+        self.budget = self.budget.checked_sub(count.saturating_mul(element_bytes)).ok_or(too_many)?;
+        Ok(())
     }
 
     #[must_use]
@@ -234,6 +248,7 @@ impl Reader {
     }
 
     fn items<T>(&mut self, count: usize, mut item: impl FnMut(&mut Reader) -> Result<T>) -> Result<Vec<T>> {
+        self.charge(count, size_of::<T>())?;
         let mut items = Vec::with_capacity(self.reserve(count, size_of::<T>()));
         for read in 0..count {
             if read == items.capacity() {

@@ -25,6 +25,10 @@ pub const TOPICS_PER_REQUEST_MAX: usize = 10_000;
 pub const ACLS_PER_REQUEST_MAX: usize = 10_000;
 /// Most answers about who may do what that a shard remembers.
 pub const VERDICTS_MAX: usize = 100_000;
+/// Most bytes of names in each of a shard's caches of authorization results and quotas.
+pub const CACHED_NAME_BYTES_MAX: usize = 8 << 20;
+/// Most bytes that the arrays and tagged fields of one request may decode to. Records and strings stay in the frame.
+pub const DECODED_REQUEST_BYTES_MAX: usize = 32 << 20;
 /// Longest group id, member id, client id or protocol name that a group keeps: records carry them as short texts, and
 /// a member id is longer than the client id in it.
 pub const GROUP_TEXT_BYTES_MAX: usize = 16_384;

@@ -243,7 +243,10 @@ impl Taker for Served<'_> {
     }
 
     fn checked_length(&self, announced: i32) -> Result<usize, End> {
-        let max = self.host.request_bytes_max;
+        let (max, setting) = match self.host.unauthenticated_bytes_max(self.connection.id) {
+            Some(max) if max < self.host.request_bytes_max => (max, "sasl.server.max.receive.size"),
+            Some(_) | None => (self.host.request_bytes_max, "socket.request.max.bytes"),
+        };
         match usize::try_from(announced) {
             Ok(length) if length <= max => Ok(length),
             // What a handshake of TLS begins with.
@@ -252,7 +255,7 @@ impl Taker for Served<'_> {
                     .to_owned(),
             ))),
             Ok(length) => Err(End(Some(format!(
-                "a request of {length} bytes is larger than socket.request.max.bytes ({max}); \
+                "a request of {length} bytes is larger than {setting} ({max}); \
                  a client that speaks HTTP to this port looks like that, too"
             )))),
             Err(_) => Err(End(Some(format!("a request cannot have a length of {announced}")))),

@@ -185,6 +185,10 @@ impl Host {
         }
     }
 
+    pub fn unauthenticated_bytes_max(&self, connection: ConnId) -> Option<usize> {
+        self.shard.borrow().unauthenticated_bytes_max(connection)
+    }
+
     pub fn received(&self, connection: ConnId, frame: Bytes) {
         self.input(Input::Received { connection, frame });
     }

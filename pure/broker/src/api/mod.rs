@@ -235,7 +235,7 @@ fn is_served_early(key: i16, is_node: bool) -> bool {
 /// Reads a request's header; the reader is left at its body.
 fn open(slot: SlotId, frame: Bytes) -> Result<(Request, Reader), Refused> {
     let bytes = frame.len();
-    let mut reader = Reader::new(frame);
+    let mut reader = Reader::new(frame).with_budget(types::limits::DECODED_REQUEST_BYTES_MAX);
     let malformed = |error: DecodeError| Refused::Close(format!("a malformed request header: {error}"));
     let mut start = reader.clone();
     let (code, version) = (start.i16().map_err(malformed)?, start.i16().map_err(malformed)?);

@@ -73,6 +73,12 @@ impl Logins {
         self.visitors.get_mut(&connection)
     }
 
+    /// The limit of a frame on a SASL connection that has not authenticated yet.
+    pub fn frame_bytes_max(&self, connection: ConnId) -> Option<usize> {
+        let visitor = self.visitors.get(&connection)?;
+        (visitor.known.is_none() && !visitor.gate.is_for_controllers).then_some(visitor.gate.message_bytes_max)
+    }
+
     /// Whether only the metadata log may be fetched here.
     pub fn is_at_controllers(&self, connection: ConnId) -> bool {
         let stage = |visitor: &Visitor| matches!(visitor.stage, Stage::AtControllers);

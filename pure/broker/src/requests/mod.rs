@@ -4,6 +4,7 @@
 //! Knows nothing of what a request means. What is next for a call or a question is a closure over `S`, who carries it
 //! on: the shard.
 
+mod cache;
 pub(crate) mod calls;
 pub(crate) mod connections;
 pub(crate) mod fetch_session;

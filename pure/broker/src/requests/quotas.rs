@@ -7,6 +7,7 @@
 //! Must never know a message, nor what it means to wait.
 
 use crate::requests::Request;
+use crate::requests::cache::Cache;
 use crate::requests::rights::Asker;
 use crate::seam::node::Live;
 use metadata::quotas::{Counters, Limit, Quotas as Limits, Share};
@@ -15,7 +16,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-use types::{HashMap, Instant, Text, limits};
+use types::{Instant, Text};
 
 /// So many clients are counted at once. Whoever finds no room is not limited: that is better than to wait for others.
 const CLIENTS_MAX: usize = 16_384;
@@ -72,7 +73,7 @@ pub(crate) struct Quotas {
     short_us: u64,
     /// The limits that `known` follows from.
     limits: Limits,
-    known: HashMap<(Arc<Asker>, Text), Accounts>,
+    known: Cache<(Arc<Asker>, Text), Accounts>,
     /// The request that the time of this input counts for.
     pub timed: Option<Request>,
 }
@@ -84,7 +85,7 @@ impl Quotas {
             mutations: Windows::of(settings, "controller.quota"),
             short_us: settings.unsigned("quota.window.size.seconds").saturating_mul(1_000_000),
             limits: Limits::default(),
-            known: HashMap::default(),
+            known: Cache::default(),
             timed: None,
         }
     }
@@ -190,10 +191,7 @@ impl Quotas {
             let rate = if limit == Limit::Time { value * 10_000.0 } else { value };
             Some(Account { rate, key: key(limit, by_user.then_some(user), by_client.then_some(&who.id)) })
         });
-        if self.known.len() >= limits::VERDICTS_MAX {
-            self.known.clear();
-        }
-        self.known.insert((asked.0, asked.1.detached()), accounts);
+        self.known.insert((asked.0, asked.1.detached()), accounts, who.asker.principal.len() + who.id.len());
         accounts[limit as usize]
     }
 

@@ -2,6 +2,7 @@
 //! request costs a look at a table for each thing that it names.
 
 use crate::here::Here;
+use crate::requests::cache::Cache;
 use crate::seam::audit::{Audited, Wanted};
 use crate::seam::{About, Level, Output};
 use bytes::Bytes;
@@ -11,8 +12,8 @@ use metadata::acl::{Authorizer, Operation, Question, ResourceType};
 use std::cell::RefCell;
 use std::net::IpAddr;
 use std::sync::Arc;
+use types::Text;
 use types::codec::{Reader, Writer};
-use types::{HashMap, Text, limits};
 
 /// Refusals that are told of one by one; of more at once only their number is.
 const TOLD_AT_ONCE: usize = 20;
@@ -73,6 +74,9 @@ pub(crate) struct Act {
     pub name: Option<Text>,
 }
 
+/// The last field says whether the check was quiet: the result of a listing must not hide a later denial from the log.
+type Check = (Arc<Asker>, Act, bool);
+
 #[derive(Default)]
 pub(crate) struct Rights {
     /// None where everybody may do everything.
@@ -80,7 +84,7 @@ pub(crate) struct Rights {
     /// Which events an operator wants to read of.
     pub wanted: Option<Wanted>,
     events: RefCell<Vec<Audited>>,
-    known: RefCell<HashMap<(Arc<Asker>, Act), bool>>,
+    known: RefCell<Cache<Check, bool>>,
     refused: RefCell<Vec<String>>,
     untold: RefCell<usize>,
 }
@@ -120,11 +124,11 @@ impl Rights {
         if !self.asks() {
             return (true, false);
         }
-        let asked = (asker.clone(), act);
+        let asked = (asker.clone(), act, quietly);
         if let Some(known) = self.known.borrow().get(&asked) {
-            return (*known, false);
+            return (known, false);
         }
-        let (asker, act) = asked;
+        let (asker, act, _) = asked;
         let question = |name| Question {
             principal: &asker.principal,
             host: &asker.host,
@@ -140,13 +144,10 @@ impl Rights {
         if !allowed && !quietly {
             self.note(&asker, &act);
         }
-        let mut known = self.known.borrow_mut();
-        if known.len() >= limits::VERDICTS_MAX {
-            known.clear();
-        }
+        let name_bytes = asker.principal.len() + act.name.as_ref().map_or(0, |name| name.len());
         // A name that is a part of a request would keep all of it.
         let act = Act { name: act.name.as_ref().map(Text::detached), ..act };
-        known.insert((asker, act), allowed);
+        self.known.borrow_mut().insert((asker, act, quietly), allowed, name_bytes);
         (allowed, true)
     }
 

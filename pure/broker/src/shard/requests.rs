@@ -50,6 +50,12 @@ pub(crate) struct Api<D: Disk> {
 }
 
 impl<D: Disk> Shard<D> {
+    /// `sasl.server.max.receive.size`, while the connection has yet to authenticate. Check it before reading a frame.
+    #[must_use]
+    pub fn unauthenticated_bytes_max(&self, connection: ConnId) -> Option<usize> {
+        self.logins.frame_bytes_max(connection)
+    }
+
     /// A request has come in.
     pub(crate) fn received(&mut self, connection: ConnId, frame: Bytes) {
         if self.logins.hears_bare(connection) {

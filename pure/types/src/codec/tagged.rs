@@ -126,6 +126,8 @@ impl Tags {
 
     /// The value of the tag that was returned last.
     pub fn take(&self, reader: &mut Reader) -> Result<Bytes> {
+        // A vector of one field has room for four.
+        reader.charge(1, size_of::<Unknown>() + 4 * size_of::<(u32, Bytes)>())?;
         reader.take(self.end - reader.position())
     }
 }
