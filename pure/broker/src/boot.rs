@@ -587,3 +587,11 @@ pub fn between_brokers(settings: &Settings, names: &[Text]) -> Option<usize> {
     let place = |wanted: &Text| names.iter().position(|name| name == wanted);
     wanted.into_iter().flatten().find_map(place).or((!names.is_empty()).then_some(0))
 }
+
+/// The settings under the dynamic configs in this node's metadata log, for the listeners that start before it is replayed. A log
+/// that cannot be read is left to `boot`, which recovers or reports it.
+#[must_use]
+pub fn stored_settings<D: Disk>(disks: &[D], given: &Settings) -> Option<Settings> {
+    let home = disks.iter().find(|disk| has_metadata_log(*disk))?;
+    Some(given.with_dynamic(&takeover::image_of(quorum::read_at_rest(home).ok()?).ok()?))
+}

@@ -25,7 +25,7 @@ pub mod takeover;
 pub use wire::ApiKey;
 pub use {keeper, log, login, quorum, types};
 
-pub use boot::{BootError, Booted, Start, between_brokers, boot, controller_listener, is_new};
+pub use boot::{BootError, Booted, Start, between_brokers, boot, controller_listener, is_new, stored_settings};
 pub use metadata::acl;
 pub use metadata::config;
 pub use metadata::config::Settings;
@@ -42,7 +42,7 @@ pub use seam::observe::{
     PHASES, PartitionFigures, Times, TrafficFigures, TransactionFigures, bucket_bound_us,
 };
 pub use seam::question::Address;
-pub use seam::security::{Badge, Entrance, Gate, Security, Side};
+pub use seam::security::{Badge, Entrance, Gate, ListenerPolicy, ListenerValidator, Security, Side};
 pub use seam::swap::Swap;
 pub use seam::work::{CallId, CheckpointRow, ControllerWork, Outcome, PartitionOp, ReplicaSize, Work};
 pub use seam::{About, ConnId, Frame, Input, Level, LinkId, Message, Office, Outbox, Output, Part, Ticket};

@@ -6,7 +6,7 @@
 //! To gate a new feature, raise `LATEST` once per release, declare a `Capability` and call `image.require(CAPABILITY)?` before
 //! the first write. Metadata needs only an arm in `required_by`, which every decision of the controller passes through.
 
-use crate::config::{METADATA_HOME, Resource, Settings};
+use crate::config::{LISTENER_PREFIX, METADATA_HOME, Resource, Settings};
 use crate::controller::{Command, SUPPORTED_FEATURES};
 use crate::names::TRANSACTION_STATE;
 use crate::refused::refuse;
@@ -43,6 +43,8 @@ pub const ACLS: Capability = Capability { name: "ACLs", level: SECOND_RELEASE };
 pub const SCRAM_USERS: Capability = Capability { name: "SCRAM users", level: SECOND_RELEASE };
 pub const DELEGATION_TOKENS: Capability = Capability { name: "delegation tokens", level: SECOND_RELEASE };
 pub const QUOTAS: Capability = Capability { name: "client quotas", level: SECOND_RELEASE };
+/// Older releases would ignore them and go on with the static key and trust stores.
+const LISTENER_CONFIGS: Capability = Capability { name: "dynamic listener configs", level: 3 };
 const KAFKA_RECORDS: Capability = Capability { name: "this metadata record", level: SECOND_RELEASE };
 
 /// Dynamic configs added after the first release. An older controller rejects every change to a resource that has one.
@@ -200,6 +202,9 @@ fn required_by(record: &Record) -> Option<Capability> {
             Some(KAFKA_RECORDS)
         }
         Record::Topic(topic) => required_by_topic(&topic.name),
+        Record::Config(config) if config.value.is_some() && config.name.starts_with(LISTENER_PREFIX) => {
+            Some(LISTENER_CONFIGS)
+        }
         Record::Config(config) => CONFIGS.iter().copied().find(|new| config.value.is_some() && config.name == new.name),
         Record::FeatureLevel(feature) if feature.name == TRANSACTION_VERSION && feature.feature_level > 0 => {
             Some(TRANSACTIONS)

@@ -3,7 +3,7 @@
 use crate::audit::Audit;
 use crate::buffers::Memory;
 use crate::clock::Clock;
-use crate::config::{Config, Listener, ZooKeeper};
+use crate::config::{Config, Doors, Listener, ZooKeeper};
 use crate::disk::{LocalDisk, Unclaimed};
 use crate::http;
 use crate::join;
@@ -84,6 +84,7 @@ impl Server {
         let data_dirs = data_dirs.collect();
         let present: Vec<LocalDisk> = disks.iter().flatten().cloned().collect();
         crate::inspect::reimport::refuse_stale(&config, &present)?;
+        apply_stored_security(&config, &present)?;
         let has_metadata = broker::has_metadata(&present);
         let zookeeper = config.zookeeper.as_ref().filter(|_| !has_metadata);
         let zookeeper_id = zookeeper.map(keeper::prepare).transpose()?;
@@ -117,7 +118,11 @@ impl Server {
             metadata_apart: config.metadata_apart,
             is_controller_alone: config.is_controller_alone,
             in_zookeeper: config.zookeeper.is_some().then_some(broker::keeper::NODE_BYTES_MAX),
-            security: broker::Security { secret: secret()?, ..config.security.clone() },
+            security: broker::Security {
+                secret: secret()?,
+                validator: Some(config.doors.clone()),
+                ..config.doors.current().outward.security.clone()
+            },
         })
         .map_err(|error| error.to_string())?;
         let doors = config.listeners.iter().zip(&addresses).filter_map(|(listener, at)| open_door(listener, *at));
@@ -146,15 +151,20 @@ impl Server {
             idle_max: config.idle_max,
             connections: Connections::new(config.limits),
             shards: mailboxes.clone(),
-            link_tls: config.link_tls.clone(),
             doors: config.doors.clone(),
             audit,
         };
         let mut front = Some(Front { listeners, signals: config.signals });
         let (tell, news) = threads::channel();
-        let clients = config.link_tls.into_values().collect();
-        let beside =
-            Beside { watch, http, keeping, shards: mailboxes.clone(), memory: around.memory.clone(), secured, clients };
+        let beside = Beside {
+            watch,
+            http,
+            keeping,
+            shards: mailboxes.clone(),
+            memory: around.memory.clone(),
+            secured,
+            doors: config.doors,
+        };
         let named = thread::Builder::new().name("watch".to_owned());
         let watch = named.spawn(move || beside.run()).map_err(|error| format!("cannot start a thread: {error}"))?;
         for (index, (shard, mail)) in booted.shards.into_iter().zip(mails).enumerate() {
@@ -252,6 +262,19 @@ impl Server {
     }
 }
 
+/// The first connections, also those to other nodes, already need the dynamic key and trust stores.
+fn apply_stored_security(config: &Config, disks: &[LocalDisk]) -> Result<(), String> {
+    if config.listeners.iter().any(|listener| listener.door.policy.is_some())
+        && let Some(settings) = broker::stored_settings(disks, &config.settings)
+    {
+        config.doors.submit(settings);
+    }
+    config
+        .doors
+        .apply()
+        .map_err(|why| format!("cannot apply this broker's dynamic security settings (set with kafka-configs): {why}"))
+}
+
 fn died(shard: ShardId) -> String {
     format!("shard {shard} could not go on; the lines above say why. The next start checks the data as after a crash")
 }
@@ -291,7 +314,7 @@ struct Beside {
     shards: Vec<Mailbox>,
     memory: Arc<Memory>,
     secured: tls::Listeners,
-    clients: Vec<Arc<tls::Client>>,
+    doors: Arc<Doors>,
 }
 
 impl Beside {
@@ -303,7 +326,8 @@ impl Beside {
                 let watch = Arc::new(self.watch);
                 let keeping = self.keeping.map(|keeper| tokio::task::spawn_local(keeper.run(first.clone())));
                 tls::tell(self.secured.clone());
-                tokio::task::spawn_local(tls::keep(self.secured, self.clients));
+                let clients = move || self.doors.current().outward.link_tls.values().cloned().collect();
+                tokio::task::spawn_local(tls::keep(self.secured, clients));
                 if let Some(open) = self.http {
                     tokio::task::spawn_local(http::serve(open, self.shards, self.memory, watch.clone()));
                 }

@@ -18,9 +18,7 @@ use crate::reading::End;
 use crate::tls::{self, Greeted, Handshakes};
 use broker::types::limits::LINK_RESPONSE_EXTRA_BYTES;
 use broker::types::{HashMap, ShardId};
-use broker::{
-    About, ConnId, Entrance, Input, JobDone, Level, Message, Observation, Outbox, Output, Shard, Side, Ticket,
-};
+use broker::{About, ConnId, Entrance, Input, JobDone, Level, Message, Observation, Outbox, Output, Shard, Ticket};
 use bytes::Bytes;
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
@@ -78,8 +76,6 @@ pub struct Surroundings {
     pub shards: Vec<Mailbox>,
     /// For the first shard, where a ZooKeeper has the cluster's metadata, or may have had it.
     pub keeper: Option<Keeping>,
-    /// How other nodes are spoken to where that is over TLS.
-    pub link_tls: BTreeMap<Side, Arc<tls::Client>>,
     pub audit: Audit,
     pub doors: Arc<config::Doors>,
 }
@@ -214,7 +210,7 @@ impl Host {
             Output::Resume { connection } => self.with(connection, |connection| connection.set_paused(false)),
             Output::Dial { link, host, port, side } => {
                 if let Some(home) = self.itself.upgrade() {
-                    let tls = self.around.link_tls.get(&side).cloned();
+                    let tls = self.around.doors.link_tls(side);
                     self.links.dial(link, To { host, port, tls }, home);
                 }
             }
@@ -255,13 +251,16 @@ impl Host {
             }
             Output::Configured { settings } => {
                 let (connections, doors) = (Arc::clone(&self.around.connections), Arc::clone(&self.around.doors));
+                doors.submit(broker::Settings::clone(&settings));
                 tokio::task::spawn_blocking(move || {
+                    if let Err(problem) = doors.apply() {
+                        tracing::error!(
+                            "cannot apply dynamic security settings, so their listeners refuse new connections: {problem}"
+                        );
+                    }
                     match config::limits(&settings) {
                         Ok(limits) => connections.set_limits(limits),
                         Err(problem) => tracing::error!("the limits of connections stay as they were: {problem}"),
-                    }
-                    if let Err(problem) = doors.change(&settings) {
-                        tracing::error!("who is let in stays as it was: {problem}");
                     }
                 });
             }
@@ -436,7 +435,7 @@ impl Host {
         self.connections.borrow_mut().insert(connection.id, Rc::clone(&connection));
         let is_stranger = door.tls.is_some() && !is_greeted;
         let gate = door.gate.filter(|_| !is_stranger);
-        let entrance = Entrance { certified, gate, is_stranger };
+        let entrance = Entrance { certified, gate, is_stranger, policy: door.policy };
         self.input(Input::Opened { connection: id, peer, local, entrance });
         tokio::task::spawn_local(connection.run(Rc::clone(self)));
     }

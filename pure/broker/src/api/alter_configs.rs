@@ -5,7 +5,7 @@ use super::rights::Who;
 use super::{Disk, Outcome, Request, Shard, Step, Work, loggers, told};
 use ::metadata::Refused;
 use ::metadata::acl;
-use ::metadata::config::{Operation, Resource, ResourceKind};
+use ::metadata::config::{self, Operation, Resource, ResourceKind};
 use ::metadata::controller::{Command, ConfigChange, Reply};
 use types::codec::Reader;
 use types::{ErrorCode, Text};
@@ -43,15 +43,41 @@ macro_rules! responses {
     }};
 }
 
-/// Whether a request changes how much this process logs: no controller can do that for it.
-pub(super) fn names_loggers(request: &Request, body: &Reader) -> bool {
-    request.key == ApiKey::IncrementalAlterConfigs
-        && request.decode::<IncrementalAlterConfigsRequest>(body.clone()).is_ok_and(|asked| {
-            asked.resources.iter().any(|resource| resource.resource_type == ResourceKind::BrokerLogger.code())
-        })
+/// Whether this broker responds itself instead of forwarding: to a change of its log levels, or to one that its listeners reject.
+pub(super) fn is_local<D: Disk>(shard: &Shard<D>, request: &Request, body: &Reader) -> bool {
+    let is_incremental = request.key == ApiKey::IncrementalAlterConfigs;
+    let changes = match request.key {
+        ApiKey::AlterConfigs => request.decode(body.clone()).map(replacements),
+        ApiKey::IncrementalAlterConfigs => request.decode(body.clone()).map(operations),
+        _ => return false,
+    };
+    changes.iter().flatten().any(|asked| match ResourceKind::from_code(asked.kind) {
+        Some(ResourceKind::BrokerLogger) => is_incremental,
+        Some(ResourceKind::Broker) => {
+            Who::of(shard, request).runs(shard, acl::Operation::AlterConfigs)
+                && check_listeners(shard, &Resource::new(ResourceKind::Broker, asked.name.clone()), &asked.change)
+                    .is_err()
+        }
+        _ => false,
+    })
 }
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: AlterConfigsRequest) -> Step<D> {
+/// Only the broker itself can read its key and trust stores. Other faults of the change are left to the controller.
+fn check_listeners<D: Disk>(shard: &Shard<D>, resource: &Resource, change: &ConfigChange) -> Result<(), Refused> {
+    let (node, settings) = (&shard.here.node, &shard.here.settings.values);
+    let is_own = resource.kind == ResourceKind::Broker && resource.name.parse() == Ok(node.id.0);
+    let Some(validator) = node.security.validator.as_ref().filter(|_| is_own) else { return Ok(()) };
+    let current = shard.here.image.overrides(resource).cloned().unwrap_or_default();
+    let next = match change {
+        ConfigChange::Replace(given) => config::replace(settings, resource, given).ok(),
+        ConfigChange::Incremental(operations) => config::alter(settings, resource, &current, operations).ok(),
+        ConfigChange::Refused(_) => None,
+    };
+    let checked = next.map_or(Ok(()), |next| validator.validate(&settings.with_overrides(resource, &next)));
+    checked.map_err(|why| Refused::new(ErrorCode::INVALID_REQUEST, why))
+}
+
+fn replacements(asked: AlterConfigsRequest) -> Vec<Asked> {
     let resource = |resource: wire::alter_configs_request::AlterConfigsResource| {
         let pair = |config: wire::alter_configs_request::AlterableConfig| {
             (config.name.detached(), config.value.as_ref().map(Text::detached))
@@ -59,18 +85,18 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Alte
         let change = ConfigChange::Replace(resource.configs.into_iter().map(pair).collect());
         Asked { kind: resource.resource_type, name: resource.resource_name.detached(), change }
     };
-    let changes = asked.resources.into_iter().map(resource).collect();
-    alter(shard, request, changes, asked.validate_only, |request, answered| {
+    asked.resources.into_iter().map(resource).collect()
+}
+
+pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: AlterConfigsRequest) -> Step<D> {
+    let validate_only = asked.validate_only;
+    alter(shard, request, replacements(asked), validate_only, |request, answered| {
         let responses = responses!(answered, alter_configs_response);
         request.reply(&AlterConfigsResponse { responses, ..Default::default() })
     })
 }
 
-pub(crate) fn start_incremental<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    asked: IncrementalAlterConfigsRequest,
-) -> Step<D> {
+fn operations(asked: IncrementalAlterConfigsRequest) -> Vec<Asked> {
     let resource = |resource: wire::incremental_alter_configs_request::AlterConfigsResource| {
         let operation = |config: wire::incremental_alter_configs_request::AlterableConfig| {
             let value = config.value.as_ref().map(Text::detached);
@@ -80,8 +106,16 @@ pub(crate) fn start_incremental<D: Disk>(
         let change = operations.map_or_else(ConfigChange::Refused, ConfigChange::Incremental);
         Asked { kind: resource.resource_type, name: resource.resource_name.detached(), change }
     };
-    let changes = asked.resources.into_iter().map(resource).collect();
-    alter(shard, request, changes, asked.validate_only, |request, answered| {
+    asked.resources.into_iter().map(resource).collect()
+}
+
+pub(crate) fn start_incremental<D: Disk>(
+    shard: &mut Shard<D>,
+    request: Request,
+    asked: IncrementalAlterConfigsRequest,
+) -> Step<D> {
+    let validate_only = asked.validate_only;
+    alter(shard, request, operations(asked), validate_only, |request, answered| {
         let responses = responses!(answered, incremental_alter_configs_response);
         request.reply(&IncrementalAlterConfigsResponse { responses, ..Default::default() })
     })
@@ -103,7 +137,7 @@ fn alter<D: Disk>(
     for Asked { kind, name, change } in asked {
         let resource = ResourceKind::from_code(kind).map(|kind| Resource::new(kind, name.clone()));
         if let Some(resource) = resource
-            && let Err(may_not) = may(&resource)
+            && let Err(may_not) = may(&resource).and_then(|()| check_listeners(shard, &resource, &change))
         {
             refused.push(answer(resource, Err(may_not)));
             continue;
@@ -137,13 +171,12 @@ fn alter<D: Disk>(
         reply(&request, answered)
     };
     let resources: Vec<Resource> = changes.iter().map(|(resource, _)| resource.clone()).collect();
-    let names_loggers = !done.is_empty();
     done.extend(refused);
     if resources.is_empty() {
         return tell(shard, done);
     }
-    if names_loggers && !shard.membership.is_active_controller(&shard.here) {
-        let message = "Levels of a broker's log are changed by a request of their own";
+    if !shard.membership.is_active_controller(&shard.here) {
+        let message = "Not applied: send changes of a broker's log levels or listeners in a request of their own";
         let refuse = |resource| answer(resource, Err(Refused::new(ErrorCode::INVALID_REQUEST, message)));
         done.extend(resources.into_iter().map(refuse));
         return tell(shard, done);

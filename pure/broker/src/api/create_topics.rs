@@ -91,7 +91,7 @@ fn topic_result(name: Text, result: Result<CreatedTopic, Refused>) -> CreatableT
 
 fn config(entry: ConfigEntry) -> CreatableTopicConfigs {
     CreatableTopicConfigs {
-        name: Text::from_static(entry.name),
+        name: entry.name,
         value: entry.value,
         read_only: entry.read_only,
         config_source: entry.source.code(),

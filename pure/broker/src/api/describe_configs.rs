@@ -63,13 +63,13 @@ fn one<D: Disk>(shard: &Shard<D>, who: &Who, asked: &DescribeConfigsResource) ->
 
 fn config(entry: ConfigEntry) -> DescribeConfigsResourceResult {
     let synonym = |synonym: ::metadata::config::Synonym| DescribeConfigsSynonym {
-        name: Text::from_static(synonym.name),
+        name: synonym.name,
         value: synonym.value,
         source: synonym.source.code(),
         ..Default::default()
     };
     DescribeConfigsResourceResult {
-        name: Text::from_static(entry.name),
+        name: entry.name,
         value: entry.value,
         read_only: entry.read_only,
         config_source: entry.source.code(),

@@ -62,7 +62,8 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Fetc
             shard.here.figures.error(request.key, error_code);
             return request.reply(&FetchResponse { error_code, ..Default::default() });
         }
-        return quorum::start(shard, request, asked);
+        return super::rights::refuse_unless_node(shard, &request)
+            .unwrap_or_else(|| quorum::start(shard, request, asked));
     }
     if shard.logins.is_at_controllers(request.slot.connection) {
         return Step::Close("records at the listener of controllers, which has the metadata log alone".to_owned());

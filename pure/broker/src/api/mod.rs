@@ -203,7 +203,7 @@ pub(crate) fn api<D: Disk>() -> Api<D> {
         open,
         start: start::<D>,
         is_served_early,
-        is_for_this_node: alter_configs::names_loggers,
+        is_for_this_node: alter_configs::is_local,
         refuse_envelope: envelope::refuse_envelope::<D>,
         hear_bare: sasl::hear_bare::<D>,
     }

@@ -308,8 +308,27 @@ macro_rules! refuse_whole {
     };
 }
 
+/// Without an authorizer a client may do whatever a Kafka broker serves, but not what only Kafka's controller listener does: read
+/// the metadata log with its credentials, or act as a node.
+pub(super) fn refuse_unless_node<D: Disk>(shard: &mut Shard<D>, request: &Request) -> Option<Step<D>> {
+    let asker = request.asker(shard);
+    if shard.rights.authorizer().is_some() || shard.policies.may_be_node(request.slot.connection, &asker) {
+        return None;
+    }
+    shard.here.figures.error(request.key, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    Some(Step::Close(format!(
+        "{} sent a {:?} request that is only for nodes; if it is a node, add it to super.users",
+        asker.principal, request.key
+    )))
+}
+
 /// The answer to who may not ask this at all; none where they may, or where it depends on what they ask for.
 pub(super) fn refuse<D: Disk>(shard: &mut Shard<D>, request: &Request) -> Option<Step<D>> {
+    if super::BETWEEN_NODES.iter().any(|(key, ..)| *key == request.key)
+        && let Some(refusal) = refuse_unless_node(shard, request)
+    {
+        return Some(refusal);
+    }
     if !shard.rights.asks() {
         return None;
     }

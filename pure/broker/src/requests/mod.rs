@@ -10,6 +10,7 @@ pub(crate) mod connections;
 pub(crate) mod fetch_session;
 pub(crate) mod forwarding;
 pub(crate) mod introduction;
+pub(crate) mod listener_policies;
 pub(crate) mod logins;
 pub(crate) mod peers;
 pub(crate) mod quotas;

@@ -1,6 +1,7 @@
 //! Who may come in, and as whom this node goes to others.
 
 use login::{Credential, Digest, Judge, SaslMechanism};
+use metadata::config::{Overrides, Settings};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -15,6 +16,30 @@ pub struct Entrance {
     pub gate: Option<Arc<Gate>>,
     /// It was let in though it does not speak what its listener does.
     pub is_stranger: bool,
+    /// None on a node that has no secured listener.
+    pub policy: Option<Arc<ListenerPolicy>>,
+}
+
+/// What the broker must know of the listener that accepted a connection.
+#[derive(Clone, Default)]
+pub struct ListenerPolicy {
+    pub name: Text,
+    /// The dynamic security settings that the listener was built from; none if it has neither TLS nor SASL.
+    pub overrides: Option<Overrides>,
+    /// Without an authorizer, the only principals that may use the controller's APIs for nodes. None: everyone who may connect.
+    pub nodes: Option<Vec<Text>>,
+}
+
+/// The overrides hold passwords.
+impl fmt::Debug for ListenerPolicy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ListenerPolicy").field("name", &self.name).field("nodes", &self.nodes).finish_non_exhaustive()
+    }
+}
+
+/// Checks that the listeners could be built from changed settings, for example that a new key store can be read.
+pub trait ListenerValidator: Send + Sync {
+    fn validate(&self, settings: &Settings) -> Result<(), String>;
 }
 
 /// What a listener goes by that does not serve just anybody.
@@ -57,7 +82,7 @@ pub enum Side {
 }
 
 /// As whom this node logs in at others.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Badge {
     pub mechanism: SaslMechanism,
     pub username: String,
@@ -79,6 +104,7 @@ pub struct Security {
     pub voters: Side,
     /// Bytes of the operating system's that nobody else has.
     pub secret: Vec<u8>,
+    pub validator: Option<Arc<dyn ListenerValidator>>,
 }
 
 /// The secret gets into no log.

@@ -42,6 +42,7 @@ impl<D: Disk> Shard<D> {
         }
         if !self.membership.knows_image() {
             self.take_settings();
+            self.policies.connections().into_iter().for_each(|connection| self.drop_if_outdated(connection));
             self.connections.let_early_start();
             return self.open();
         }

@@ -25,6 +25,7 @@ use crate::requests::calls::Calls;
 use crate::requests::connections::Connections;
 use crate::requests::fetch_session::Sessions;
 use crate::requests::forwarding::Forwardings;
+use crate::requests::listener_policies::ListenerPolicies;
 use crate::requests::logins::Logins;
 use crate::requests::peers::Peers;
 use crate::requests::quotas::Quotas;
@@ -51,6 +52,7 @@ pub struct Shard<D: Disk> {
     pub(crate) api: Api<D>,
     pub(crate) connections: Connections<D>,
     pub(crate) logins: Logins,
+    pub(crate) policies: ListenerPolicies,
     pub(crate) rights: Rights,
     pub(crate) quotas: Quotas,
     pub(crate) space: Space,
@@ -95,6 +97,7 @@ impl<D: Disk> Shard<D> {
             api: parts.api,
             connections: Connections::default(),
             logins: Logins::default(),
+            policies: ListenerPolicies::default(),
             rights,
             calls: Calls::default(),
             fetch_sessions: Sessions::new(me, slots),
@@ -124,6 +127,12 @@ impl<D: Disk> Shard<D> {
                     self.logins.open(connection, gate);
                 }
                 self.limit_connections(connection);
+                if let Some(policy) = entrance.policy {
+                    self.policies.open(connection, policy);
+                    if self.membership.knows_image() {
+                        self.drop_if_outdated(connection);
+                    }
+                }
             }
             Input::Received { .. } if self.here.stopping => {}
             Input::Received { connection, frame } => self.received(connection, frame),

@@ -42,7 +42,7 @@ pub(crate) struct Api<D: Disk> {
     /// another node asks.
     pub is_served_early: fn(i16, bool) -> bool,
     /// Whether a request that controllers answer is for this very node.
-    pub is_for_this_node: fn(&Request, &Reader) -> bool,
+    pub is_for_this_node: fn(&Shard<D>, &Request, &Reader) -> bool,
     /// The answer to who sent a request on to a controller that is none any more.
     pub refuse_envelope: fn(&Request) -> Step<D>,
     /// Takes a message of a login that is no request.
@@ -111,7 +111,7 @@ impl<D: Disk> Shard<D> {
         self.here.figures.request(key, request.bytes);
         self.count_time_of(&request);
         let is_here = self.membership.is_active_controller(&self.here);
-        if is_for_controller(key) && !is_here && !(self.api.is_for_this_node)(&request, &reader) {
+        if is_for_controller(key) && !is_here && !(self.api.is_for_this_node)(self, &request, &reader) {
             return self.forward(slot, frame);
         }
         match (self.api.start)(self, request, reader) {
@@ -128,6 +128,12 @@ impl<D: Disk> Shard<D> {
         self.connections.answer(&mut self.here, slot, frame);
     }
 
+    pub(crate) fn drop_if_outdated(&mut self, connection: ConnId) {
+        if let Err(reason) = self.policies.check_current(connection, &self.here.settings.values) {
+            self.drop_connection(connection, Some(reason));
+        }
+    }
+
     /// Closes a connection from our side.
     pub(crate) fn drop_connection(&mut self, connection: ConnId, reason: Option<String>) {
         self.closed(connection);
@@ -137,6 +143,7 @@ impl<D: Disk> Shard<D> {
     /// The connection is gone: nothing waits for its requests any longer.
     pub(crate) fn closed(&mut self, connection: ConnId) {
         self.logins.close(connection);
+        self.policies.close(connection);
         self.health.strangers.left(connection);
         let Some(Left { calls, heartbeats }) = self.connections.close(connection) else {
             return;

@@ -1,7 +1,7 @@
 //! DescribeConfigs: every value of a resource, where it came from, and what else could have decided.
 
 use super::definition::{Definition, Kind, UpdateMode};
-use super::{Overrides, Resource, ResourceKind, Settings, Source, definitions, topic};
+use super::{Overrides, Resource, ResourceKind, Settings, Source, definitions, listener, topic};
 use crate::Refused;
 use crate::image::Image;
 use crate::refused::refuse;
@@ -9,7 +9,7 @@ use types::{ErrorCode, Text};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigEntry {
-    pub name: &'static str,
+    pub name: Text,
     /// Absent where there is no value, and where it is a secret.
     pub value: Option<Text>,
     pub source: Source,
@@ -23,7 +23,7 @@ pub struct ConfigEntry {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Synonym {
-    pub name: &'static str,
+    pub name: Text,
     pub value: Option<Text>,
     pub source: Source,
 }
@@ -49,6 +49,9 @@ pub fn describe(
         ResourceKind::ClientMetrics => dynamic_entry(set, definition, Source::ClientMetrics, Vec::new()),
         ResourceKind::Group => group_entry(settings, set, definition),
     });
+    let mut prefixed = if resource.kind == ResourceKind::Broker { listener_entries(settings) } else { Vec::new() };
+    prefixed.retain(|entry| names.is_none_or(|names| names.contains(&entry.name)));
+    let entries = entries.chain(prefixed);
     // For all brokers together, only what was set for them is described.
     let all_brokers = resource.kind == ResourceKind::Broker && resource.name.is_empty();
     Ok(entries.filter(|entry| !all_brokers || entry.source == Source::DynamicDefaultBroker).collect())
@@ -134,14 +137,32 @@ fn broker_entry(settings: &Settings, resource: &Resource, definition: &Definitio
     ConfigEntry { value: value.filter(|_| !entry.sensitive), ..entry }
 }
 
+/// The settings with a listener prefix that have a value. The setting without the prefix is their last synonym.
+fn listener_entries(settings: &Settings) -> Vec<ConfigEntry> {
+    let names: std::collections::BTreeSet<&Text> = settings.listener_values().map(|(_, name, _)| name).collect();
+    let described = |name: &Text| {
+        let definition = listener::definition(ResourceKind::Broker, name)?;
+        let own = settings.listener_values().filter(|(_, own, _)| *own == name);
+        let mut decides: Vec<_> = own.map(|(source, _, value)| (definition.name, source, value.clone())).collect();
+        let count = decides.len();
+        decides.extend(topic::values_beside(settings, &[definition.name]));
+        let mut entry = entry(definition, definition.mode == UpdateMode::ReadOnly, decides);
+        entry.synonyms[..count].iter_mut().for_each(|synonym| synonym.name = name.clone());
+        Some(ConfigEntry { name: name.clone(), ..entry })
+    };
+    names.into_iter().filter_map(described).collect()
+}
+
 fn entry(definition: &Definition, read_only: bool, decides: Vec<(&'static str, Source, Text)>) -> ConfigEntry {
     let sensitive = definition.is_sensitive();
     let shown = |value: Text| (!sensitive).then_some(value);
-    let synonyms: Vec<_> =
-        decides.into_iter().map(|(name, source, value)| Synonym { name, value: shown(value), source }).collect();
+    let synonyms: Vec<_> = decides
+        .into_iter()
+        .map(|(name, source, value)| Synonym { name: Text::from_static(name), value: shown(value), source })
+        .collect();
     let first = synonyms.first();
     ConfigEntry {
-        name: definition.name,
+        name: Text::from_static(definition.name),
         value: first.and_then(|first| first.value.clone()),
         source: first.map_or(Source::Default, |first| first.source),
         read_only,

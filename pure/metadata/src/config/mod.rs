@@ -6,6 +6,7 @@
 
 mod definition;
 mod describe;
+mod listener;
 mod resource;
 mod settings;
 mod table;
@@ -18,6 +19,7 @@ pub(crate) use definition::split;
 pub use definition::{Definition, Kind, Status, UpdateMode, Valid, Value};
 pub(crate) use describe::topic_entries;
 pub use describe::{ConfigEntry, Synonym, describe};
+pub use listener::{LISTENER_PREFIX, split_listener};
 pub use resource::{Overrides, Resource, ResourceKind, Source};
 pub use settings::Settings;
 pub use throttled::ThrottledReplicas;

@@ -2,7 +2,7 @@
 //! value that follows for every configuration.
 
 use super::definition::{Definition, Status, UpdateMode, Value};
-use super::{Overrides, Resource, ResourceKind, Source, definitions, find, nearest, together};
+use super::{Overrides, Resource, ResourceKind, Source, definitions, find, listener, nearest, together};
 use crate::image::Image;
 use std::collections::BTreeMap;
 use types::{NodeId, Text};
@@ -15,12 +15,16 @@ const LAYERS: [Source; 3] = [Source::DynamicBroker, Source::DynamicDefaultBroker
 #[derive(Clone, Debug)]
 pub struct Settings {
     layers: [BTreeMap<&'static str, Text>; 3],
+    /// Values whose names have a listener prefix, by layer. Dynamic ones are kept even if they are invalid, so that a listener
+    /// fails instead of falling back to weaker settings.
+    of_listeners: [Overrides; 3],
     effective: BTreeMap<&'static str, Option<Value>>,
 }
 
 impl Default for Settings {
     fn default() -> Settings {
-        let mut settings = Settings { layers: Default::default(), effective: BTreeMap::new() };
+        let mut settings =
+            Settings { layers: Default::default(), of_listeners: Default::default(), effective: BTreeMap::new() };
         settings.resolve();
         settings
     }
@@ -64,18 +68,56 @@ impl Settings {
         let own = image.overrides(&Resource::new(ResourceKind::Broker, self.node_id().0.to_string()));
         let all = image.overrides(&Resource::new(ResourceKind::Broker, ""));
         for (layer, overrides) in [(0, own), (1, all)] {
-            settings.layers[layer] = known(overrides);
+            settings.set_layer(layer, overrides);
         }
         settings.resolve();
         settings
     }
 
+    /// The same settings with other dynamic values for this broker, or for all brokers.
+    #[must_use]
+    pub fn with_overrides(&self, resource: &Resource, values: &Overrides) -> Settings {
+        let mut next = self.clone();
+        next.set_layer(usize::from(resource.name.is_empty()), Some(values));
+        next.resolve();
+        next
+    }
+
+    fn set_layer(&mut self, layer: usize, overrides: Option<&Overrides>) {
+        self.layers[layer] = known(overrides);
+        let prefixed = overrides.into_iter().flatten().filter(|(name, _)| listener::split_listener(name).is_some());
+        self.of_listeners[layer] = prefixed.map(|(name, value)| (name.clone(), value.clone())).collect();
+    }
+
+    /// Adds the static values that have a listener prefix, so that they can be described.
+    #[must_use]
+    pub fn with_listener_values(mut self, values: Overrides) -> Settings {
+        self.of_listeners[2] = values;
+        self
+    }
+
+    /// The values that have a listener prefix, strongest first.
+    pub(super) fn listener_values(&self) -> impl Iterator<Item = (Source, &Text, &Text)> {
+        let layers = LAYERS.into_iter().zip(&self.of_listeners);
+        layers.flat_map(|(source, values)| values.iter().map(move |(name, value)| (source, name, value)))
+    }
+
+    /// The dynamic security settings that apply to one listener, or to any.
+    #[must_use]
+    pub fn dynamic_security(&self, of: Option<&str>) -> Overrides {
+        let general = self.layers[..2].iter().rev().flatten().map(|(name, value)| (Text::from_static(name), value));
+        let prefixed = self.of_listeners[..2].iter().rev().flatten().map(|(name, value)| (name.clone(), value));
+        let applies = |name: &str| {
+            listener::split_listener(name).zip(of).is_none_or(|((own, _), of)| own.eq_ignore_ascii_case(of))
+        };
+        let found = general.chain(prefixed).filter(|(name, _)| listener::is_security(name) && applies(name));
+        found.map(|(name, value)| (name, value.clone())).collect()
+    }
+
     /// The first problem that these settings would have, and have not yet, once a broker's dynamic configurations, or those
     /// of all brokers, are `values`.
     pub(super) fn problem_after(&self, resource: &Resource, values: &Overrides) -> Option<String> {
-        let mut next = self.clone();
-        next.layers[usize::from(resource.name.is_empty())] = known(Some(values));
-        next.resolve();
+        let next = self.with_overrides(resource, values);
         let before = together::problems(self);
         together::problems(&next).into_iter().find(|problem| !before.contains(problem))
     }

@@ -1,7 +1,7 @@
 //! Changes of configurations: what a resource's values become, and whether they may.
 
 use super::definition::{Definition, UpdateMode, split};
-use super::{Overrides, Resource, ResourceKind, Settings, TopicConfig, find, nearest, topic};
+use super::{Overrides, Resource, ResourceKind, Settings, TopicConfig, find, listener, nearest, topic};
 use crate::Refused;
 use crate::refused::refuse;
 use types::{ErrorCode, Text};
@@ -64,7 +64,7 @@ pub fn alter(
         }
     }
     // Names that Kafka or another release stored are kept, and must not block changes to other names.
-    let recognized = values.iter().filter(|(name, _)| find(resource.kind, name).is_some());
+    let recognized = values.iter().filter(|(name, _)| listener::definition(resource.kind, name).is_some());
     validate(settings, resource, &recognized.map(|(name, value)| (name.clone(), value.clone())).collect())?;
     let set = operations.iter().filter(|(_, operation)| *operation != Operation::Delete);
     check_dynamic(resource, set.map(|(name, _)| name))?;
@@ -171,7 +171,7 @@ fn validate_topic(settings: &Settings, values: &Overrides) -> Result<(), Refused
 }
 
 fn known(resource: &Resource, name: &str) -> Result<&'static Definition, Refused> {
-    find(resource.kind, name).ok_or_else(|| {
+    listener::definition(resource.kind, name).ok_or_else(|| {
         let what = match resource.kind {
             ResourceKind::Topic => "topic config name",
             ResourceKind::Broker | ResourceKind::BrokerLogger => "broker config name",

@@ -1,58 +1,118 @@
 //! What the server itself takes from settings that may change while it runs: read at the start and after each change.
 
-use super::security::{Door, OfListeners, Seen, door};
-use super::{Listener, bytes};
+use super::security::{Door, OfListeners, Outward, secure};
+use super::{Listener, bytes, enforcement};
 use crate::limits::ConnectionLimits;
-use broker::config::{ResourceKind, Settings, definitions};
-use broker::types::{SecurityProtocol, Text};
-use std::sync::{Mutex, PoisonError};
+use crate::tls;
+use broker::config::{Overrides, Settings};
+use broker::{ListenerValidator, Side};
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use vltava_client::sources::Providers;
 
-/// What begins the names of settings that doors are made by.
-const OF_DOORS: &[&str] = &["ssl.", "sasl.", "connections.max.reauth.ms"];
-
-/// The doors of all listeners, the last of which may be the one for nodes. New connections find them as the settings are now.
-#[derive(Debug)]
+/// The security of all listeners and of connections to other nodes, as new connections find it.
 pub struct Doors {
-    listeners: Vec<(String, SecurityProtocol)>,
     own: OfListeners,
-    now: Mutex<(Vec<Option<Text>>, Vec<Door>)>,
+    providers: Providers,
+    current: Mutex<Arc<Secured>>,
+    /// The newest settings, until they are applied.
+    pending: Mutex<Option<Settings>>,
+    /// Held while settings are applied, so that older ones never replace newer ones.
+    applying: Mutex<()>,
+}
+
+/// What is built from one version of the settings.
+pub struct Secured {
+    pub overrides: Overrides,
+    pub listeners: Vec<Listener>,
+    pub peer: Option<Listener>,
+    pub outward: Outward,
+}
+
+/// The overrides hold passwords.
+impl fmt::Debug for Doors {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Doors").field("own", &self.own).finish_non_exhaustive()
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Doors {
-    pub fn new<'a>(settings: &Settings, own: OfListeners, listeners: impl Iterator<Item = &'a Listener>) -> Doors {
-        let listeners: Vec<&Listener> = listeners.collect();
-        let doors = listeners.iter().map(|listener| listener.door.clone()).collect();
-        let named = listeners.iter().map(|listener| (listener.name.clone(), listener.protocol)).collect();
-        Doors { listeners: named, own, now: Mutex::new((given(settings), doors)) }
+    pub fn new(own: OfListeners, providers: Providers, secured: Secured) -> Doors {
+        Doors {
+            own,
+            providers,
+            current: Mutex::new(Arc::new(secured)),
+            pending: Mutex::default(),
+            applying: Mutex::default(),
+        }
     }
 
+    pub fn current(&self) -> Arc<Secured> {
+        lock(&self.current).clone()
+    }
+
+    /// The controller listener comes after the others.
     pub fn at(&self, listener: usize) -> Door {
-        self.now.lock().unwrap_or_else(PoisonError::into_inner).1[listener].clone()
+        let current = self.current();
+        current.listeners.iter().chain(&current.peer).nth(listener).expect("listeners never change").door.clone()
     }
 
-    /// Makes those anew that other settings make others. What is wrong keeps them all as they were.
-    pub fn change(&self, settings: &Settings) -> Result<(), String> {
-        let mut now = self.now.lock().unwrap_or_else(PoisonError::into_inner);
-        let given = given(settings);
-        if given == now.0 {
-            return Ok(());
+    pub fn link_tls(&self, side: Side) -> Option<Arc<tls::Client>> {
+        self.current().outward.link_tls.get(&side).cloned()
+    }
+
+    /// Notes settings for `apply`, without blocking.
+    pub fn submit(&self, settings: Settings) {
+        *lock(&self.pending) = Some(settings);
+    }
+
+    /// Applies the newest settings, all or nothing. Reads files.
+    pub fn apply(&self) -> Result<(), String> {
+        let _applying = lock(&self.applying);
+        let Some(settings) = lock(&self.pending).take() else { return Ok(()) };
+        if let Some(next) = self.rebuild(&settings)? {
+            *lock(&self.current) = Arc::new(next);
         }
-        let mut doors = now.1.clone();
-        for (at, (name, protocol)) in self.listeners.iter().enumerate() {
-            if *protocol != SecurityProtocol::Plaintext {
-                let made = door(&Seen::new(settings, &self.own, name), *protocol);
-                doors[at] = made.map_err(|why| format!("listener {name}: {why}"))?;
-            }
-        }
-        *now = (given, doors);
         Ok(())
+    }
+
+    /// None if no security setting has changed.
+    fn rebuild(&self, settings: &Settings) -> Result<Option<Secured>, String> {
+        let (current, overrides) = (self.current(), settings.dynamic_security(None));
+        if overrides == current.overrides {
+            return Ok(None);
+        }
+        // Providers come from the static "config.providers" alone: a client must not choose which files the broker reads.
+        let own = self.own.with_dynamic(&overrides, &self.providers)?;
+        let (mut listeners, mut peer) = (current.listeners.clone(), current.peer.clone());
+        let outward = secure(settings, &own, &mut listeners, peer.as_mut()).map_err(|problems| problems.join("; "))?;
+        Ok(Some(Secured { overrides, listeners, peer, outward }))
     }
 }
 
-fn given(settings: &Settings) -> Vec<Option<Text>> {
-    let names = definitions(ResourceKind::Broker).map(|definition| definition.name);
-    let of_doors = names.filter(|name| OF_DOORS.iter().any(|beginning| name.starts_with(beginning)));
-    of_doors.map(|name| settings.shown(name)).collect()
+impl ListenerValidator for Doors {
+    fn validate(&self, settings: &Settings) -> Result<(), String> {
+        let Some(next) = self.rebuild(settings)? else { return Ok(()) };
+        let current = self.current();
+        let listeners: Vec<&Listener> = next.listeners.iter().chain(&next.peer).collect();
+        for name in next.overrides.keys().filter(|name| !current.overrides.contains_key(*name)) {
+            enforcement::check_prefix(settings, &listeners, name)?.map_or(Ok(()), Err)?;
+            if name.to_ascii_lowercase().starts_with("listener.name.http.") {
+                return Err(format!("{name} cannot change while the broker runs"));
+            }
+        }
+        if next.outward.security.badges != current.outward.security.badges {
+            return Err(
+                "this node's own SASL credentials cannot change while it runs: set them in its configuration file"
+                    .to_owned(),
+            );
+        }
+        Ok(())
+    }
 }
 
 /// How many connections there may be. Waits where a name's address must be asked for.

@@ -4,6 +4,7 @@
 //! directories.
 
 mod address;
+mod enforcement;
 mod given;
 mod listeners;
 mod live;
@@ -126,9 +127,10 @@ pub struct Http {
 impl Config {
     /// Reads everything that was given; the error lists every problem, each with its place.
     pub fn read(options: &Options, environment: &[(String, String)]) -> Result<Config, Vec<String>> {
-        let given::Gathered { settings: given, of_listeners, foreign, zookeeper, .. } =
+        let given::Gathered { settings: given, of_listeners, providers, foreign, zookeeper } =
             given::gather(options, environment)?;
         let settings = Settings::read(given.iter().map(|given| (given.name.as_str(), given.value.as_str())))?;
+        let settings = settings.with_listener_values(of_listeners.values());
         let problems = listeners::problems(&settings);
         if !problems.is_empty() {
             return Err(problems);
@@ -157,10 +159,17 @@ impl Config {
         if listeners.is_empty() {
             listeners.extend(peer.take());
         }
-        let Outward { security, link_tls, join_security } =
-            security::secure(&settings, &of_listeners, &mut listeners, peer.as_mut())?;
+        let all: Vec<&Listener> = listeners.iter().chain(&peer).collect();
+        for name in of_listeners.values().keys() {
+            notes.extend(enforcement::check_prefix(&settings, &all, name).map_err(|problem| vec![problem])?);
+        }
+        let outward = security::secure(&settings, &of_listeners, &mut listeners, peer.as_mut())?;
+        let Outward { security, link_tls, join_security } = outward.clone();
+        notes.extend(enforcement::shared_listener_warning(&settings, &listeners, &security));
         let http = http(&settings, &of_listeners, &listeners).map_err(|problem| vec![problem])?;
-        let doors = Arc::new(Doors::new(&settings, of_listeners, listeners.iter().chain(&peer)));
+        let secured =
+            live::Secured { overrides: BTreeMap::new(), listeners: listeners.clone(), peer: peer.clone(), outward };
+        let doors = Arc::new(Doors::new(of_listeners, providers, secured));
         let voters = quorum::voters(&settings)?;
         let join = quorum::join(&settings)?;
         notes.extend(quorum::misplaced(&settings, &voters, listeners.iter().chain(&peer)));
@@ -211,7 +220,9 @@ fn idle(settings: &Settings, foreign: &[given::Foreign]) -> Option<String> {
     let mut reasons: Vec<(&str, Vec<&str>)> = Vec::new();
     let mut inactive: Vec<(&str, &str)> = settings.inactive().collect();
     if settings.text("authorizer.class.name").is_none_or(|class| class.is_empty()) {
-        let of_authorizers = ["allow.everyone.if.no.acl.found", "super.users"].into_iter();
+        // With a secured listener, super.users also names nodes.
+        let super_users = (!enforcement::has_secured_listener(settings)).then_some("super.users");
+        let of_authorizers = ["allow.everyone.if.no.acl.found"].into_iter().chain(super_users);
         inactive.extend(of_authorizers.filter(|name| settings.is_set(name)).map(|name| (name, NO_AUTHORIZER)));
     }
     if settings.boolean(tls::IN_KERNEL) && !platform::has_tls() {
@@ -260,8 +271,9 @@ fn http(settings: &Settings, own: &security::OfListeners, listeners: &[Listener]
             let wrong = |wrong| format!("vltava.http.listen: {wrong}");
             let sealed = text.strip_prefix(HTTPS);
             let address = Address::parse(sealed.unwrap_or(text)).map_err(wrong)?;
-            let door =
-                sealed.map(|_| security::door(&security::Seen::new(settings, own, "http"), SecurityProtocol::Ssl));
+            let door = sealed.map(|_| {
+                security::door(&security::Seen::new(settings, own, "http"), SecurityProtocol::Ssl, &Door::default())
+            });
             let tls = door.transpose().map_err(wrong)?.and_then(|door| door.tls);
             Ok(Some(Http { address, is_set: true, tls, password }))
         }

@@ -3,21 +3,21 @@
 //!
 //! Fails closed: what is half configured is refused with what is missing.
 
-use super::Listener;
 use super::given::Given;
 use super::listeners::normal;
+use super::{Listener, enforcement};
 use crate::{tls, tokens};
 use broker::acl::OPTIONAL;
-use broker::config::{ResourceKind, Settings, find, nearest};
+use broker::config::{LISTENER_PREFIX as PREFIX, Overrides, ResourceKind, Settings, find, nearest};
 use broker::login::{Judge, SaslMechanism};
 use broker::types::{SecurityProtocol, Text};
-use broker::{Badge, Gate, Security, Side};
+use broker::{Badge, Gate, ListenerPolicy, Security, Side};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use vltava_client::sources::Providers;
 use vltava_client::stores::{Jaas, Secret};
 
-const PREFIX: &str = "listener.name.";
 const ENABLED: &str = "sasl.enabled.mechanisms";
 const JAAS: &str = "sasl.jaas.config";
 /// The users of PLAIN among the options of its login module: `user_alice="secret"`.
@@ -34,12 +34,41 @@ struct Own {
 
 /// Settings of single listeners, weakest first.
 #[derive(Clone, Default)]
-pub struct OfListeners(Vec<Own>);
+pub struct OfListeners {
+    own: Vec<Own>,
+    /// Dynamic values for all listeners, with their placeholders resolved.
+    general: BTreeMap<String, String>,
+}
+
+impl OfListeners {
+    /// These settings under dynamic ones.
+    pub fn with_dynamic(&self, overrides: &Overrides, providers: &Providers) -> Result<OfListeners, String> {
+        let mut all = self.clone();
+        for (name, value) in overrides {
+            let value = providers.resolve(value).map_err(|why| format!("{name}: {why}"))?;
+            match name.strip_prefix(PREFIX) {
+                Some(rest) => all.own.push(own(rest, value.trim()).map_err(|why| format!("{name}: {why}"))?),
+                None => drop(all.general.insert(name.to_string(), value.trim().to_owned())),
+            }
+        }
+        Ok(all)
+    }
+
+    /// The values by their full names.
+    pub fn values(&self) -> Overrides {
+        let entry = |own: &Own| {
+            let mechanism = own.mechanism.map_or(String::new(), |mechanism| format!("{}.", mechanism.name()));
+            let name = format!("{PREFIX}{}.{mechanism}{}", own.listener, own.name).to_ascii_lowercase();
+            (Text::from(name), Text::from(own.value.as_str()))
+        };
+        self.own.iter().map(entry).collect()
+    }
+}
 
 /// Passwords get into no log.
 impl fmt::Debug for OfListeners {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.0.iter().map(|own| (&own.listener, &own.name))).finish()
+        f.debug_list().entries(self.own.iter().map(|own| (&own.listener, &own.name))).finish()
     }
 }
 
@@ -56,7 +85,7 @@ pub fn take(file: &mut Vec<Given>, others: &mut Vec<Given>) -> Result<OfListener
     };
     file.retain_mut(&mut is_other);
     others.retain_mut(&mut is_other);
-    if problems.is_empty() { Ok(OfListeners(taken)) } else { Err(problems) }
+    if problems.is_empty() { Ok(OfListeners { own: taken, ..OfListeners::default() }) } else { Err(problems) }
 }
 
 fn own(rest: &str, value: &str) -> Result<Own, String> {
@@ -74,6 +103,9 @@ fn own(rest: &str, value: &str) -> Result<Own, String> {
         });
     };
     definition.accept(value)?;
+    if mechanism.is_some() && !name.starts_with("sasl.") && name != "connections.max.reauth.ms" {
+        return Err(format!("{name} does not depend on the SASL mechanism: set {PREFIX}{listener}.{name}"));
+    }
     let is_of_one = ["ssl.", "sasl.", "principal.builder.class", "connections.max.reauth.ms", "max.connections"];
     if !is_of_one.iter().any(|beginning| name.starts_with(beginning)) {
         return Err(format!("{name} is the same for all listeners: set it without {PREFIX}{listener}."));
@@ -96,17 +128,21 @@ impl<'a> Seen<'a> {
 
     /// As it was given, or by default.
     pub fn text(&self, name: &str) -> Option<String> {
-        self.of(None, name).or_else(|| self.settings.shown(name).map(|text| text.to_string()))
+        self.of(None, name).or_else(|| self.general(name))
+    }
+
+    fn general(&self, name: &str) -> Option<String> {
+        self.own.general.get(name).cloned().or_else(|| self.settings.shown(name).map(|text| text.to_string()))
     }
 
     /// Where nobody has said anything, none.
-    fn of_mechanism(&self, mechanism: SaslMechanism, name: &str) -> Option<String> {
-        let general = || self.settings.shown(name).filter(|_| self.settings.is_set(name)).map(|text| text.to_string());
+    pub fn of_mechanism(&self, mechanism: SaslMechanism, name: &str) -> Option<String> {
+        let general = || self.general(name).filter(|_| self.settings.is_set(name));
         self.of(Some(mechanism), name).or_else(|| self.of(None, name)).or_else(general)
     }
 
-    fn of(&self, mechanism: Option<SaslMechanism>, name: &str) -> Option<String> {
-        let mut own = self.own.0.iter().rev();
+    pub fn of(&self, mechanism: Option<SaslMechanism>, name: &str) -> Option<String> {
+        let mut own = self.own.own.iter().rev();
         let found = own.find(|own| own.listener == self.listener && own.mechanism == mechanism && own.name == name);
         found.map(|own| own.value.clone())
     }
@@ -160,6 +196,7 @@ impl<'a> Seen<'a> {
                 let known = SaslMechanism::ALL.map(SaslMechanism::name).join(", ");
                 format!("{ENABLED} of listener {listener} has {name}, which is not spoken: choose from {known}")
             })?;
+            enforcement::check_sasl_classes(self, mechanism)?;
             let session = self.of_mechanism(mechanism, "connections.max.reauth.ms");
             let session = session.and_then(|ms| ms.parse().ok()).filter(|ms| *ms > 0);
             gate.mechanisms.push((mechanism, session));
@@ -237,10 +274,11 @@ pub struct Door {
     pub gate: Option<Arc<Gate>>,
     /// Who speaks no TLS is let in all the same, for now.
     pub is_ajar: bool,
+    pub policy: Option<Arc<ListenerPolicy>>,
 }
 
 /// As whom, and how, a node goes to others.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Outward {
     pub security: Security,
     pub link_tls: BTreeMap<Side, Arc<tls::Client>>,
@@ -283,7 +321,7 @@ pub fn secure(
     let mut problems = Vec::new();
     let mut peer = peer;
     for listener in listeners.iter_mut().chain(peer.as_deref_mut()) {
-        match door(&Seen::new(settings, own, &listener.name), listener.protocol) {
+        match door(&Seen::new(settings, own, &listener.name), listener.protocol, &listener.door) {
             Ok(door) => listener.door = door,
             Err(why) => problems.push(format!("listener {}: {why}", listener.name)),
         }
@@ -336,18 +374,24 @@ pub fn secure(
             outward.join_security = seen.as_client(protocol, outward.security.badges.get(&side));
         }
     }
+    enforcement::assign_policies(settings, listeners, peer, &outward.security);
     if problems.is_empty() { Ok(outward) } else { Err(problems) }
 }
 
-pub fn door(seen: &Seen<'_>, protocol: SecurityProtocol) -> Result<Door, String> {
+/// The token validator of `previous` is kept, with the keys that it has downloaded.
+pub fn door(seen: &Seen<'_>, protocol: SecurityProtocol, previous: &Door) -> Result<Door, String> {
+    enforcement::check_listener(seen, protocol)?;
     // As in Kafka, who logs in needs a certificate only where this very listener asks for one.
     let is_asked_only_here = |name: &str| protocol.is_sasl() && name == "ssl.client.auth";
     let text = |name: &str| if is_asked_only_here(name) { seen.of(None, name) } else { seen.text(name) };
     let tls = protocol.is_tls().then(|| tls::Server::new(&text)).transpose()?;
-    let judge = |seen: &Seen<'_>| tokens::judge(&|name| seen.text(name));
+    let judge = |seen: &Seen<'_>| match previous.gate.as_ref().and_then(|gate| gate.judge.clone()) {
+        Some(judge) => Ok(judge),
+        None => tokens::judge(&|name| seen.of(Some(SaslMechanism::OAuthBearer), name).or_else(|| seen.text(name))),
+    };
     let gate = protocol.is_sasl().then(|| seen.gate(judge)).transpose()?.map(Arc::new);
     let is_ajar = tls.is_some() && seen.settings.boolean(OPTIONAL);
-    Ok(Door { tls, gate, is_ajar })
+    Ok(Door { tls, gate, is_ajar, policy: None })
 }
 
 /// What `listener.security.protocol.map` says of a listener. Whether it makes sense was looked at before.
@@ -361,8 +405,10 @@ pub fn mapped(settings: &Settings, name: &str) -> Option<SecurityProtocol> {
 pub fn protocol(settings: &Settings, name: &str, is_controller: bool) -> Result<SecurityProtocol, String> {
     match mapped(settings, name) {
         Some(protocol) => Ok(protocol),
-        // Kafka maps these to PLAINTEXT, too, where nobody says anything.
-        None if name == "PLAINTEXT" || is_controller => Ok(SecurityProtocol::Plaintext),
+        // As in Kafka, a controller listener defaults to PLAINTEXT only where no listener is secured.
+        None if name == "PLAINTEXT" || is_controller && !enforcement::has_secured_listener(settings) => {
+            Ok(SecurityProtocol::Plaintext)
+        }
         None => Err(format!("listeners: {name} has no protocol in listener.security.protocol.map")),
     }
 }

@@ -57,8 +57,8 @@ pub fn certificates() -> Vec<Figures> {
 }
 
 /// Looks again and again, for as long as the process runs.
-pub async fn keep(listeners: Listeners, clients: Vec<Arc<Client>>) {
-    if listeners().is_empty() && clients.is_empty() {
+pub async fn keep(listeners: Listeners, clients: impl Fn() -> Vec<Arc<Client>>) {
+    if listeners().is_empty() && clients().is_empty() {
         return;
     }
     let mut reminded = None;
@@ -68,7 +68,7 @@ pub async fn keep(listeners: Listeners, clients: Vec<Arc<Client>>) {
             remind(&listeners());
         }
         tokio::time::sleep(INTERVAL).await;
-        let (listeners, clients) = (listeners(), clients.clone());
+        let (listeners, clients) = (listeners(), clients());
         // A file system may take its time, or keep it.
         let looked = tokio::task::spawn_blocking(move || renew(&listeners, &clients)).await;
         if looked.is_ok_and(|has_changed| has_changed) {

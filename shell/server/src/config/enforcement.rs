@@ -1,0 +1,134 @@
+//! Refuses security settings that would not be enforced, and decides which principals count as nodes on each listener.
+
+use super::Listener;
+use super::address::parse_listener;
+use super::listeners::normal;
+use super::security::{Seen, between_brokers, mapped};
+use broker::acl::OPTIONAL;
+use broker::config::{Settings, split_listener};
+use broker::login::SaslMechanism;
+use broker::types::{SecurityProtocol, Text};
+use broker::{ListenerPolicy, Security, Side};
+use std::sync::Arc;
+
+const PACKAGE: &str = "org.apache.kafka.common.security.";
+const MAP: &str = "listener.security.protocol.map";
+
+/// Plugin settings, with the classes of Kafka whose behavior is built in.
+type Plugin = (&'static str, &'static [&'static str]);
+const PRINCIPAL_BUILDER: Plugin = ("principal.builder.class", &["authenticator.DefaultKafkaPrincipalBuilder"]);
+const ENGINE_FACTORY: Plugin = ("ssl.engine.factory.class", &["ssl.DefaultSslEngineFactory"]);
+const JWT_VALIDATOR: Plugin =
+    ("sasl.oauthbearer.jwt.validator.class", &["oauthbearer.DefaultJwtValidator", "oauthbearer.BrokerJwtValidator"]);
+const CALLBACK_HANDLER: Plugin = (
+    "sasl.server.callback.handler.class",
+    &[
+        "plain.internals.PlainServerCallbackHandler",
+        "scram.internals.ScramServerCallbackHandler",
+        "oauthbearer.OAuthBearerValidatorCallbackHandler",
+        "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
+    ],
+);
+const LOGIN_HANDLER: Plugin = (
+    "sasl.login.callback.handler.class",
+    &["oauthbearer.OAuthBearerLoginCallbackHandler", "oauthbearer.secured.OAuthBearerLoginCallbackHandler"],
+);
+
+fn check_plugin((setting, built_in): Plugin, class: Option<String>) -> Result<(), String> {
+    let is_built_in = |class: &str| class.strip_prefix(PACKAGE).is_some_and(|name| built_in.contains(&name));
+    match class.filter(|class| !class.is_empty() && !is_built_in(class)) {
+        None => Ok(()),
+        Some(class) => Err(format!(
+            "{setting}={class} cannot be enforced, because Java plugins are not supported. Remove it to use the built-in behavior"
+        )),
+    }
+}
+
+pub fn check_listener(seen: &Seen<'_>, protocol: SecurityProtocol) -> Result<(), String> {
+    check_plugin(PRINCIPAL_BUILDER, seen.text(PRINCIPAL_BUILDER.0))?;
+    if protocol.is_tls() {
+        return check_plugin(ENGINE_FACTORY, seen.text(ENGINE_FACTORY.0));
+    }
+    match seen.of(None, "ssl.client.auth").as_deref() {
+        Some("required") => {
+            Err(format!("ssl.client.auth=required needs TLS, but its protocol in {MAP} is {}", protocol.name()))
+        }
+        _ => Ok(()),
+    }
+}
+
+pub fn check_sasl_classes(seen: &Seen<'_>, mechanism: SaslMechanism) -> Result<(), String> {
+    let plugins = [CALLBACK_HANDLER, LOGIN_HANDLER, JWT_VALIDATOR];
+    plugins.into_iter().try_for_each(|plugin| check_plugin(plugin, seen.of_mechanism(mechanism, plugin.0)))
+}
+
+pub fn has_secured_listener(settings: &Settings) -> bool {
+    let names = settings.list("listeners").iter().filter_map(|entry| parse_listener(entry).ok());
+    names
+        .filter_map(|(name, _)| mapped(settings, &normal(&name)))
+        .any(|protocol| protocol != SecurityProtocol::Plaintext)
+}
+
+/// Refuses a setting for a listener that does not exist, and returns a warning for one that has no effect. Brokers and controllers
+/// often share a file, so a listener of the protocol map need not be on this node.
+pub fn check_prefix(settings: &Settings, listeners: &[&Listener], setting: &str) -> Result<Option<String>, String> {
+    let Some((name, rest)) = split_listener(setting) else { return Ok(None) };
+    let name = normal(name);
+    let own: Vec<&str> = listeners.iter().map(|listener| listener.name.as_str()).collect();
+    let is_controller = settings.list("controller.listener.names").iter().any(|known| normal(known) == name);
+    if own.contains(&name.as_str()) || is_controller || name == "HTTP" {
+        return Ok(rest
+            .starts_with("max.connections")
+            .then(|| format!("{setting} has no effect: set {rest} for the whole broker")));
+    }
+    let problem = format!("{setting} is for listener {name}, but this node has only {}", own.join(", "));
+    if settings.is_set(MAP) && mapped(settings, &name).is_some() { Ok(Some(problem)) } else { Err(problem) }
+}
+
+/// As in Kafka, whoever may connect to a dedicated controller listener is a node. On other listeners only the nodes' own SASL users
+/// and `super.users` are, unless nodes use the listener without SASL and so cannot be told from its clients.
+pub fn assign_policies(
+    settings: &Settings,
+    listeners: &mut [Listener],
+    peer: Option<&mut Listener>,
+    security: &Security,
+) {
+    let is_secured = |listener: &Listener| listener.protocol != SecurityProtocol::Plaintext;
+    if !listeners.iter().chain(peer.as_deref()).any(is_secured) {
+        return;
+    }
+    let super_users =
+        settings.text("super.users").map_or("", |users| users.as_str()).split(';').map(|user| Text::from(user.trim()));
+    let users = security.badges.values().map(|badge| Text::from(format!("User:{}", badge.username)));
+    let nodes: Vec<Text> = users.chain(super_users).collect();
+    let shared = between_brokers(settings, listeners).filter(|listener| !listener.protocol.is_sasl());
+    let shared = shared.filter(|listener| match peer.as_deref() {
+        // `--join` may name it.
+        Some(peer) => !is_secured(peer) && !is_secured(listener),
+        None => true,
+    });
+    let shared = shared.map(|listener| listener.name.clone());
+    let is_controller =
+        |name: &str| settings.list("controller.listener.names").iter().any(|known| normal(known) == name);
+    let all = listeners.iter_mut().map(|listener| (listener, false)).chain(peer.map(|peer| (peer, true)));
+    for (listener, is_peer) in all {
+        let name = listener.name.as_str();
+        let is_open = is_peer || is_controller(name) || shared.as_deref() == Some(name) || settings.boolean(OPTIONAL);
+        let overrides = is_secured(listener).then(|| settings.dynamic_security(Some(name)));
+        let policy = ListenerPolicy { name: name.into(), overrides, nodes: (!is_open).then(|| nodes.clone()) };
+        listener.door.policy = Some(Arc::new(policy));
+    }
+}
+
+/// A warning if nodes and clients share a TLS listener on which they cannot be told apart.
+pub fn shared_listener_warning(settings: &Settings, listeners: &[Listener], security: &Security) -> Option<String> {
+    let has_authorizer = settings.text("authorizer.class.name").is_some_and(|class| !class.is_empty());
+    let shared = between_brokers(settings, listeners).filter(|listener| listener.protocol == SecurityProtocol::Ssl)?;
+    (security.voters == Side::Brokers && !has_authorizer).then(|| {
+        format!(
+            "every client of listener {} can act as a node and read the metadata log: set authorizer.class.name, or give the \
+             quorum its own listener",
+            shared.name
+        )
+    })
+}
