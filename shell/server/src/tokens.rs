@@ -4,18 +4,21 @@
 //! somebody else, is worth nothing, so that a listener does not start without what tells these.
 
 use broker::login::{Judge, Judged};
-use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, JwkSet};
+use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, JwkSet, KeyOperations, PublicKeyUse};
 use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
 use serde_json::{Map, Value};
 use std::fmt;
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::thread;
 use std::time::Duration;
+use vltava_client::stores::{self, Jaas};
 
 const KEYS: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
 const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
-/// After keys could not be read.
+const ALLOW_HTTP: &str = "vltava.sasl.oauthbearer.jwks.allow.http";
+/// The pause after a failed download, and after one that a token with an unknown key id caused.
 const RETRY: Duration = Duration::from_secs(10);
 const KEYS_BYTES_MAX: usize = 1 << 20;
 
@@ -29,10 +32,12 @@ pub fn judge(look: &dyn Fn(&str) -> Option<String>) -> Result<Arc<dyn Judge>, St
     let audience: Vec<String> = audience.split(',').map(|name| name.trim().to_owned()).collect();
     let number = |name| given(name).and_then(|text| text.parse().ok());
     let refresh_ms: Option<u64> = number("sasl.oauthbearer.jwks.endpoint.refresh.ms");
-    let keys = Arc::new(RwLock::new(read(&url)?));
+    let allows_http = given(ALLOW_HTTP).is_some_and(|text| text.eq_ignore_ascii_case("true"));
+    let source = Source { url, tls: trust(given("sasl.jaas.config"))?, allows_http };
+    let keys = Arc::new(RwLock::new(source.read()?));
     let refresh = refresh_ms.map_or(Duration::from_secs(3600), Duration::from_millis).max(Duration::from_secs(1));
-    keep_fresh(url, &keys, refresh)?;
     Ok(Arc::new(Tokens {
+        refresh: keep_fresh(source, &keys, refresh)?,
         keys,
         issuer,
         audience,
@@ -43,6 +48,7 @@ pub fn judge(look: &dyn Fn(&str) -> Option<String>) -> Result<Arc<dyn Judge>, St
 
 struct Tokens {
     keys: Arc<RwLock<JwkSet>>,
+    refresh: SyncSender<()>,
     issuer: String,
     audience: Vec<String>,
     /// Seconds by which clocks may differ.
@@ -65,7 +71,11 @@ impl Judge for Tokens {
         // A secret that both sides know would let every reader write tokens.
         let is_public = |key: &&Jwk| !matches!(key.algorithm, AlgorithmParameters::OctetKey(_));
         let mut why = "it is signed with a key that is not known here".to_owned();
-        for key in keys.keys.iter().filter(fits).filter(is_public) {
+        if !keys.keys.iter().any(|key| fits(&key)) {
+            // The provider may have rotated its keys. A full channel means that a refresh is already due.
+            let _ = self.refresh.try_send(());
+        }
+        for key in keys.keys.iter().filter(fits).filter(is_public).filter(|key| is_for_signatures(key)) {
             match self.check(token, key, header.alg) {
                 Ok(claims) => return self.read_claims(&claims),
                 Err(error) => why = error,
@@ -90,6 +100,9 @@ impl Tokens {
     }
 
     fn read_claims(&self, claims: &Map<String, Value>) -> Result<Judged, String> {
+        if !claims.get("iss").is_some_and(Value::is_string) {
+            return Err("the iss claim of its token is not a string".to_owned());
+        }
         let name = claims.get(&self.subject).and_then(Value::as_str).filter(|name| !name.is_empty());
         let name = name.ok_or_else(|| format!("its token names nobody in {}", self.subject))?.to_owned();
         let seconds = claims.get("exp").and_then(Value::as_f64).ok_or("its token never ends")?;
@@ -99,39 +112,72 @@ impl Tokens {
     }
 }
 
-/// Reads the keys again for as long as somebody uses them.
-fn keep_fresh(url: String, keys: &Arc<RwLock<JwkSet>>, refresh: Duration) -> Result<(), String> {
+fn is_for_signatures(key: &Jwk) -> bool {
+    key.common.public_key_use.as_ref().is_none_or(|usage| *usage == PublicKeyUse::Signature)
+        && key.common.key_operations.as_ref().is_none_or(|operations| operations.contains(&KeyOperations::Verify))
+}
+
+/// Reads the keys again periodically, and on request through the returned channel, until that is dropped.
+fn keep_fresh(source: Source, keys: &Arc<RwLock<JwkSet>>, refresh: Duration) -> Result<SyncSender<()>, String> {
     let keys = Arc::downgrade(keys);
+    let (sender, requests) = sync_channel(1);
     let run = move || {
-        let mut wait = refresh;
+        let (mut wait, pause) = (refresh, RETRY.min(refresh));
         loop {
-            thread::sleep(wait);
+            let _ = requests.recv_timeout(wait);
             let Some(keys) = keys.upgrade() else { return };
-            wait = match read(&url) {
+            wait = match source.read() {
                 Ok(new) => {
                     *keys.write().unwrap_or_else(PoisonError::into_inner) = new;
-                    refresh
+                    refresh - pause
                 }
                 Err(why) => {
-                    tracing::warn!("the keys of tokens stay as they were: {why}");
-                    RETRY.min(refresh)
+                    tracing::warn!("failed to refresh the token signing keys; keeping the previous ones: {why}");
+                    Duration::ZERO
                 }
             };
+            thread::sleep(pause);
         }
     };
     let named = thread::Builder::new().name("token-keys".to_owned()).spawn(run);
-    named.map(drop).map_err(|error| format!("cannot start a thread: {error}"))
+    named.map(|_| sender).map_err(|error| format!("cannot start a thread: {error}"))
 }
 
-fn read(url: &str) -> Result<JwkSet, String> {
-    let text = match url.strip_prefix("file://") {
-        Some(path) => std::fs::read(path).map_err(|error| error.to_string()),
-        None => vltava_client::stores::get(url, KEYS_BYTES_MAX),
-    };
-    let keys: JwkSet = text
-        .and_then(|text| serde_json::from_slice(&text).map_err(|error| format!("it has no keys: {error}")))
-        .map_err(|why| format!("{KEYS}={url}: {why}"))?;
-    if keys.keys.is_empty() { Err(format!("{KEYS}={url}: it has no keys")) } else { Ok(keys) }
+/// As in Kafka, TLS towards the provider is configured by `ssl.*` options of the login module.
+fn trust(jaas: Option<String>) -> Result<stores::Options, String> {
+    let module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
+    let jaas =
+        jaas.map(|text| Jaas::parse(&text, module)).transpose().map_err(|why| format!("sasl.jaas.config: {why}"))?;
+    let (options, defaults) = (jaas.map(|jaas| jaas.options).unwrap_or_default(), broker::Settings::default());
+    crate::tls::options(&|name| {
+        options.get(name).cloned().or_else(|| defaults.shown(name).map(|text| text.to_string()))
+    })
+}
+
+/// Where the signing keys are published.
+struct Source {
+    url: String,
+    tls: stores::Options,
+    allows_http: bool,
+}
+
+impl Source {
+    fn read(&self) -> Result<JwkSet, String> {
+        let url = &self.url;
+        let text = match url.strip_prefix("file://").or(url.strip_prefix("file:")) {
+            Some(path) => std::fs::read(path).map_err(|error| error.to_string()),
+            None => stores::get(url, &self.tls, self.allows_http, KEYS_BYTES_MAX),
+        };
+        let hint = if url.starts_with("http://") && !self.allows_http {
+            format!(", or {ALLOW_HTTP}=true")
+        } else {
+            String::new()
+        };
+        let keys: JwkSet = text
+            .and_then(|text| serde_json::from_slice(&text).map_err(|error| format!("it has no keys: {error}")))
+            .map_err(|why| format!("{KEYS}={url}: {why}{hint}"))?;
+        if keys.keys.is_empty() { Err(format!("{KEYS}={url}: it has no keys")) } else { Ok(keys) }
+    }
 }
 
 #[cfg(test)]

@@ -25,7 +25,9 @@ fn now() -> u64 {
 fn only_who_is_vouched_for_is_let_in() {
     let path = std::env::temp_dir().join(format!("vltava-jwks-{}.json", std::process::id()));
     let ((ours, published), (theirs, _)) = (key("ours"), key("theirs"));
-    std::fs::write(&path, json!({ "keys": [published] }).to_string()).expect("it can be written");
+    let (encrypting, mut for_encryption) = key("enc");
+    for_encryption["use"] = json!("enc");
+    std::fs::write(&path, json!({ "keys": [published, for_encryption] }).to_string()).expect("it can be written");
     let url = format!("file://{}", path.display());
     let given = [(KEYS, url.as_str()), (ISSUER, "https://login"), (AUDIENCE, "rivers, lakes")];
     let judge = judge(&|name| given.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned()));
@@ -47,6 +49,8 @@ fn only_who_is_vouched_for_is_let_in() {
         (token(&theirs, "ours", good.clone()), "InvalidSignature"),
         (token(&theirs, "theirs", good.clone()), "not known here"),
         (token(&ours, "ours", with("iss", json!("https://else"))), "InvalidIssuer"),
+        (token(&encrypting, "enc", good.clone()), "not known here"),
+        (token(&ours, "ours", with("iss", json!(["https://login"]))), "not a string"),
         (token(&ours, "ours", with("aud", json!("seas"))), "InvalidAudience"),
         (token(&ours, "ours", with("exp", json!(now() - 60))), "ExpiredSignature"),
         (token(&ours, "ours", with("sub", json!(""))), "names nobody"),
@@ -72,4 +76,57 @@ fn nobody_trusts_tokens_by_mistake() {
     let all = [(KEYS, "file:///nowhere"), (ISSUER, "a"), (AUDIENCE, "b")];
     assert!(ask(&all).contains("No such file"));
     assert!(ask(&[(KEYS, "http://127.0.0.1/keys"), all[1], all[2]]).contains("https://HOST:PORT/PATH is needed"));
+}
+
+/// Serves each key once, in order, over TLS if `tls` is given.
+fn provider(keys: Vec<Value>, tls: Option<Arc<rustls::ServerConfig>>) -> String {
+    use std::io::{BufRead, BufReader, Read, Write};
+    fn respond(mut stream: impl Read + Write, body: &str) {
+        BufReader::new(&mut stream).lines().map_while(Result::ok).find(String::is_empty);
+        drop(write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()));
+    }
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let url =
+        format!("http{}://{}/keys", if tls.is_some() { "s" } else { "" }, listener.local_addr().expect("it is bound"));
+    thread::spawn(move || {
+        for (key, stream) in keys.iter().zip(listener.incoming().flatten()) {
+            let body = json!({ "keys": [key] }).to_string();
+            match tls.clone().map(|tls| rustls::ServerConnection::new(tls).expect("a valid configuration")) {
+                Some(session) => respond(rustls::StreamOwned::new(session, stream), &body),
+                None => respond(stream, &body),
+            }
+        }
+    });
+    url
+}
+
+#[test]
+fn keys_are_downloaded_and_refreshed_for_an_unknown_key_id() {
+    let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
+    let private = identity.signing_key.serialize_der().try_into().expect("a key");
+    let builder = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = builder.with_safe_default_protocol_versions().expect("ring supports them").with_no_client_auth();
+    let tls = Arc::new(builder.with_single_cert(vec![identity.cert.der().clone()], private).expect("they match"));
+    let jaas = format!(
+        "OAuthBearerLoginModule required ssl.truststore.type=PEM ssl.truststore.certificates=\"{}\";",
+        identity.cert.pem()
+    );
+    let ((_, old), (signing, new)) = (key("old"), key("new"));
+    let claims = json!({ "sub": "alice", "iss": "a", "aud": "b", "exp": now() + 600 });
+    let token = encode(&Header { kid: Some("new".to_owned()), ..Header::new(Algorithm::ES256) }, &claims, &signing)
+        .expect("it is signed");
+    let start = |tls, extra: (&str, &str)| {
+        let url = provider(vec![old.clone(), new.clone()], tls);
+        let given = [(KEYS, url.as_str()), (ISSUER, "a"), (AUDIENCE, "b"), extra];
+        judge(&|name| given.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned()))
+    };
+    assert!(start(Some(tls.clone()), (ALLOW_HTTP, "true")).is_err(), "the certificate is not trusted");
+    for judge in [start(Some(tls), ("sasl.jaas.config", &jaas)), start(None, (ALLOW_HTTP, "true"))] {
+        let (judge, since) = (judge.expect("the keys are downloaded"), now());
+        assert!(judge.judge(&token).is_err());
+        while judge.judge(&token).is_err() {
+            assert!(now() < since + 60, "the keys were not refreshed");
+            thread::sleep(Duration::from_millis(10));
+        }
+    }
 }

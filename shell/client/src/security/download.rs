@@ -14,17 +14,24 @@ use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Waits for the answer, on a thread that may wait. Whom this system trusts has to vouch for the server.
-pub fn get(url: &str, bytes_max: usize) -> Result<Vec<u8>, String> {
-    let uri: Uri = url.parse().map_err(|_| "it is no address".to_owned())?;
-    let (Some("https"), Some(host)) = (uri.scheme_str(), uri.host()) else {
-        return Err("https://HOST:PORT/PATH is needed, or file:///PATH".to_owned());
+/// Blocks until the response has arrived. `tls` says whom to trust; `http://` needs `allows_http`.
+pub fn get(url: &str, tls: &Options, allows_http: bool, bytes_max: usize) -> Result<Vec<u8>, String> {
+    // The caller's thread may be running an async runtime, in which no other can start.
+    let fetched = std::thread::scope(|scope| scope.spawn(|| fetch(url, tls, allows_http, bytes_max)).join());
+    fetched.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+fn fetch(url: &str, tls: &Options, allows_http: bool, bytes_max: usize) -> Result<Vec<u8>, String> {
+    let uri: Uri = url.parse().map_err(|_| "it is not a URL".to_owned())?;
+    let (host, tls, default_port) = match (uri.scheme_str(), uri.host()) {
+        (Some("https"), Some(host)) => (host, Some(Arc::new(Tls::new(tls.clone())?)), 443),
+        (Some("http"), Some(host)) if allows_http => (host, None, 80),
+        _ => return Err("https://HOST:PORT/PATH is needed, or file:///PATH".to_owned()),
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let tls = Arc::new(Tls::new(Options::default())?);
     let fetching = async {
-        let dialer = Dialer { tls: Some(tls), ..Dialer::default() };
-        let stream = dialer.dial(host.trim_matches(['[', ']']), uri.port_u16().unwrap_or(443)).await?;
+        let dialer = Dialer { tls, ..Dialer::default() };
+        let stream = dialer.dial(host.trim_matches(['[', ']']), uri.port_u16().unwrap_or(default_port)).await?;
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(Error::other)?;
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
@@ -39,6 +46,7 @@ pub fn get(url: &str, bytes_max: usize) -> Result<Vec<u8>, String> {
         // The connection ends once nobody can send over it any more.
         tokio::join!(connection, answered).1
     };
-    let fetched = runtime.map_err(|error| error.to_string())?.block_on(tokio::time::timeout(PATIENCE, fetching));
+    let fetched =
+        runtime.map_err(|error| error.to_string())?.block_on(async { tokio::time::timeout(PATIENCE, fetching).await });
     fetched.map_err(|_| "no answer in time".to_owned())?.map_err(|error| error.to_string())
 }

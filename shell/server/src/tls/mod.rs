@@ -204,7 +204,7 @@ fn provider(options: &Options) -> Arc<CryptoProvider> {
 }
 
 /// The settings that listeners and links have alike.
-fn options(look: Look<'_>) -> Result<Options, String> {
+pub fn options(look: Look<'_>) -> Result<Options, String> {
     let text = |name: &str| look(name).unwrap_or_default();
     let secret = |name: &str| Secret(text(name));
     let store = |store: &str, certificates: &str, key: &str| {
