@@ -18,7 +18,7 @@ impl Given {
         Given { options, environment: Vec::new(), file: None }
     }
 
-    fn file(mut self, name: &str, text: &str) -> Given {
+    fn file(mut self, name: &str, text: impl AsRef<[u8]>) -> Given {
         let path = std::env::temp_dir().join(format!("vltava-settings-{}-{name}", std::process::id()));
         std::fs::write(&path, text).expect("written");
         self.options.config = Some(path.clone());
@@ -56,6 +56,24 @@ impl Drop for Given {
             let _ = std::fs::remove_file(file);
         }
     }
+}
+
+#[test]
+fn files_are_read_as_editors_save_them() {
+    let texts: [&[u8]; 3] =
+        [b"# comment\rnum.partitions=7\r", b"\xef\xbb\xbfnum.partitions=7\r\n", b"# caf\xe9\nnum.partitions=7"];
+    for text in texts {
+        assert_eq!(Given::new().file("saved", text).read().settings.i64("num.partitions"), 7);
+    }
+    assert!(Given::new().file("saved", b"#\0\n\0").problems().contains("UTF-16"));
+}
+
+#[test]
+fn variables_of_providers_and_of_kubernetes_are_not_settings() {
+    let given =
+        Given::new().set("config.providers=env").set("num.partitions=${env:VLTAVA_COUNT}").env("VLTAVA_COUNT", "7");
+    let given = given.env("VLTAVA_METRICS_PORT", "tcp://127.0.0.1:1").env("VLTAVA_METRICS_PORT_1_TCP_PROTO", "tcp");
+    assert_eq!(given.env("VLTAVA_METRICS_SERVICE_HOST", "127.0.0.1").read().settings.i64("num.partitions"), 7);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! A broker whose listener speaks TLS, with clients that are welcome, those that are not, and those that want to do harm.
 
 mod authority;
+mod enforcement;
 
 use authority::{Authority, Kind};
 use server::Server;
