@@ -54,6 +54,7 @@ impl<D: Disk> Quorum<D> {
             last_caught_up: now.wall,
         };
         let of_voter = |voter: &Voter| match voter.id == me.id {
+            true if self.is_static() => ReplicaView { directory: Uuid::ZERO, ..own.clone() },
             true => own.clone(),
             false => {
                 let progress = leading.progress_of(voter).map(|(_, progress)| progress);

@@ -100,11 +100,10 @@ impl<D: Disk> Membership<D> {
         match described.current_voters.iter().find(|voter| voter.replica_id == here.node.id.0) {
             Some(own) if own.replica_directory_id.is_zero() => self.voting.is_unlisted = true,
             Some(own) if own.replica_directory_id == here.node.directory_id => {}
-            Some(former) => {
-                if may_join(here) && self.is_gone(here, former) {
-                    self.remove_former(here, to.clone(), former.replica_directory_id);
-                }
+            Some(former) if may_join(here) && self.is_gone(here, former) => {
+                self.remove_former(here, to.clone(), former.replica_directory_id);
             }
+            Some(_) => {}
             None if self.voting.is_replacing => self.add_self(here, to),
             None if !self.voting.is_newcomer => {}
             None if voters >= VOTERS => self.stop_asking_to_vote(here),
