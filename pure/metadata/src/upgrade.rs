@@ -45,6 +45,8 @@ pub const DELEGATION_TOKENS: Capability = Capability { name: "delegation tokens"
 pub const QUOTAS: Capability = Capability { name: "client quotas", level: SECOND_RELEASE };
 /// Older releases would ignore them and go on with the static key and trust stores.
 const LISTENER_CONFIGS: Capability = Capability { name: "dynamic listener configs", level: 3 };
+/// Nodes with a SASL user each would lose their quorum in the middle of a rolling upgrade.
+pub const NODE_PRINCIPALS: Capability = Capability { name: "the restriction of APIs to nodes", level: 3 };
 const KAFKA_RECORDS: Capability = Capability { name: "this metadata record", level: SECOND_RELEASE };
 
 /// Dynamic configs added after the first release. An older controller rejects every change to a resource that has one.

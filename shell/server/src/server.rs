@@ -269,10 +269,12 @@ fn apply_stored_security(config: &Config, disks: &[LocalDisk]) -> Result<(), Str
     {
         config.doors.submit(settings);
     }
-    config
-        .doors
-        .apply()
-        .map_err(|why| format!("cannot apply this broker's dynamic security settings (set with kafka-configs): {why}"))
+    config.doors.apply().map_err(|why| {
+        format!(
+            "cannot apply this broker's dynamic security settings (set with kafka-configs): {why}. To delete or \
+             correct them, start once with vltava.security.ignore.dynamic=true"
+        )
+    })
 }
 
 fn died(shard: ShardId) -> String {

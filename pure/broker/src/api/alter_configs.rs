@@ -55,25 +55,44 @@ pub(super) fn is_local<D: Disk>(shard: &Shard<D>, request: &Request, body: &Read
         Some(ResourceKind::BrokerLogger) => is_incremental,
         Some(ResourceKind::Broker) => {
             Who::of(shard, request).runs(shard, acl::Operation::AlterConfigs)
-                && check_listeners(shard, &Resource::new(ResourceKind::Broker, asked.name.clone()), &asked.change)
-                    .is_err()
+                && check_listeners(
+                    shard,
+                    request,
+                    &Resource::new(ResourceKind::Broker, asked.name.clone()),
+                    &asked.change,
+                )
+                .is_err()
         }
         _ => false,
     })
 }
 
 /// Only the broker itself can read its key and trust stores. Other faults of the change are left to the controller.
-fn check_listeners<D: Disk>(shard: &Shard<D>, resource: &Resource, change: &ConfigChange) -> Result<(), Refused> {
+fn check_listeners<D: Disk>(
+    shard: &Shard<D>,
+    request: &Request,
+    resource: &Resource,
+    change: &ConfigChange,
+) -> Result<(), Refused> {
     let (node, settings) = (&shard.here.node, &shard.here.settings.values);
-    let is_own = resource.kind == ResourceKind::Broker && resource.name.parse() == Ok(node.id.0);
-    let Some(validator) = node.security.validator.as_ref().filter(|_| is_own) else { return Ok(()) };
+    let is_broker = resource.kind == ResourceKind::Broker && !resource.name.is_empty();
+    let Some(validator) = node.security.validator.as_ref().filter(|_| is_broker) else { return Ok(()) };
     let current = shard.here.image.overrides(resource).cloned().unwrap_or_default();
     let next = match change {
         ConfigChange::Replace(given) => config::replace(settings, resource, given).ok(),
         ConfigChange::Incremental(operations) => config::alter(settings, resource, &current, operations).ok(),
         ConfigChange::Refused(_) => None,
     };
-    let checked = next.map_or(Ok(()), |next| validator.validate(&settings.with_overrides(resource, &next)));
+    let Some(next) = next else { return Ok(()) };
+    let is_set =
+        |(name, value): (&Text, &Text)| name.starts_with(config::LISTENER_PREFIX) && current.get(name) != Some(value);
+    let checked = if resource.name.parse() == Ok(node.id.0) {
+        validator.validate(&settings.with_overrides(resource, &next))
+    } else if request.sealed.is_none() && next.iter().any(is_set) {
+        Err(format!("Listener settings of broker {} must be sent to that broker, which validates them", resource.name))
+    } else {
+        Ok(())
+    };
     checked.map_err(|why| Refused::new(ErrorCode::INVALID_REQUEST, why))
 }
 
@@ -137,7 +156,7 @@ fn alter<D: Disk>(
     for Asked { kind, name, change } in asked {
         let resource = ResourceKind::from_code(kind).map(|kind| Resource::new(kind, name.clone()));
         if let Some(resource) = resource
-            && let Err(may_not) = may(&resource).and_then(|()| check_listeners(shard, &resource, &change))
+            && let Err(may_not) = may(&resource).and_then(|()| check_listeners(shard, &request, &resource, &change))
         {
             refused.push(answer(resource, Err(may_not)));
             continue;

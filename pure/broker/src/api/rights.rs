@@ -315,6 +315,10 @@ pub(super) fn refuse_unless_node<D: Disk>(shard: &mut Shard<D>, request: &Reques
     if shard.rights.authorizer().is_some() || shard.policies.may_be_node(request.slot.connection, &asker) {
         return None;
     }
+    if shard.here.image.require(::metadata::upgrade::NODE_PRINCIPALS).is_err() {
+        shard.policies.tolerate(request.slot.connection, asker.principal.clone());
+        return None;
+    }
     shard.here.figures.error(request.key, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
     Some(Step::Close(format!(
         "{} sent a {:?} request that is only for nodes; if it is a node, add it to super.users",

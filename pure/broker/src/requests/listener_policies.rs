@@ -2,30 +2,38 @@
 
 use crate::requests::rights::Asker;
 use crate::seam::ConnId;
+use crate::seam::observe::Ailment;
 use crate::seam::security::ListenerPolicy;
 use metadata::config::Settings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use types::Text;
 
 #[derive(Default)]
-pub(crate) struct ListenerPolicies(BTreeMap<ConnId, Arc<ListenerPolicy>>);
+pub(crate) struct ListenerPolicies {
+    policies: BTreeMap<ConnId, Arc<ListenerPolicy>>,
+    /// Connections that act as nodes and will be refused once the upgrade is finalized.
+    tolerated: BTreeMap<ConnId, Text>,
+}
 
 impl ListenerPolicies {
     pub fn open(&mut self, connection: ConnId, policy: Arc<ListenerPolicy>) {
-        self.0.insert(connection, policy);
+        self.policies.insert(connection, policy);
     }
 
     pub fn close(&mut self, connection: ConnId) {
-        self.0.remove(&connection);
+        self.policies.remove(&connection);
+        self.tolerated.remove(&connection);
     }
 
     pub fn connections(&self) -> Vec<ConnId> {
-        self.0.keys().copied().collect()
+        self.policies.keys().copied().collect()
     }
 
     /// Fails if the connection was accepted under other settings than the cluster has, such as a withdrawn trust store.
     pub fn check_current(&self, connection: ConnId, settings: &Settings) -> Result<(), String> {
-        let Some(ListenerPolicy { name, overrides: Some(applied), .. }) = self.0.get(&connection).map(Arc::as_ref)
+        let Some(ListenerPolicy { name, overrides: Some(applied), .. }) =
+            self.policies.get(&connection).map(Arc::as_ref)
         else {
             return Ok(());
         };
@@ -35,8 +43,19 @@ impl ListenerPolicies {
         }
     }
 
+    pub fn tolerate(&mut self, connection: ConnId, principal: Text) {
+        self.tolerated.insert(connection, principal);
+    }
+
+    pub fn warning(&self) -> Option<Ailment> {
+        let principal = self.tolerated.values().next()?;
+        let text =
+            format!("{principal} acts as a node: add it to super.users on every node before finalizing the upgrade");
+        Some(Ailment::note("unlisted_node", text))
+    }
+
     pub fn may_be_node(&self, connection: ConnId, asker: &Asker) -> bool {
-        let nodes = self.0.get(&connection).and_then(|policy| policy.nodes.as_ref());
+        let nodes = self.policies.get(&connection).and_then(|policy| policy.nodes.as_ref());
         nodes.is_none_or(|nodes| nodes.contains(&asker.principal))
     }
 }

@@ -66,6 +66,7 @@ impl<D: Disk> Shard<D> {
         let own = if self.here.me == ShardId(0) { self.membership.ailments(&self.here) } else { Vec::new() };
         let mut all: Vec<Ailment> = own.into_iter().chain(self.replicas.ailments(&self.here)).collect();
         all.extend(self.membership.quorum_warning(&self.here));
+        all.extend(self.policies.warning());
         all.extend(self.groups.ailments(&self.here));
         all.extend(self.transactions.ailments(&self.here));
         all.extend(self.health.misled.ailment(self.here.now.at));

@@ -84,9 +84,16 @@ impl Settings {
     }
 
     fn set_layer(&mut self, layer: usize, overrides: Option<&Overrides>) {
-        self.layers[layer] = known(overrides);
-        let prefixed = overrides.into_iter().flatten().filter(|(name, _)| listener::split_listener(name).is_some());
-        self.of_listeners[layer] = prefixed.map(|(name, value)| (name.clone(), value.clone())).collect();
+        // Kafka with ZooKeeper stores passwords encrypted: the ciphertext must not replace the static value.
+        let is_ignored = |name: &str, value: &str| {
+            crate::zookeeper::is_encrypted(value)
+                || listener::is_security(name) && self.boolean("vltava.security.ignore.dynamic")
+        };
+        let mut usable = overrides.cloned().unwrap_or_default();
+        usable.retain(|name, value| !is_ignored(name, value));
+        self.layers[layer] = known(Some(&usable));
+        usable.retain(|name, _| listener::split_listener(name).is_some());
+        self.of_listeners[layer] = usable;
     }
 
     /// Adds the static values that have a listener prefix, so that they can be described.

@@ -231,7 +231,7 @@ impl Secure {
     fn settings(&self, config: &Config, folder: &Path, common: &Common) -> Result<String, Problem> {
         let mut text = String::new();
         if let Some(path) = &self.config {
-            let kept = fs::read_to_string(path)?;
+            let kept = vltava_client::sources::read_properties_text(path).map_err(Problem::failed)?;
             let name = |line: &str| line.trim_start().split(['=', ':', ' ']).next().unwrap_or_default().to_owned();
             let mut is_continued = false;
             for line in kept.lines() {

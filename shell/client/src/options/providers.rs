@@ -58,8 +58,13 @@ impl Providers {
         Ok(resolved + rest)
     }
 
+    #[must_use]
+    pub fn declares(&self, provider: &str) -> bool {
+        self.settings.get(SETTING).is_some_and(|names| names.split(',').any(|name| name.trim() == provider))
+    }
+
     fn look_up(&self, provider: &str, reference: &str) -> Result<String, String> {
-        if !self.settings.get(SETTING).is_some_and(|names| names.split(',').any(|name| name.trim() == provider)) {
+        if !self.declares(provider) {
             // The text may be part of a password, so it is not quoted.
             return Err(format!("it has a placeholder ${{PROVIDER:...}} whose provider is not listed in {SETTING}"));
         }
@@ -122,10 +127,11 @@ impl Providers {
     }
 }
 
-/// Resolves a client's options against the process environment and removes the providers' own settings. Options that declare no
-/// provider are left as they are.
+/// Resolves a client's options against the process environment and removes the providers' own settings. Options that neither
+/// declare a provider nor refer to one of Kafka's are left as they are.
 pub fn resolve_all(options: &mut Vec<(String, String)>) -> Result<(), String> {
-    if !options.iter().any(|(name, _)| Providers::owns(name)) {
+    let is_placeholder = |value: &str| ["${env:", "${file:", "${directory:"].iter().any(|start| value.contains(start));
+    if !options.iter().any(|(name, value)| Providers::owns(name) || is_placeholder(value)) {
         return Ok(());
     }
     let providers = Providers::new(options.iter().map(|(name, value)| (name.as_str(), value.as_str())), environment());

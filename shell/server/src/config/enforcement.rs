@@ -29,10 +29,7 @@ const CALLBACK_HANDLER: Plugin = (
         "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
     ],
 );
-const LOGIN_HANDLER: Plugin = (
-    "sasl.login.callback.handler.class",
-    &["oauthbearer.OAuthBearerLoginCallbackHandler", "oauthbearer.secured.OAuthBearerLoginCallbackHandler"],
-);
+const LOGIN_HANDLER: Plugin = ("sasl.login.callback.handler.class", &[]);
 
 fn check_plugin((setting, built_in): Plugin, class: Option<String>) -> Result<(), String> {
     let is_built_in = |class: &str| class.strip_prefix(PACKAGE).is_some_and(|name| built_in.contains(&name));
@@ -58,8 +55,16 @@ pub fn check_listener(seen: &Seen<'_>, protocol: SecurityProtocol) -> Result<(),
 }
 
 pub fn check_sasl_classes(seen: &Seen<'_>, mechanism: SaslMechanism) -> Result<(), String> {
-    let plugins = [CALLBACK_HANDLER, LOGIN_HANDLER, JWT_VALIDATOR];
-    plugins.into_iter().try_for_each(|plugin| check_plugin(plugin, seen.of_mechanism(mechanism, plugin.0)))
+    check_plugin(CALLBACK_HANDLER, seen.of_mechanism(mechanism, CALLBACK_HANDLER.0))?;
+    check_plugin(
+        JWT_VALIDATOR,
+        seen.of_mechanism(mechanism, JWT_VALIDATOR.0).filter(|_| mechanism == SaslMechanism::OAuthBearer),
+    )
+}
+
+/// For the mechanism that this node itself authenticates with.
+pub fn check_login_class(seen: &Seen<'_>, mechanism: SaslMechanism) -> Result<(), String> {
+    check_plugin(LOGIN_HANDLER, seen.of(Some(mechanism), LOGIN_HANDLER.0))
 }
 
 pub fn has_secured_listener(settings: &Settings) -> bool {
@@ -76,13 +81,21 @@ pub fn check_prefix(settings: &Settings, listeners: &[&Listener], setting: &str)
     let name = normal(name);
     let own: Vec<&str> = listeners.iter().map(|listener| listener.name.as_str()).collect();
     let is_controller = settings.list("controller.listener.names").iter().any(|known| normal(known) == name);
-    if own.contains(&name.as_str()) || is_controller || name == "HTTP" {
-        return Ok(rest
-            .starts_with("max.connections")
-            .then(|| format!("{setting} has no effect: set {rest} for the whole broker")));
+    let is_https =
+        name == "HTTP" && settings.text("vltava.http.listen").is_some_and(|address| address.starts_with(super::HTTPS));
+    if rest.starts_with("max.connection") {
+        return Ok(Some(format!("{setting} has no effect: set {rest} for the whole broker")));
+    }
+    if own.contains(&name.as_str()) || is_controller || is_https {
+        return Ok(None);
     }
     let problem = format!("{setting} is for listener {name}, but this node has only {}", own.join(", "));
-    if settings.is_set(MAP) && mapped(settings, &name).is_some() { Ok(Some(problem)) } else { Err(problem) }
+    let must_match = rest == "ssl.client.auth" && !super::quorum::is_controller_alone(settings);
+    if !must_match && settings.is_set(MAP) && mapped(settings, &name).is_some() {
+        Ok(Some(problem))
+    } else {
+        Err(problem)
+    }
 }
 
 /// As in Kafka, whoever may connect to a dedicated controller listener is a node. On other listeners only the nodes' own SASL users
@@ -110,10 +123,14 @@ pub fn assign_policies(
     let shared = shared.map(|listener| listener.name.clone());
     let is_controller =
         |name: &str| settings.list("controller.listener.names").iter().any(|known| normal(known) == name);
+    let voters = super::quorum::voters(settings).unwrap_or_default();
+    let voter_port = voters.iter().find(|(id, _)| *id == settings.node_id().0).map(|(_, address)| address.port);
     let all = listeners.iter_mut().map(|listener| (listener, false)).chain(peer.map(|peer| (peer, true)));
     for (listener, is_peer) in all {
         let name = listener.name.as_str();
-        let is_open = is_peer || is_controller(name) || shared.as_deref() == Some(name) || settings.boolean(OPTIONAL);
+        let is_shared = shared.as_deref() == Some(name)
+            || voter_port == Some(listener.address.port) && !listener.protocol.is_sasl();
+        let is_open = is_peer || is_controller(name) || is_shared || settings.boolean(OPTIONAL);
         let overrides = is_secured(listener).then(|| settings.dynamic_security(Some(name)));
         let policy = ListenerPolicy { name: name.into(), overrides, nodes: (!is_open).then(|| nodes.clone()) };
         listener.door.policy = Some(Arc::new(policy));

@@ -55,6 +55,10 @@ pub fn gather(options: &Options, environment: &[(String, String)]) -> Result<Gat
     for settings in [&mut given, &mut elsewhere] {
         settings.retain(|given| given.name == "config.providers" || !Providers::owns(&given.name));
         settings.retain_mut(|given| {
+            let is_taken = ["listener.name.", "zookeeper.", OWN].iter().any(|start| given.name.starts_with(start));
+            if !is_taken && passed_over(given).is_some() {
+                return true;
+            }
             let resolved = providers.resolve(&given.value).map(|value| given.value = value);
             resolved.map_err(|why| problems.push(format!("{}: {}: {why}", given.place, given.name))).is_ok()
         });

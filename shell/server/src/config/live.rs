@@ -29,6 +29,13 @@ pub struct Secured {
     pub outward: Outward,
 }
 
+impl Secured {
+    /// The controller listener comes after the others.
+    fn all(&self) -> Vec<&Listener> {
+        self.listeners.iter().chain(&self.peer).collect()
+    }
+}
+
 /// The overrides hold passwords.
 impl fmt::Debug for Doors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -55,10 +62,8 @@ impl Doors {
         lock(&self.current).clone()
     }
 
-    /// The controller listener comes after the others.
     pub fn at(&self, listener: usize) -> Door {
-        let current = self.current();
-        current.listeners.iter().chain(&current.peer).nth(listener).expect("listeners never change").door.clone()
+        self.current().all()[listener].door.clone()
     }
 
     pub fn link_tls(&self, side: Side) -> Option<Arc<tls::Client>> {
@@ -86,19 +91,33 @@ impl Doors {
         if overrides == current.overrides {
             return Ok(None);
         }
-        // Providers come from the static "config.providers" alone: a client must not choose which files the broker reads.
-        let own = self.own.with_dynamic(&overrides, &self.providers)?;
         let (mut listeners, mut peer) = (current.listeners.clone(), current.peer.clone());
-        let outward = secure(settings, &own, &mut listeners, peer.as_mut()).map_err(|problems| problems.join("; "))?;
+        let mut used = overrides.clone();
+        used.retain(|name, _| matches!(enforcement::check_prefix(settings, &current.all(), name), Ok(None)));
+        let own = self.own.with_dynamic(&used, &self.providers);
+        let outward = own.and_then(|own| {
+            secure(settings, &own, &mut listeners, peer.as_mut()).map_err(|problems| problems.join("; "))
+        });
+        // The error goes to the client and could quote a resolved secret.
+        let outward = outward.map_err(|why| match used.iter().find(|(_, value)| value.contains("${")) {
+            Some((name, _)) => {
+                format!("invalid security settings; details are withheld because {name} has a placeholder")
+            }
+            None => why,
+        })?;
         Ok(Some(Secured { overrides, listeners, peer, outward }))
     }
 }
 
 impl ListenerValidator for Doors {
     fn validate(&self, settings: &Settings) -> Result<(), String> {
+        // A client must not choose which files and variables the broker reads.
+        if let Some(name) = settings.list("config.providers").iter().find(|name| !self.providers.declares(name)) {
+            return Err(format!("config provider {name} must be declared in the broker's configuration file"));
+        }
         let Some(next) = self.rebuild(settings)? else { return Ok(()) };
         let current = self.current();
-        let listeners: Vec<&Listener> = next.listeners.iter().chain(&next.peer).collect();
+        let listeners = next.all();
         for name in next.overrides.keys().filter(|name| !current.overrides.contains_key(*name)) {
             enforcement::check_prefix(settings, &listeners, name)?.map_or(Ok(()), Err)?;
             if name.to_ascii_lowercase().starts_with("listener.name.http.") {

@@ -165,6 +165,12 @@ impl Config {
         }
         let outward = security::secure(&settings, &of_listeners, &mut listeners, peer.as_mut())?;
         let Outward { security, link_tls, join_security } = outward.clone();
+        if settings.boolean("vltava.security.ignore.dynamic") {
+            notes.push(
+                "dynamic TLS and SASL settings are not enforced until vltava.security.ignore.dynamic is removed"
+                    .to_owned(),
+            );
+        }
         notes.extend(enforcement::shared_listener_warning(&settings, &listeners, &security));
         let http = http(&settings, &of_listeners, &listeners).map_err(|problem| vec![problem])?;
         let secured =
@@ -272,7 +278,7 @@ fn http(settings: &Settings, own: &security::OfListeners, listeners: &[Listener]
             let sealed = text.strip_prefix(HTTPS);
             let address = Address::parse(sealed.unwrap_or(text)).map_err(wrong)?;
             let door = sealed.map(|_| {
-                security::door(&security::Seen::new(settings, own, "http"), SecurityProtocol::Ssl, &Door::default())
+                security::door(&security::Seen::new(settings, own, "HTTP"), SecurityProtocol::Ssl, &Door::default())
             });
             let tls = door.transpose().map_err(wrong)?.and_then(|door| door.tls);
             Ok(Some(Http { address, is_set: true, tls, password }))

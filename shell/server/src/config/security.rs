@@ -106,7 +106,7 @@ fn own(rest: &str, value: &str) -> Result<Own, String> {
     if mechanism.is_some() && !name.starts_with("sasl.") && name != "connections.max.reauth.ms" {
         return Err(format!("{name} does not depend on the SASL mechanism: set {PREFIX}{listener}.{name}"));
     }
-    let is_of_one = ["ssl.", "sasl.", "principal.builder.class", "connections.max.reauth.ms", "max.connections"];
+    let is_of_one = ["ssl.", "sasl.", "principal.builder.class", "connections.max.reauth.ms", "max.connection"];
     if !is_of_one.iter().any(|beginning| name.starts_with(beginning)) {
         return Err(format!("{name} is the same for all listeners: set it without {PREFIX}{listener}."));
     }
@@ -241,6 +241,7 @@ impl<'a> Seen<'a> {
         if gate.is_some_and(|gate| !gate.mechanisms.iter().any(|(known, _)| *known == mechanism)) {
             return Err(format!("{setting}={name} is not among the {ENABLED} of listener {}", self.listener));
         }
+        enforcement::check_login_class(self, mechanism)?;
         let place = self.place(mechanism, JAAS);
         let mut options = self.jaas(mechanism)?.map(|jaas| jaas.options).unwrap_or_default();
         let mut take = |name: &str| {
@@ -378,17 +379,22 @@ pub fn secure(
     if problems.is_empty() { Ok(outward) } else { Err(problems) }
 }
 
-/// The token validator of `previous` is kept, with the keys that it has downloaded.
+/// The token validator of `previous` is kept, with the keys that it has downloaded, unless its settings have changed.
 pub fn door(seen: &Seen<'_>, protocol: SecurityProtocol, previous: &Door) -> Result<Door, String> {
     enforcement::check_listener(seen, protocol)?;
     // As in Kafka, who logs in needs a certificate only where this very listener asks for one.
     let is_asked_only_here = |name: &str| protocol.is_sasl() && name == "ssl.client.auth";
     let text = |name: &str| if is_asked_only_here(name) { seen.of(None, name) } else { seen.text(name) };
     let tls = protocol.is_tls().then(|| tls::Server::new(&text)).transpose()?;
-    let judge = |seen: &Seen<'_>| match previous.gate.as_ref().and_then(|gate| gate.judge.clone()) {
-        Some(judge) => Ok(judge),
-        None => tokens::judge(&|name| seen.of(Some(SaslMechanism::OAuthBearer), name).or_else(|| seen.text(name))),
-    };
+    let of_oauth =
+        |all: Overrides| -> Overrides { all.into_iter().filter(|(name, _)| name.contains("oauthbearer")).collect() };
+    let applied = previous.policy.as_ref().and_then(|policy| policy.overrides.clone()).unwrap_or_default();
+    let is_unchanged = of_oauth(applied) == of_oauth(seen.settings.dynamic_security(Some(seen.listener)));
+    let judge =
+        |seen: &Seen<'_>| match previous.gate.as_ref().and_then(|gate| gate.judge.clone()).filter(|_| is_unchanged) {
+            Some(judge) => Ok(judge),
+            None => tokens::judge(&|name| seen.of(Some(SaslMechanism::OAuthBearer), name).or_else(|| seen.text(name))),
+        };
     let gate = protocol.is_sasl().then(|| seen.gate(judge)).transpose()?.map(Arc::new);
     let is_ajar = tls.is_some() && seen.settings.boolean(OPTIONAL);
     Ok(Door { tls, gate, is_ajar, policy: None })

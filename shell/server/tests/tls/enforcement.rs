@@ -41,9 +41,16 @@ fn a_dynamic_trust_store_withdraws_a_ca_also_after_a_restart() {
     });
     broker.server.take().expect("it runs").stop().expect("it stops");
     let authority = std::mem::replace(&mut broker.authority, Authority::new());
-    let broker = Broker::with(authority, &["ssl.client.auth=required"], None);
+    let mut broker = Broker::with(authority, &["ssl.client.auth=required"], None);
     assert!(run(connect(&broker, "old")).is_err());
     assert!(run(connect(&broker, "new")).is_ok());
+    broker.server.take().expect("it runs").stop().expect("it stops");
+    drop(next);
+    let authority = std::mem::replace(&mut broker.authority, Authority::new());
+    let broker = Broker::with(authority, &["ssl.client.auth=required", "vltava.security.ignore.dynamic=true"], None);
+    let delete = vec![(TRUSTSTORE.into(), ConfigChange::Delete)];
+    run(async { connect(&broker, "old").await?.alter_configs(Resource::Broker("1".into()), delete, false).await })
+        .expect("a setting whose file is gone can be deleted");
 }
 
 /// Sends a request with a null client id. None if the broker closes the connection.
@@ -75,6 +82,16 @@ fn a_placeholder_is_not_the_password() {
     let broker = Broker::start(&[PLAIN, &["config.providers=directory", &jaas]].concat());
     assert!(authenticate(&broker, "bob", &placeholder).is_none());
     assert!(authenticate(&broker, "bob", "secret").is_some());
+    let refusal = run(async {
+        let sasl = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=alice\nsasl.password=a";
+        let client =
+            Client::new(AdminConfig::from_text(&format!("bootstrap.servers={}\n{sasl}", broker.address()))?).await?;
+        let change =
+            ("listener.name.sasl_plaintext.sasl.enabled.mechanisms".into(), ConfigChange::Set(placeholder.into()));
+        client.alter_configs(Resource::Broker("1".into()), vec![change], true).await
+    });
+    let refusal = refusal.expect_err("there is no such mechanism").to_string();
+    assert!(refusal.contains("withheld") && !refusal.contains("secret"), "{refusal}");
 }
 
 #[test]

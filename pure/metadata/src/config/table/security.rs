@@ -118,6 +118,8 @@ pub const TABLE: &[Definition] = &[
         .doc("Where it is written who did what from where, as lines of JSON: a file, `log` for the broker's own log, or none."),
     boolean("vltava.sasl.oauthbearer.jwks.allow.http", "false")
         .doc("Allows an http:// JWKS URL. Anyone who can alter that traffic can then forge tokens."),
+    boolean("vltava.security.ignore.dynamic", "false")
+        .doc("Ignores dynamic TLS and SASL settings, so that a broker that cannot load them can start and have them deleted."),
     boolean("vltava.security.optional", "false")
         .doc("Listeners with TLS serve who speaks none, too, as User:ANONYMOUS, who may do everything then: for the time in which a cluster that runs is secured."),
     boolean("vltava.ssl.in.kernel", "false")
