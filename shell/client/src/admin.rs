@@ -325,7 +325,7 @@ impl Client {
         let mut salt = vec![0; SALT_BYTES];
         getrandom::fill(&mut salt).map_err(|error| Error::BadOption(format!("no random bytes: {error}")))?;
         let salting = (salt, iterations.unwrap_or(ITERATIONS));
-        self.ask(Target::Any, Admin::set_password(user.into(), scram(mechanism)?, password, salting)).await
+        self.ask(Target::Controller, Admin::set_password(user.into(), scram(mechanism)?, password, salting)).await
     }
 
     /// Takes a user's password for a mechanism away: connections that stand go on.
@@ -333,7 +333,7 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] with `RESOURCE_NOT_FOUND` where there is none.
     pub async fn remove_password(&self, user: impl Into<Text>, mechanism: &str) -> Result<(), Error> {
-        self.ask(Target::Any, Admin::remove_password(user.into(), scram(mechanism)?)).await
+        self.ask(Target::Controller, Admin::remove_password(user.into(), scram(mechanism)?)).await
     }
 
     /// Asks the coordinator of a group, and another where it is one no more.

@@ -101,7 +101,7 @@ impl Status {
             true => None,
             false => session.soon(session.client.broker_features(registered.broker.node)).await.ok(),
         };
-        let responses = all(roster.brokers.iter().map(|registered| describe(registered))).await;
+        let responses = all(roster.brokers.iter().map(describe)).await;
         let mut brokers = BTreeMap::new();
         for (node, response) in roster.brokers.iter().map(|registered| registered.broker.node).zip(responses) {
             let foreign =
