@@ -8,6 +8,7 @@ use crate::membership::Membership;
 use crate::membership::controller::Controlling;
 use crate::membership::home::{Home, Sites};
 use crate::membership::lifecycle::Lifecycle;
+use crate::membership::relocation;
 use crate::membership::voting::NEWCOMER;
 use crate::replicas::{Directory, HOME, Missing};
 use crate::replicas::{
@@ -125,7 +126,10 @@ pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
         run: broker.incarnation,
         node_bytes,
     });
-    let sites = Sites { disk: disk.clone(), quorum: quorum_config(&start, &node), keeper };
+    let is_observer = !start.voters.is_empty() && start.voters.iter().all(|(id, ..)| *id != node.id);
+    let has_moved = is_observer && stored_image(&disk).is_some_and(|image| relocation::has_moved(&image, &broker));
+    let sites =
+        Sites { disk: disk.clone(), quorum: quorum::Config { has_moved, ..quorum_config(&start, &node) }, keeper };
     let quorum_rng = Rng::new(rng.next_u64());
     let home = Home::open(sites, has_metadata_log(&disk), now, trust, quorum_rng).map_err(metadata)?;
     let mut controlling = Controlling::new(home, node.id, (!start.is_controller_alone).then_some(broker.incarnation));
@@ -260,7 +264,7 @@ fn nameless<D: Disk>(disk: &D) -> Vec<String> {
 fn mark_joining<D: Disk>(start: &Start<D>, home: &D) -> Result<(), log::DiskError> {
     let Some(joined) = start.join_cluster_id.as_ref().filter(|_| start.in_zookeeper.is_none()) else { return Ok(()) };
     // The first voters of a new cluster also learn its id from each other.
-    if Some(joined) != derived_cluster_id(&start.voters).as_ref() {
+    if !start.join.is_empty() || Some(joined) != derived_cluster_id(&start.voters).as_ref() {
         home.write_small(quorum::CATCHING_UP, &[], true)?;
     }
     let is_listed = start.voters.iter().any(|(id, ..)| *id == start.settings.node_id());
@@ -492,6 +496,17 @@ fn identity<D: Disk>(start: &Start<D>, disk: &D, rng: &mut Rng) -> Result<Identi
     }
     let text = read_properties(disk).map_err(failed)?;
     let identity = Identity::parse(&text, disk, (node_id, in_zookeeper), rng)?;
+    // A member of a larger cluster starts anyway: then it is the other node that is mistaken.
+    if let Some(other) =
+        start.join_cluster_id.as_ref().filter(|id| !start.join.is_empty() && **id != identity.cluster_id)
+        && stored_image(disk).is_some_and(|image| image.brokers().all(|broker| broker.id == node_id))
+    {
+        return Err(BootError(format!(
+            "{} belongs to the single-node cluster {}, but --join names cluster {other}. To join, start with an empty directory",
+            disk.describe(""),
+            identity.cluster_id
+        )));
+    }
     match start.join_cluster_id.as_ref().filter(|id| start.in_zookeeper.is_some() && **id != identity.cluster_id) {
         None => identity.refresh(disk).map(|()| identity).map_err(failed),
         Some(other) => Err(BootError(format!(
@@ -593,5 +608,9 @@ pub fn between_brokers(settings: &Settings, names: &[Text]) -> Option<usize> {
 #[must_use]
 pub fn stored_settings<D: Disk>(disks: &[D], given: &Settings) -> Option<Settings> {
     let home = disks.iter().find(|disk| has_metadata_log(*disk))?;
-    Some(given.with_dynamic(&takeover::image_of(quorum::read_at_rest(home).ok()?).ok()?))
+    Some(given.with_dynamic(&stored_image(home)?))
+}
+
+fn stored_image<D: Disk>(home: &D) -> Option<Image> {
+    takeover::image_of(quorum::read_at_rest(home).ok()?).ok()
 }

@@ -38,6 +38,8 @@ pub struct Recovery<D: Disk> {
     pub partitions: Vec<(String, PartitionFate)>,
     /// False if this node is the only voter already.
     pub is_needed: bool,
+    /// If not, the other nodes do not know where to find it.
+    pub was_voter: bool,
     disk: D,
     stored: Stored,
     voter: Voter,
@@ -84,6 +86,7 @@ impl<D: Disk> Recovery<D> {
             lost,
             partitions,
             is_needed: voters != [node] || stored.voters.as_ref().is_some_and(|voters| !voters.contains(voter.key())),
+            was_voter: voters.contains(&node),
             disk: disk.clone(),
             stored,
             voter,

@@ -289,7 +289,12 @@ impl<D: Disk> Quorum<D> {
         let voters = self.journal.voters().iter().filter(|voter| voter.id != me);
         let mut known: Vec<Peer> =
             voters.map(|voter| Peer { node: Some(voter.id), endpoint: voter.endpoint.clone() }).collect();
-        let configured = self.config.bootstrap.iter().filter(|endpoint| **endpoint != self.config.endpoint);
+        // An observer cannot tell whether the recorded or the configured addresses are stale.
+        let is_unrecorded =
+            |endpoint: &&_| !self.is_voter() && self.journal.voters().iter().all(|voter| voter.endpoint != **endpoint);
+        let listed = self.config.voters.iter().map(|voter| &voter.endpoint).filter(is_unrecorded);
+        let configured =
+            self.config.bootstrap.iter().chain(listed).filter(|endpoint| **endpoint != self.config.endpoint);
         known.extend(configured.map(|endpoint| Peer { node: None, endpoint: endpoint.clone() }));
         if known.is_empty() {
             return;

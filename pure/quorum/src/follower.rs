@@ -2,6 +2,7 @@
 //! on records are wanted, and promises that everything below is durable, so it waits for the sync.
 
 use crate::journal::Trouble;
+use crate::lineage::ADVICE;
 use crate::message::{
     Call, EpochEnd, Fetch, FetchResponse, FetchSnapshot, FetchSnapshotResponse, LeaderView, SnapshotId, UpdateVoter,
 };
@@ -49,7 +50,7 @@ impl<D: Disk> Quorum<D> {
                 }),
                 Purpose::Snapshot,
             ),
-            None => (Call::Fetch(self.next_fetch()), Purpose::Fetch),
+            None => (Call::Fetch(self.verifying_fetch().unwrap_or_else(|| self.next_fetch())), Purpose::Fetch),
         };
         let timeout_ms = self.config.fetch_max_wait_ms + self.config.request_timeout_ms;
         let token = self.send(now, to.clone(), call, purpose, timeout_ms);
@@ -96,6 +97,9 @@ impl<D: Disk> Quorum<D> {
         self.observe(now, &fetched.leader);
         if !self.is_answer(now, token, sent, fetched.error, &fetched.leader) {
             return;
+        }
+        if let Some(own) = self.unverified.take() {
+            return self.verify(own, fetched);
         }
         let result = match (fetched.diverging, fetched.snapshot) {
             (Some(theirs), _) => self.cut_back(now, theirs),
@@ -163,8 +167,7 @@ impl<D: Disk> Quorum<D> {
         let committed = self.high_watermark.max(self.journal.committed());
         if end < committed {
             return Err(Trouble::Fatal(format!(
-                "the leader's log differs from this one at offset {end}, below the committed offset {committed}. The other voters \
-                 have lost metadata that this node holds: stop them and run `vltava cluster recover` here"
+                "the leader's log differs from this one at offset {end}, below the committed offset {committed}. {ADVICE}"
             )));
         }
         if end == self.journal.end() {
@@ -258,7 +261,10 @@ impl<D: Disk> Quorum<D> {
                 "the leader sent a snapshot that ends at {}, below the high watermark {}",
                 id.end_offset, self.high_watermark
             ))),
-            Ok(content) => self.journal.install(now, &content, &download.bytes).map(|()| content.records),
+            Ok(content) => self
+                .check_snapshot(content.voters.as_ref())
+                .and_then(|()| self.journal.install(now, &content, &download.bytes))
+                .map(|()| content.records),
         };
         match result {
             Ok(records) => {

@@ -4,6 +4,7 @@
 use crate::at_rest::IMPORTED;
 use crate::committed;
 use crate::control;
+use crate::lineage::BatchId;
 use crate::message::{EpochEnd, SnapshotId};
 use crate::quorum::Config;
 use crate::reserve::Reserve;
@@ -233,6 +234,12 @@ impl<D: Disk> Journal<D> {
     /// A lower bound of the committed offset that survives restarts.
     pub fn committed(&self) -> Offset {
         self.committed
+    }
+
+    /// The last batch that is known to be committed, if the log still has it.
+    pub fn last_committed(&mut self) -> Option<BatchId> {
+        let last = Some(self.committed.plus(-1)).filter(|last| *last >= self.start())?;
+        BatchId::of_first(&self.read(last, self.end(), 1).ok()?)
     }
 
     /// A failed write leaves an older bound, which is still true, and is retried at the next call.

@@ -69,6 +69,7 @@ impl<D: Disk> Quorum<D> {
         self.leader = Some(self.config.node);
         self.leader_endpoint = None;
         self.lost_elections = 0;
+        self.unverified = None;
         // A node of Kafka's that goes on from here ends where others tell it that it led an epoch of which it knows nothing.
         self.persist();
         self.role = Role::Leader(Box::new(Leading::new(self.journal.end(), now.at)));

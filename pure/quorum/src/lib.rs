@@ -13,6 +13,7 @@ mod election;
 mod follower;
 mod journal;
 mod leader;
+mod lineage;
 mod membership;
 mod message;
 mod quorum;

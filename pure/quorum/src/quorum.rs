@@ -1,6 +1,7 @@
 //! The node in the quorum: its state, what goes in and what comes out, and the steps from one role to another.
 
 use crate::journal::{Entry, FOLDER, Journal, Trouble};
+use crate::lineage::BatchId;
 use crate::message::{Call, Endpoint, LeaderView, ReplicaKey, Request, Response, SnapshotId};
 use crate::relocation::Relocation;
 use crate::role::{Following, Role, Waiting};
@@ -23,6 +24,8 @@ pub struct Config {
     pub listener: Option<Text>,
     /// The voters, unless the log names them. Their addresses also apply after a relocation.
     pub voters: Vec<Voter>,
+    /// This node is an observer that is registered at other addresses than it has now.
+    pub has_moved: bool,
     /// Whom to ask for the leader where no voters are known.
     pub bootstrap: Vec<Endpoint>,
     /// `controller.quorum.election.timeout.ms`.
@@ -53,6 +56,7 @@ impl Config {
             endpoint,
             listener: None,
             voters: Vec::new(),
+            has_moved: false,
             bootstrap: Vec::new(),
             election_timeout_ms: 1000,
             fetch_timeout_ms: 2000,
@@ -193,6 +197,8 @@ pub struct Quorum<D: Disk> {
     pub(crate) relocation: Relocation,
     /// The marker `CATCHING_UP` exists.
     pub(crate) catching_up: bool,
+    /// A committed batch that no leader has confirmed since the start.
+    pub(crate) unverified: Option<BatchId>,
     told: (Option<NodeId>, LeaderEpoch),
 }
 
@@ -212,7 +218,7 @@ impl<D: Disk> Quorum<D> {
     /// Opens what the disk holds. A node that is the only voter leads at once, and its log is committed and handed out.
     pub fn open(disk: D, config: Config, now: Now, trust: Trust, rng: Rng) -> Result<Quorum<D>, String> {
         let opened = Journal::open(disk.clone(), &config, now, trust)?;
-        let journal = opened.journal;
+        let mut journal = opened.journal;
         let mut saved = state_file::load(&disk, FOLDER)?;
         if saved.epoch < journal.last_epoch() {
             saved = Saved { epoch: journal.last_epoch(), ..Saved::NEW };
@@ -223,6 +229,7 @@ impl<D: Disk> Quorum<D> {
         let start = journal.start();
         let mut quorum = Quorum {
             relocation: Relocation::detect(&config, journal.voters())?,
+            unverified: journal.last_committed(),
             catching_up: disk.exists(CATCHING_UP),
             config,
             disk,

@@ -24,7 +24,7 @@ pub(crate) struct Relocation {
 
 impl Relocation {
     /// The configured addresses apply if the configuration is evidently newer than the log: for a voter when its own address has
-    /// changed, for an observer when that of every voter has.
+    /// changed, for an observer when its own and every voter's have.
     pub fn detect(config: &Config, recorded: &VoterSet) -> Result<Relocation, String> {
         let own = recorded.get(config.node).filter(|voter| voter.directory == config.directory);
         let former = own.map(|voter| voter.endpoint.clone()).filter(|endpoint| *endpoint != config.endpoint);
@@ -36,7 +36,8 @@ impl Relocation {
                 Some(listed) => drop(others.insert(voter.id, (voter.endpoint.clone(), listed.endpoint.clone()))),
             }
         }
-        let applies = if own.is_some() { former.is_some() } else { unchanged == 0 && unlisted.is_empty() };
+        let applies =
+            if own.is_some() { former.is_some() } else { config.has_moved && unchanged == 0 && unlisted.is_empty() };
         if !applies {
             return Ok(Relocation::default());
         }

@@ -259,3 +259,17 @@ fn a_voter_refuses_to_run_beside_kafka() {
     cluster.await_refusal(2, "runs Apache Kafka");
     assert!(!cluster.root.join("2").exists(), "nothing was written");
 }
+
+#[test]
+fn join_never_serves_a_cluster_of_its_own() {
+    let mut cluster = Cluster::new();
+    let join = format!("--join {}", cluster.address(1));
+    cluster.start(3, &format!("{join} {}", cluster.voters()));
+    cluster.until(|| cluster.log(3).contains("waiting for a node of the cluster to join"));
+    cluster.kill(3);
+    (1..=2).for_each(|node| cluster.start(node, ""));
+    cluster.until(|| (1..=2).all(|node| cluster.log(node).contains("is ready")));
+    cluster.kill(2);
+    cluster.start(2, &join);
+    cluster.await_refusal(2, "but --join names cluster");
+}

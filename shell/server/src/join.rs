@@ -73,10 +73,18 @@ fn peers(config: &Config) -> Vec<Address> {
     voters.map(|(_, address)| address).chain(&config.join).cloned().collect()
 }
 
-/// The cluster id of the peers that are running, if any is. Call it before binding the listeners: nodes that start together would
+/// The cluster id of the peers that are running, if this node needs it and any is. Call it before binding the listeners: nodes that start together would
 /// otherwise wait for each other's responses.
 pub fn running_cluster_id(config: &Config) -> Result<Option<Text>, String> {
     let security = config.join_security.clone();
+    if config.data_dirs.iter().any(|path| path.join("__cluster_metadata-0").exists()) {
+        // Only a check, which must not delay a restart.
+        let nodes = if config.must_join { config.join.clone() } else { Vec::new() };
+        return Ok(in_parallel(nodes, LOOKUP_MAX, move |node| ask(node, &security).ok()).pop());
+    }
+    if config.voters.len() < 2 {
+        return Ok(None);
+    }
     let found = in_parallel(peers(config), 2 * TIMEOUT, move |node| Some((node.clone(), ask(node, &security).ok()?)));
     let Some((first, id)) = found.first() else { return Ok(None) };
     match found.iter().find(|(_, other)| other != id) {

@@ -68,8 +68,7 @@ impl Server {
     pub fn start(config: Config) -> Result<Server, String> {
         raise_open_files();
         join::refuse_kafka_voters(&config)?;
-        let is_empty = !config.data_dirs.iter().any(|path| path.join("__cluster_metadata-0").exists());
-        let running_id = if is_empty && config.voters.len() > 1 { join::running_cluster_id(&config)? } else { None };
+        let running_id = join::running_cluster_id(&config)?;
         let listeners = bind_all(&config)?;
         let addresses: Vec<SocketAddr> = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
         let peer_listener = config.peer.as_ref().map(|peer| bind(peer, "--peer-listen", &config)).transpose()?;
@@ -91,11 +90,11 @@ impl Server {
         let clock = Clock::start();
         let shards = config.shards.unwrap_or_else(cores);
         let sockets: Vec<SocketAddr> = addresses.iter().copied().chain(peer).collect();
-        let join = join::others(&config.join, &sockets);
+        let may_found = config.voters.len() > 1 && !config.must_join && broker::is_new(&disks);
+        let join = if may_found { Vec::new() } else { join::others(&config.join, &sockets) };
         // Several voters derive the id from their addresses unless one of them runs; a lone one has chosen it.
         let asked = match config.voters.as_slice() {
             [(id, address)] if *id != config.settings.node_id().0 => vec![address.clone()],
-            [_, _, ..] => Vec::new(),
             _ => join.clone(),
         };
         let join_cluster_id = match (&zookeeper_id, !asked.is_empty() && broker::is_new(&disks)) {

@@ -142,6 +142,9 @@ impl<D: Disk> Membership<D> {
             Outcome::Controller(Reply::RegisterBroker(Err(refused))) => {
                 let text = format!("the cluster does not take this broker yet: {}: {}", refused.code, refused.message);
                 here.log(Level::Warn, text);
+                if refused.code == ErrorCode::DUPLICATE_BROKER_REGISTRATION {
+                    self.stop_if_copy(here);
+                }
                 self.tick_lifecycle_in(here, RETRY_MS * 10);
             }
             Outcome::Controller(Reply::Heartbeat(Ok(reply))) => self.heard_back(here, reply),

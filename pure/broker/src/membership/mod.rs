@@ -13,7 +13,7 @@ mod office;
 mod peer_check;
 pub(crate) mod producer_ids;
 mod quorum;
-mod relocation;
+pub(crate) mod relocation;
 mod remote;
 mod suspects;
 pub(crate) mod voting;
@@ -48,6 +48,8 @@ pub(crate) struct Membership<D: Disk> {
     /// The holder of the office is asked whether it lives.
     probes_holder: bool,
     pub producer_ids: producer_ids::Stock,
+    /// When the controller first refused this broker's id as a duplicate.
+    duplicate_since: Option<Instant>,
     voting: voting::Voting,
     peer_kinds: BTreeMap<Address, peer_check::PeerKind>,
     news: VecDeque<News<D>>,
@@ -89,6 +91,7 @@ impl<D: Disk> Membership<D> {
             lifecycle,
             probes_holder: false,
             producer_ids: producer_ids::Stock::default(),
+            duplicate_since: None,
             voting: voting::Voting::default(),
             peer_kinds: BTreeMap::new(),
             news: VecDeque::new(),

@@ -1,19 +1,22 @@
-//! The first decision of a controller that started at a new address.
+//! A node that started at a new address.
 //!
 //! It may be a restored copy whose original still runs at the registered addresses. Brokers that are unfenced in the metadata would
 //! send the copy's clients and replica fetchers there, so they are fenced first. Real members return with their next heartbeat.
 
+use crate::here::Here;
+use crate::membership::Membership;
 use crate::membership::controller::Controlling;
+use crate::seam::Output;
 use log::Disk;
-use metadata::Broker;
 use metadata::controller::Command;
+use metadata::{Broker, Image};
 use types::{Now, Rng};
 
 impl<D: Disk> Controlling<D> {
     /// Call on becoming the active controller. `own` is this node's broker as it is about to register.
     pub fn fence_after_relocation(&mut self, now: Now, own: Option<&Broker>, rng: &mut Rng) -> Result<(), String> {
         let has_moved = match own {
-            Some(own) => self.image().broker(own.id).is_some_and(|registered| !share_an_address(registered, own)),
+            Some(own) => has_moved(self.image(), own),
             None => self.home.quorum().is_some_and(|quorum| quorum.has_moved()),
         };
         let has_others = self.image().brokers().any(|broker| Some(broker.id) != own.map(|own| own.id));
@@ -25,6 +28,31 @@ impl<D: Disk> Controlling<D> {
             .map(drop)
             .map_err(|(code, message)| format!("failed to fence the brokers' old addresses: {code} {message}"))
     }
+}
+
+impl<D: Disk> Membership<D> {
+    /// The controller has refused this broker's id as a duplicate. A copy must not wait to take over when the original restarts.
+    pub(super) fn stop_if_copy(&mut self, here: &mut Here<D>) {
+        let (Some(controlling), Some(life)) = (&self.controlling, &self.lifecycle) else { return };
+        let (image, own) = (controlling.image(), &life.broker);
+        let is_copy =
+            has_moved(image, own) && image.broker(own.id).is_some_and(|other| other.directories == own.directories);
+        // A broker that really moved is a duplicate until its previous session expires.
+        let since = *self.duplicate_since.get_or_insert(here.now.at);
+        if is_copy && here.now.at.ms_since(since) > 2 * here.settings.unsigned("broker.session.timeout.ms") {
+            let reason = format!(
+                "this data directory is a copy of node {}, which is still running. To run the copy in a separate cluster, restore \
+                 it again and list the new address of every voter in --voters (controller.quorum.voters)",
+                own.id
+            );
+            here.out.push(Output::Fatal { reason });
+        }
+    }
+}
+
+/// Whether a broker is registered at none of its present addresses.
+pub(crate) fn has_moved(image: &Image, own: &Broker) -> bool {
+    image.broker(own.id).is_some_and(|registered| !share_an_address(registered, own))
 }
 
 fn share_an_address(one: &Broker, other: &Broker) -> bool {

@@ -177,6 +177,7 @@ impl<D: Disk> Membership<D> {
     /// Why the quorum tolerates fewer failures than the operator expects, as far as this node knows.
     pub(crate) fn quorum_warning(&mut self, here: &Here<D>) -> Option<Ailment> {
         let Voting { is_newcomer, is_replacing, is_unlisted, .. } = self.voting;
+        let is_controller_only = self.lifecycle.is_none() && self.image_known;
         let (kafka, me) = (self.kafka_voter(), here.node.id);
         let quorum = self.quorum()?;
         let (voters, silent) = (quorum.voters().len(), quorum.silent_voters(here.now));
@@ -200,6 +201,8 @@ impl<D: Disk> Membership<D> {
             )
         } else if is_replaced || is_needed {
             "this node is not a voter yet, and becomes one when it has caught up".to_owned()
+        } else if is_controller_only && voters < VOTERS {
+            format!("this controller is not a voter; run `vltava cluster add-voter {me} --host {}`", quorum.endpoint())
         } else {
             return None;
         };

@@ -64,6 +64,8 @@ pub struct Config {
     pub voters: Vec<(i32, Address)>,
     /// Nodes of a cluster that runs, to be joined.
     pub join: Vec<Address>,
+    /// `--join` was given, so this node never starts a new cluster, even if it is among the configured voters.
+    pub must_join: bool,
     pub data_dirs: Vec<PathBuf>,
     /// The first of them has the metadata log and nothing else.
     pub metadata_apart: bool,
@@ -185,6 +187,7 @@ impl Config {
             peer,
             voters,
             join,
+            must_join: options.join.is_some(),
             data_dirs,
             metadata_apart,
             zookeeper,

@@ -32,7 +32,7 @@ pub struct Recover {
     /// This node's id, needed with --voters
     #[arg(long, value_name = "ID")]
     node_id: Option<i32>,
-    /// The nodes whose replicas are lost [default: all other voters]
+    /// The nodes whose replicas are lost [default: the other voters, if there are at most two]
     #[arg(long, value_name = "ID,...", value_delimiter = ',', num_args = 0..)]
     lost: Option<Vec<i32>>,
     /// Make this node the only voter
@@ -59,6 +59,12 @@ impl Recover {
                 "other voters are still running at {}, so recovery could split the cluster; nothing was changed. If a majority of the \
                  voters kept their disks, start them instead. Otherwise stop all nodes and try again",
                 list(&running)
+            )));
+        }
+        if self.apply && self.lost.is_none() && plan.removed.len() > 2 {
+            return Err(Problem::usage(format!(
+                "some of the voters {} may have survived with newer records than the other replicas: name the lost nodes with --lost",
+                list(&plan.lost)
             )));
         }
         let backup = (self.apply && plan.is_needed).then(|| plan.apply()).transpose().map_err(Problem::failed)?;
@@ -91,8 +97,11 @@ fn text(plan: &Recovery<LocalDisk>, backup: Option<String>) -> String {
              Start this node, then its replacements with empty directories and --join."
         ),
     };
+    let observer = "This node was not a voter. Prefer a voter at the same offset; otherwise start every other node with --join and this \
+                    node's address.\n";
+    let note = if plan.was_voter { "" } else { observer };
     format!(
-        "{title}\n\
+        "{title}\n{note}\
          voters to remove: {}\n\
          nodes whose replicas are lost: {}\n\
          other brokers expected to return: {}\n\n\
