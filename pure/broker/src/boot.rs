@@ -188,6 +188,7 @@ fn open_directories<D: Disk>(start: &Start<D>, rng: &mut Rng) -> Result<Opened<D
     let home = home(&start.disks)?;
     let disks = refuse_old_formats(&start.disks)?;
     let disk = disks[home].clone().map_err(|missing| BootError(missing.reason))?;
+    guard_missing_metadata(start, &disk)?;
     let identity = identity(start, &disk, rng)?;
     let home_run = last_run(&disk).map_err(|error| BootError(error.message))?;
     mark_running(&disk).map_err(|error| BootError(error.message))?;
@@ -221,6 +222,27 @@ fn open_directories<D: Disk>(start: &Start<D>, rng: &mut Rng) -> Result<Opened<D
     }
     write_directories(&disk, &directories, &known).map_err(|error| BootError(error.message))?;
     Ok(Opened { identity, directories, last_stop, notes })
+}
+
+/// A node with replicas but no metadata must not start an empty cluster, in which all of them would be strays.
+fn guard_missing_metadata<D: Disk>(start: &Start<D>, home: &D) -> Result<(), BootError> {
+    if start.in_zookeeper.is_some() || has_metadata_log(home) {
+        return Ok(());
+    }
+    let replica_in = |disk: &D| {
+        let has_log =
+            |name: &String| disk.list(name).is_ok_and(|files| files.iter().any(|file| file.ends_with(".log")));
+        let names = disk.list("").ok().filter(|_| disk.exists(META_PROPERTIES))?;
+        names.into_iter().find(has_log).map(|name| disk.describe(&name))
+    };
+    let Some(replica) = start.disks.iter().flatten().find_map(replica_in) else { return Ok(()) };
+    if !start.join.is_empty() || start.voters.iter().any(|(id, ..)| *id != start.settings.node_id()) {
+        return home.write_small(quorum::CATCHING_UP, &[], true).map_err(|error| BootError(error.message));
+    }
+    Err(BootError(format!(
+        "{replica} is a replica, but this node has no metadata log; nothing was changed. Set zookeeper.connect or metadata.log.dir \
+         if the metadata is there, or fetch it from another node with --join"
+    )))
 }
 
 /// Before anything is changed in directories that are Kafka's so far: records from before Kafka 0.11 cannot be served.

@@ -202,6 +202,13 @@ impl<'a, D: Disk> Loader<'a, D> {
         let durable = marked || trust != Trust::PowerLost || next <= recovery_point.max(cleaned_to);
         let was_longer = current.indexes.reach(base, end);
         if !was_longer && (durable || self.is_from_kafka()?) {
+            if !marked && !self.recovery.config.cleanup.compact && next > self.recovery.start_offset.max(cleaned_to) {
+                self.report.notes.push(format!(
+                    "offsets {end} to {} are missing after {}; unless the topic was once compacted, a segment file is lost",
+                    next.plus(-1),
+                    log_path(self.place, base)
+                ));
+            }
             return match if marked { Ok(()) } else { gaps::mark(self.place, &current.file, next) } {
                 // The recovery point covers the gap until a later start has space for the marker.
                 Ok(()) | Err(Error::Full(_)) => Ok(true),

@@ -273,3 +273,16 @@ fn join_never_serves_a_cluster_of_its_own() {
     cluster.start(2, &join);
     cluster.await_refusal(2, "but --join names cluster");
 }
+
+#[test]
+fn replicas_without_their_metadata_stop_the_start() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, "--set metadata.log.dir=metadata");
+    cluster.until(|| cluster.log(1).contains("is ready"));
+    cluster.produce();
+    cluster.kill(1);
+    cluster.start(1, "");
+    cluster.await_refusal(1, "has no metadata log");
+    cluster.start(1, "--set metadata.log.dir=metadata");
+    cluster.await_records(1, RECORDS);
+}

@@ -79,7 +79,10 @@ impl<D: Disk> Membership<D> {
     /// The health checks of a cluster whose metadata is in ZooKeeper, or may return there.
     fn zookeeper_ailments(&self, here: &Here<D>) -> Vec<Ailment> {
         let Some(home) = self.controlling.as_ref().map(|controlling| &controlling.home) else { return Vec::new() };
-        let is_size_unknown = self.image_known && home.members() == usize::MAX;
+        // Voters are expected to register as brokers, which separate controllers never do.
+        let is_broker_only = super::voting::is_broker_only(here);
+        let is_size_unknown = self.image_known
+            && (home.members() == usize::MAX || is_broker_only && home.members() > here.image.brokers().count());
         let mut found = Vec::from_iter(blocked_internal_topics(here).filter(|_| is_size_unknown));
         let Some(keeper) = home.zookeeper() else { return found };
         if let Some(loss) = keeper.data_loss() {

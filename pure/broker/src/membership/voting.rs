@@ -39,9 +39,12 @@ pub(crate) struct Voting {
     wake_at: Option<Instant>,
 }
 
+pub(super) fn is_broker_only<D: Disk>(here: &Here<D>) -> bool {
+    matches!(here.given.list("process.roles"), [role] if *role == "broker")
+}
+
 fn may_join<D: Disk>(here: &Here<D>) -> bool {
-    let is_broker_only = matches!(here.given.list("process.roles"), [role] if *role == "broker");
-    !is_broker_only && (!here.given.is_set(AUTO_JOIN) || here.given.boolean(AUTO_JOIN))
+    !is_broker_only(here) && (!here.given.is_set(AUTO_JOIN) || here.given.boolean(AUTO_JOIN))
 }
 
 impl<D: Disk> Membership<D> {

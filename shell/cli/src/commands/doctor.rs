@@ -27,7 +27,7 @@ const SKEW_MS_MAX: i64 = 2000;
 const FREE_MIN_SHARE: u64 = 20;
 const FREE_MIN_BYTES: u64 = 10 << 30;
 /// A voter that has not been heard of for longer is not there.
-const SILENCE_MS_MAX: i64 = 10_000;
+const SILENCE_MS_MAX: i64 = 3_000;
 
 /// Check that clients reach every broker, and that the cluster is well.
 ///
