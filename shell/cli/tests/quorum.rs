@@ -286,3 +286,20 @@ fn replicas_without_their_metadata_stop_the_start() {
     cluster.start(1, "--set metadata.log.dir=metadata");
     cluster.await_records(1, RECORDS);
 }
+
+#[test]
+fn the_rollback_check_repairs_a_wrong_listener_name() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, "");
+    cluster.until(|| cluster.log(1).contains("is ready"));
+    cluster.produce();
+    cluster.kill(1);
+    let roles = "process.roles=broker,controller\ncontroller.listener.names=CONTROLPLANE\nlog.dirs=1";
+    fs::write(cluster.root.join("kafka"), format!("{roles}\ncontroller.quorum.voters=1@{}", cluster.address(1)))
+        .unwrap();
+    assert!(cluster.run(1, "takeover --back kafka").is_err());
+    cluster.run(1, "takeover --back --apply kafka").unwrap();
+    cluster.run(1, "takeover --back kafka").unwrap();
+    cluster.start(1, "");
+    cluster.await_records(1, RECORDS);
+}

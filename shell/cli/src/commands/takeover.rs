@@ -61,7 +61,12 @@ struct Report {
 impl Takeover {
     pub fn run(self) -> Result<(), Problem> {
         let options = Options { config: Some(self.config.clone()), ..Options::default() };
-        let config = Config::read(&options, &[]).map_err(|problems| Problem::failed(problems.join("\nvltava: ")))?;
+        // Config providers need the environment, but the file alone says what Kafka was configured with.
+        let mut environment = vltava_client::sources::environment();
+        environment
+            .retain(|(name, _)| !name.starts_with("VLTAVA_") && !["HOME", "XDG_DATA_HOME"].contains(&name.as_str()));
+        let config =
+            Config::read(&options, &environment).map_err(|problems| Problem::failed(problems.join("\nvltava: ")))?;
         if self.back && self.apply {
             server::give_back(&config).map_err(Problem::failed)?;
         }
