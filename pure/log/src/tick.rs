@@ -14,6 +14,19 @@ const IDLE_MS: u64 = 60_000;
 impl<D: Disk> Log<D> {
     /// Writes out what is only in memory and begins what is due; about once a second.
     pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job<D>>) -> Result<(), Error> {
+        let maintained = self.maintain(now, jobs);
+        // Deleting is what frees a full disk, so it must not wait for writes that need space.
+        if matches!(maintained, Ok(()) | Err(Error::Full(_))) {
+            let retained = self.retain(now);
+            self.remove_doomed(now, jobs);
+            retained?;
+        }
+        maintained?;
+        jobs.extend(self.start_cleaning(now).map(Job::Clean));
+        Ok(())
+    }
+
+    fn maintain(&mut self, now: Now, jobs: &mut Vec<Job<D>>) -> Result<(), Error> {
         let idle = self.end == self.ticked_end;
         if !idle {
             self.ticked_end = self.end;
@@ -34,9 +47,6 @@ impl<D: Disk> Log<D> {
         }
         self.try_remember_start()?;
         jobs.extend(self.start_verify().map(Job::Verify));
-        self.retain(now)?;
-        self.remove_doomed(now, jobs);
-        jobs.extend(self.start_cleaning(now).map(Job::Clean));
         Ok(())
     }
 

@@ -351,3 +351,27 @@ fn indexes_stay_within_the_size_that_kafka_can_recover() {
         assert_eq!(indexes.map(|(_, bytes)| bytes.len()).max(), Some(36), "one slot is reserved");
     }
 }
+
+#[test]
+fn retention_frees_a_disk_that_is_too_full_for_an_index_entry() {
+    let mut directory = Directory::new(&[(0, &[0, 1]), (2, &[2])]);
+    directory.config.file_delete_delay_ms = 0;
+    let mut log = directory.open(Trust::Stopped);
+    for offset in 3..100 {
+        log.append_as_is(NOW, &batch(at(offset))).unwrap();
+    }
+    log.set_high_watermark(Offset(100));
+    log.set_start_offset(Offset(2));
+    let (operation, kind) = (Operation::Write, ErrorKind::Full);
+    directory.disk.inject(Fault {
+        operation,
+        path: "index".to_owned(),
+        kind,
+        after: 0,
+        times: u32::MAX,
+        torn_bytes: 0,
+    });
+    let mut jobs = Vec::new();
+    assert!(matches!(log.tick(NOW, &mut jobs), Err(Error::Full(_))));
+    assert!(jobs.iter().any(|job| matches!(job, log::Job::Remove(_))) && !directory.disk.exists(&path(0, "log")));
+}

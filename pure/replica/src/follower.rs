@@ -113,6 +113,12 @@ impl<D: Disk> Replica<D> {
         if end != fetched.offset || appended.is_err() {
             self.note_room(now.at, &appended);
         }
+        if matches!(appended, Err(log::Error::Full(_))) {
+            // Following the leader's deletions may be the only way to make room.
+            let deleted = fetched.log_start_offset.min(self.high_watermark);
+            self.online()?.set_start_offset(deleted);
+            self.waiters.change();
+        }
         let bytes = appended.map_err(|error| self.failure(error))?;
         self.raise_high_watermark(fetched.high_watermark.min(end));
         let high_watermark = self.high_watermark;
