@@ -3,7 +3,7 @@
 //! Two brokers can be compared only while neither changes its logs. Retention reaches a fixed point, which must be the
 //! same for both. Compaction has no single correct result, so it is paused outside of histories.
 
-use super::admin::{BROKER, EARLIEST, LATEST};
+use super::admin::{BROKER, EARLIEST, LATEST, TOPIC};
 use super::client::{Client, Partition};
 use super::producer::Producer;
 use super::{Result, wait_for};
@@ -23,7 +23,16 @@ pub fn create_canaries(client: &mut Client) -> Result<()> {
 }
 
 pub fn set_compaction(client: &mut Client, is_enabled: bool) -> Result<()> {
-    client.configure(BROKER, "", &[(COMPACTION_LAG, is_enabled.then_some("0"))])
+    client.configure(BROKER, "", &[(COMPACTION_LAG, is_enabled.then_some("0"))])?;
+    if is_enabled {
+        return Ok(());
+    }
+    // Kafka 4.3 starts with the dynamic configuration of its last snapshot, even if the log has deleted it since. A large
+    // record triggers a new snapshot in the layouts that take any.
+    let padding = (0..1500).map(|partition| format!("{partition}:9")).collect::<Vec<_>>().join(",");
+    [Some(padding.as_str()), None].into_iter().try_for_each(|value| {
+        client.configure(TOPIC, CANARIES[0].0, &[("leader.replication.throttled.replicas", value)])
+    })
 }
 
 /// Waits until a full pass of retention and of the cleaner changes no replica's size.
