@@ -126,7 +126,9 @@ impl<D: Disk> Log<D> {
                     if entry.last_offset >= from && entry.first_offset < upper {
                         out.push((entry.producer_id, entry.first_offset));
                     }
-                    if entry.last_stable_offset >= upper {
+                    // A follower of Kafka's computes the offset after appending a whole fetch, and overlooks the same
+                    // producer's later transactions in it. It can be trusted only up to the marker.
+                    if entry.last_stable_offset.min(entry.last_offset.next()) >= upper {
                         return Ok(out);
                     }
                 }

@@ -375,3 +375,14 @@ fn retention_frees_a_disk_that_is_too_full_for_an_index_entry() {
     assert!(matches!(log.tick(NOW, &mut jobs), Err(Error::Full(_))));
     assert!(jobs.iter().any(|job| matches!(job, log::Job::Remove(_))) && !directory.disk.exists(&path(0, "log")));
 }
+
+#[test]
+fn aborts_are_found_behind_a_last_stable_offset_that_kafka_overstated() {
+    let directory = Directory::new(&[(4, &[4])]);
+    let second = Template { base_sequence: Sequence(1), ..transactional(2) };
+    directory.write(0, "log", &[batch(transactional(0)), marker(1, false), batch(second), marker(3, false)].concat());
+    let log = directory.open(Trust::PowerLost);
+    let entry = |fields: [i64; 4]| [&[0, 0][..], &fields.map(i64::to_be_bytes).concat()].concat();
+    directory.write(0, "txnindex", &[entry([7, 0, 1, 4]), entry([7, 2, 3, 4])].concat());
+    assert_eq!(log.aborted(Offset(0), Offset(3)).unwrap(), [(ProducerId(7), Offset(0)), (ProducerId(7), Offset(2))]);
+}
