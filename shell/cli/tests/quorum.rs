@@ -279,6 +279,7 @@ fn replicas_without_their_metadata_stop_the_start() {
     let mut cluster = Cluster::new();
     cluster.start(1, "--set metadata.log.dir=metadata");
     cluster.until(|| cluster.log(1).contains("is ready"));
+    cluster.ok(1, "topic create rivers");
     cluster.produce();
     cluster.kill(1);
     cluster.start(1, "");
@@ -292,6 +293,7 @@ fn the_rollback_check_repairs_a_wrong_listener_name() {
     let mut cluster = Cluster::new();
     cluster.start(1, "");
     cluster.until(|| cluster.log(1).contains("is ready"));
+    cluster.ok(1, "topic create rivers");
     cluster.produce();
     cluster.kill(1);
     let roles = "process.roles=broker,controller\ncontroller.listener.names=CONTROLPLANE\nlog.dirs=1";

@@ -8,7 +8,7 @@ use super::listeners::normal;
 use super::{Listener, enforcement};
 use crate::{tls, tokens};
 use broker::acl::OPTIONAL;
-use broker::config::{LISTENER_PREFIX as PREFIX, Overrides, ResourceKind, Settings, find, nearest};
+use broker::config::{Kind, LISTENER_PREFIX as PREFIX, Overrides, ResourceKind, Settings, find, nearest};
 use broker::login::{Judge, SaslMechanism};
 use broker::types::{SecurityProtocol, Text};
 use broker::{Badge, Gate, ListenerPolicy, Security, Side};
@@ -54,12 +54,13 @@ impl OfListeners {
         Ok(all)
     }
 
-    /// The values by their full names.
+    /// The values by their full names, for DescribeConfigs. Secrets are left empty.
     pub fn values(&self) -> Overrides {
         let entry = |own: &Own| {
             let mechanism = own.mechanism.map_or(String::new(), |mechanism| format!("{}.", mechanism.name()));
             let name = format!("{PREFIX}{}.{mechanism}{}", own.listener, own.name).to_ascii_lowercase();
-            (Text::from(name), Text::from(own.value.as_str()))
+            let is_secret = find(ResourceKind::Broker, &own.name).is_none_or(|known| known.kind == Kind::Password);
+            (Text::from(name), Text::from(if is_secret { "" } else { own.value.as_str() }))
         };
         self.own.iter().map(entry).collect()
     }
