@@ -149,6 +149,8 @@ impl Keeper {
         self.office.elected = Some((holder.view.epoch, version.unwrap_or(before + 1)));
         // Nobody else writes any more: what is there now is all.
         self.look_anew();
+        // The election may have been in flight when the quorum's last epoch became known.
+        self.count_on_from(self.office.counted);
     }
 
     /// All that was committed before the election has been handed out.
