@@ -1,6 +1,7 @@
 //! What went wrong, in a sentence for people that names what to do, and as the exit code for scripts.
 
 use crate::survey::{name, some};
+use crate::table::{printable, printable_lines};
 use std::process::ExitCode;
 use vltava_client::{Each, Error, ErrorCode, Spot};
 
@@ -30,15 +31,15 @@ pub struct Problem {
 
 impl Problem {
     pub fn failed(message: impl Into<String>) -> Problem {
-        Problem { kind: Kind::Failed, message: message.into() }
+        Problem { kind: Kind::Failed, message: printable_lines(&message.into()) }
     }
 
     pub fn usage(message: impl Into<String>) -> Problem {
-        Problem { kind: Kind::Usage, message: message.into() }
+        Problem { kind: Kind::Usage, message: printable_lines(&message.into()) }
     }
 
     pub fn missing(message: impl Into<String>) -> Problem {
-        Problem { kind: Kind::Missing, message: message.into() }
+        Problem { kind: Kind::Missing, message: printable(&message.into()) }
     }
 
     pub fn exit_code(&self) -> ExitCode {
@@ -52,7 +53,7 @@ impl Problem {
 
     /// Of what was tried, over a connection to `bootstrap`.
     pub fn of(doing: &str, bootstrap: &str, error: &Error) -> Problem {
-        match error {
+        let problem = match error {
             Error::BadAddress(given) => {
                 Problem::usage(format!("--bootstrap `{given}` is no address: give HOST:PORT, such as 127.0.0.1:9092"))
             }
@@ -75,7 +76,8 @@ impl Problem {
             Error::BadOption(problem) => Problem::usage(problem),
             // Whatever else there is says itself what to do.
             _ => Problem::failed(format!("{doing}: {error}")),
-        }
+        };
+        Problem { message: printable(&problem.message), ..problem }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::problem::{Kind, Problem, nearest};
 use crate::survey::some;
-use crate::table::Table;
+use crate::table::{Table, printable, printable_lines};
 use clap::Args;
 use indicatif::{HumanCount, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 use serde_json::Value;
@@ -230,6 +230,7 @@ impl Session {
     /// Says what was done, or would be: `[delete, deleted]` of what.
     pub fn did(&self, trial: Trial, [verb, done]: [&str; 2], what: &str, mut json: Value) -> Result<(), Problem> {
         json[done] = Value::Bool(!trial.dry_run);
+        let what = printable(what);
         let text = || if trial.dry_run { format!("would {verb} {what}\n") } else { format!("{done} {what}\n") };
         self.print(|| json, text)
     }
@@ -318,15 +319,15 @@ pub fn stopped() -> impl Future<Output = ()> {
     }
 }
 
-/// Writes to standard output. Who reads it may stop early, as `head` does: that is an end, not a failure.
+/// Writes text to standard output, with control characters escaped. The reader may stop early, as `head` does: that is an end, not a failure.
 pub fn write_out(text: impl AsRef<[u8]>) -> Result<(), Problem> {
-    match write_through(text.as_ref()) {
+    match write_through(printable_lines(&String::from_utf8_lossy(text.as_ref())).as_bytes()) {
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => std::process::exit(0),
         done => Ok(done?),
     }
 }
 
-/// As `write_out`, for who has something to do yet when nobody reads any more.
+/// Writes bytes unchanged, such as records, and leaves a closed pipe to the caller.
 pub fn write_through(bytes: &[u8]) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     out.write_all(bytes).and_then(|()| out.flush())

@@ -122,7 +122,7 @@ fn plain(kind: Kind, cell: &Value) -> String {
         Value::Array(list) if !list.is_empty() => {
             list.iter().map(|cell| plain(kind, cell)).collect::<Vec<_>>().join(",")
         }
-        Value::String(text) if !text.is_empty() || kind == Kind::OnlyText => text.clone(),
+        Value::String(text) if !text.is_empty() || kind == Kind::OnlyText => printable(text),
         Value::Number(number) => number.to_string(),
         Value::Bool(is_so) => if *is_so { "yes" } else { "no" }.to_owned(),
         Value::Null | Value::String(_) | Value::Array(_) | Value::Object(_) => "-".to_owned(),
@@ -135,6 +135,16 @@ impl fmt::Display for Table {
         let columns = terminal.size_checked().filter(|_| terminal.is_term()).map(|(_, columns)| usize::from(columns));
         f.write_str(&self.fit(columns))
     }
+}
+
+/// A value that another client chose, such as a group id, on one line and without control characters.
+pub fn printable(text: &str) -> String {
+    server::logging::escape_controls(text, &[])
+}
+
+/// As `printable`, for text that is already laid out with newlines and tabs. JSON keeps its meaning.
+pub fn printable_lines(text: &str) -> String {
+    server::logging::escape_controls(text, &['\n', '\t'])
 }
 
 /// As `1 topic`, `2 topics`.

@@ -2,7 +2,7 @@
 
 use broker::{LogLevel, Loggers};
 use std::fmt::Debug;
-use std::io::IsTerminal;
+use std::io::{self, IsTerminal};
 use std::sync::{Arc, OnceLock};
 use tracing::level_filters::LevelFilter;
 use tracing::{Metadata, Subscriber};
@@ -51,17 +51,49 @@ pub fn start(level: &str, format: Format) -> Result<(), String> {
         Format::Text => {
             // What a line is about stands in its words.
             let fields = debug_fn(|writer: &mut Writer<'_>, field, value: &dyn Debug| match field.name() {
-                "message" => write!(writer, "{value:?}"),
+                "message" => writer.write_str(&escape_controls(&format!("{value:?}"), &[])),
                 _ => Ok(()),
             });
             lines.fmt_fields(fields).with_ansi(std::io::stderr().is_terminal()).with_filter(filter).boxed()
         }
-        Format::Json => lines.json().flatten_event(true).with_filter(filter).boxed(),
+        Format::Json => lines.with_writer(|| JsonLines).json().flatten_event(true).with_filter(filter).boxed(),
     };
     tracing_subscriber::registry().with(lines).try_init().map_err(|error| error.to_string())?;
     // There is one log: whoever came first has set them.
     let _ = LOGGERS.set(loggers);
     Ok(())
+}
+
+/// Escapes, in JSON's notation, the characters with which a client could forge a line or control a terminal.
+#[must_use]
+pub fn escape_controls(text: &str, except: &[char]) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        // Line separators and bidirectional overrides.
+        let changes_layout = matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        match character {
+            _ if !(character.is_control() || changes_layout) || except.contains(&character) => escaped.push(character),
+            '\n' => escaped.push_str("\\n"),
+            '\r' => escaped.push_str("\\r"),
+            '\t' => escaped.push_str("\\t"),
+            _ => escaped.push_str(&format!("\\u{:04x}", u32::from(character))),
+        }
+    }
+    escaped
+}
+
+/// Standard error, for whole lines of JSON, whose encoder escapes only the ASCII control characters.
+struct JsonLines;
+
+impl io::Write for JsonLines {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        io::stderr().write_all(escape_controls(&String::from_utf8_lossy(line), &['\n']).as_bytes())?;
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
 }
 
 fn level_of(filter: LevelFilter) -> LogLevel {
