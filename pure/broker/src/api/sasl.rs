@@ -7,7 +7,7 @@ use super::{Disk, Request, Shard, Step};
 use crate::requests::calls::{Call, Until};
 use crate::requests::logins::{KnownUsers, Stage, Visitor};
 use crate::seam::audit::{Audited, Deed};
-use crate::seam::{ConnId, Frame, Output};
+use crate::seam::{ConnId, Frame};
 use bytes::{BufMut, Bytes, BytesMut};
 use login::{Login, Refusal, Said, SaslMechanism, Who};
 use types::{ErrorCode, Text};
@@ -20,6 +20,8 @@ use wire::{
 const IN_BETWEEN: &str = "another request in the midst of its login";
 /// How soon a login is looked at again that came before this node knows any user.
 const RETRY_MS: u64 = 50;
+/// The longest valid mechanism name (RFC 4422).
+const MECHANISM_CHARS_MAX: usize = 20;
 
 pub(crate) fn start_handshake<D: Disk>(shard: &mut Shard<D>, request: Request, asked: SaslHandshakeRequest) -> Step<D> {
     let now = shard.here.now.at;
@@ -41,10 +43,11 @@ pub(crate) fn start_handshake<D: Disk>(shard: &mut Shard<D>, request: Request, a
         let error_code = ErrorCode::UNSUPPORTED_SASL_MECHANISM;
         shard.here.figures.error(request.key, error_code);
         let step = request.reply(&SaslHandshakeResponse { error_code, mechanisms });
+        let requested: String = asked.mechanism.chars().take(MECHANISM_CHARS_MAX).collect();
         return refuse(
             shard,
             step,
-            format!("it wants to log in by {}, and sasl.enabled.mechanisms has {names}", asked.mechanism),
+            format!("it requested mechanism {requested:?}, and sasl.enabled.mechanisms has {names}"),
         );
     };
     visitor.stage = Stage::Talking { login: Login::begin(mechanism), is_bare: request.version == 0 };
@@ -65,9 +68,7 @@ pub(crate) fn start_authenticate<D: Disk>(
         return request.reply(&SaslAuthenticateResponse { error_code, error_message, ..Default::default() });
     }
     if must_wait(shard, &asked.auth_bytes) {
-        let until = Until::Time(shard.here.now.at.plus_ms(RETRY_MS));
-        let then = Box::new(move |shard: &mut Shard<D>, _| start_authenticate(shard, request, asked));
-        return Step::Call(Call { works: Vec::new(), until, then });
+        return after(shard, RETRY_MS, move |shard| start_authenticate(shard, request, asked));
     }
     match hear(shard, connection, &asked.auth_bytes) {
         Ok((message, session_lifetime_ms)) => request.reply(&SaslAuthenticateResponse {
@@ -97,17 +98,20 @@ pub(super) fn refuse_versions<D: Disk>(shard: &mut Shard<D>, request: &Request) 
 }
 
 /// A message that is no request.
-pub(crate) fn hear_bare<D: Disk>(shard: &mut Shard<D>, connection: ConnId, message: &Bytes) {
-    match hear(shard, connection, message) {
+pub(crate) fn hear_bare<D: Disk>(shard: &mut Shard<D>, connection: ConnId, message: Bytes) -> Step<D> {
+    if must_wait(shard, &message) {
+        return after(shard, RETRY_MS, move |shard| hear_bare(shard, connection, message));
+    }
+    match hear(shard, connection, &message) {
         // Also where it says nothing: it is waited for.
         Ok((answer, _)) => {
             let mut frame = BytesMut::with_capacity(wire::LENGTH_BYTES + answer.len());
             frame.put_u32(u32::try_from(answer.len()).expect("answers are short"));
             frame.put_slice(&answer);
-            shard.here.out.push(Output::Send { connection, frame: Frame::of(frame.freeze()) });
+            Step::Reply(Frame::of(frame.freeze()))
         }
         // Who speaks so is not told why.
-        Err(Refusal { why, .. }) => shard.drop_connection(connection, Some(why)),
+        Err(Refusal { why, .. }) => refuse(shard, Step::Silent, why),
     }
 }
 
@@ -186,8 +190,16 @@ fn check_unchanged(visitor: &Visitor, principal: &Text) -> Result<(), Refusal> {
 
 /// Sends the answer a little later and closes then, so that passwords cannot be tried out in a hurry.
 fn refuse<D: Disk>(shard: &Shard<D>, step: Step<D>, why: String) -> Step<D> {
-    let Step::Reply(frame) = step else { return Step::Close(why) };
     let delay_ms = shard.here.settings.unsigned("connection.failed.authentication.delay.ms");
-    let then = Box::new(move |_: &mut Shard<D>, _| Step::Last(frame, why));
-    Step::Call(Call { works: Vec::new(), until: Until::Time(shard.here.now.at.plus_ms(delay_ms)), then })
+    let Step::Reply(frame) = step else { return after(shard, delay_ms, |_| Step::Close(why)) };
+    after(shard, delay_ms, |_| Step::Last(frame, why))
+}
+
+fn after<D: Disk>(
+    shard: &Shard<D>,
+    delay_ms: u64,
+    then: impl FnOnce(&mut Shard<D>) -> Step<D> + Send + 'static,
+) -> Step<D> {
+    let until = Until::Time(shard.here.now.at.plus_ms(delay_ms));
+    Step::Call(Call { works: Vec::new(), until, then: Box::new(move |shard, _| then(shard)) })
 }

@@ -46,7 +46,7 @@ pub(crate) struct Api<D: Disk> {
     /// The answer to who sent a request on to a controller that is none any more.
     pub refuse_envelope: fn(&Request) -> Step<D>,
     /// Takes a message of a login that is no request.
-    pub hear_bare: fn(&mut Shard<D>, ConnId, &Bytes),
+    pub hear_bare: fn(&mut Shard<D>, ConnId, Bytes) -> Step<D>,
 }
 
 impl<D: Disk> Shard<D> {
@@ -58,9 +58,6 @@ impl<D: Disk> Shard<D> {
 
     /// A request has come in.
     pub(crate) fn received(&mut self, connection: ConnId, frame: Bytes) {
-        if self.logins.hears_bare(connection) {
-            return (self.api.hear_bare)(self, connection, &frame);
-        }
         self.connections.receive(&mut self.here, connection, frame);
         self.start_requests(connection);
     }
@@ -70,7 +67,7 @@ impl<D: Disk> Shard<D> {
         let (is_known, is_served_early) = (self.membership.knows_image(), self.api.is_served_early);
         loop {
             let is_node = !is_known && self.is_node(connection);
-            let may_start = |key| is_known || is_served_early(key, is_node);
+            let may_start = |key| is_known || self.logins.hears_bare(connection) || is_served_early(key, is_node);
             let Some(next) = self.connections.next(connection, may_start) else { break };
             self.start_request(next);
         }
@@ -91,6 +88,13 @@ impl<D: Disk> Shard<D> {
 
     fn start_request(&mut self, Next { slot, received, frame }: Next) {
         let moments = (received, self.here.now.at);
+        if self.logins.hears_bare(slot.connection) {
+            // It takes a slot like a request, so that later frames wait behind a delayed failure.
+            self.connections.start(slot, ApiKey::SaslAuthenticate, moments, None);
+            self.here.figures.request(ApiKey::SaslAuthenticate, frame.len());
+            let step = (self.api.hear_bare)(self, slot.connection, frame);
+            return self.run(slot, step);
+        }
         let (request, reader) = match (self.api.open)(slot, frame.clone()) {
             Ok(opened) => opened,
             Err(Refused::Close(reason)) => return self.drop_connection(slot.connection, Some(reason)),

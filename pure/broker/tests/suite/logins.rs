@@ -144,6 +144,13 @@ fn after_handshake_0_messages_come_as_they_are() {
         let answer = world.ask(client, 0, &SaslHandshakeRequest { mechanism: Text::from("PLAIN") });
         assert_eq!(answer.error_code, ErrorCode::NONE);
         world.send_raw(client, format!("\0alice\0{password}").as_bytes());
+        if !is_right {
+            // Neither a second guess nor garbage shortens the delay.
+            world.send_raw(client, b"\0alice\0pencil");
+            world.sleep_ms(99);
+            assert!(world.closed.is_empty());
+            world.sleep_ms(1);
+        }
         assert_eq!((world.closed.len(), world.is_waiting(client)), (usize::from(!is_right), !is_right));
         if is_right {
             assert_eq!(world.take_raw(client).len(), 4, "an answer that says nothing");
