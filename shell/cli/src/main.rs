@@ -3,6 +3,7 @@
 
 mod commands;
 mod health;
+mod java_options;
 mod kafka;
 mod plan;
 mod problem;
@@ -49,6 +50,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    java_options::export_krb5_config();
     let words: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
     match kafka::run(&words).unwrap_or_else(|| run(Arguments::parse().command)) {
         Ok(()) => ExitCode::SUCCESS,

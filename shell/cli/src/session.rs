@@ -104,6 +104,7 @@ impl Connection {
             self.options.splice(..0, options);
         }
         vltava_client::sources::resolve_all(&mut self.options).map_err(Problem::usage)?;
+        crate::java_options::add_jaas_file(&mut self.options);
         let servers = self.options.extract_if(.., |(name, _)| name == "bootstrap.servers").last();
         if self.bootstrap.is_empty() {
             self.bootstrap = servers.map_or("127.0.0.1:9092".to_owned(), |(_, servers)| servers);

@@ -91,4 +91,5 @@ pub mod stores {
 pub mod sources {
     pub use crate::options::properties::read as read_properties_text;
     pub use crate::options::providers::{Providers, environment, resolve_all};
+    pub use crate::security::jaas::{JaasFile, Section, SystemProperties};
 }

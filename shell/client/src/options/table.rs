@@ -128,6 +128,8 @@ pub const TABLE: &[Definition] = &[
         "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"),
     row("sasl.jaas.config", ALL, "", Hidden(|s| &mut s.security.sasl.jaas),
         "The user: org.apache.kafka.common.security.scram.ScramLoginModule required username=\"..\" password=\"..\";"),
+    row("sasl.jaas.file", ALL, "", Words(|s| &mut s.security.sasl.jaas_file),
+        "A JAAS file whose KafkaClient section is used if neither sasl.jaas.config nor sasl.username is set"),
     row("sasl.username", ALL, "", Words(|s| &mut s.security.sasl.username), "The user, without sasl.jaas.config"),
     row("sasl.password", ALL, "", Hidden(|s| &mut s.security.sasl.password), "The user's password"),
     row("sasl.oauthbearer.token.endpoint.url", ALL, "", Words(|s| &mut s.security.sasl.token_url),

@@ -1,7 +1,7 @@
 //! Who this client says it is, and where that comes from. Must never know how it is said.
 
 use super::endpoint::Endpoint;
-use super::jaas::Jaas;
+use super::jaas::{Jaas, JaasFile, SystemProperties};
 use super::tls::Tls;
 use super::token::TokenSupplier;
 use super::{Sasl, Secret};
@@ -55,15 +55,12 @@ impl Login {
             "sasl.mechanism is not set, or GSSAPI: Kerberos is not spoken; set it to PLAIN, SCRAM-SHA-256, \
              SCRAM-SHA-512 or OAUTHBEARER",
         )?;
-        let mut jaas = match options.jaas.0.is_empty() {
-            true => None,
-            false => Some(Jaas::parse(&options.jaas.0, PLAIN).map_err(|why| format!("sasl.jaas.config: {why}"))?),
-        };
         let module = match mechanism {
             SaslMechanism::Plain => "PlainLoginModule",
             SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => "ScramLoginModule",
             SaslMechanism::OAuthBearer => "OAuthBearerLoginModule",
         };
+        let mut jaas = login_module(&options, mechanism, module)?;
         if let Some(other) = jaas.as_ref().filter(|jaas| jaas.module != module) {
             let (name, other) = (mechanism.name(), &other.module);
             return Err(format!(
@@ -95,9 +92,7 @@ impl Login {
             }
         };
         let extensions = take_all(&mut jaas, EXTENSION);
-        if let Some(name) = jaas.as_ref().and_then(|jaas| jaas.options.keys().next()) {
-            return Err(format!("sasl.jaas.config: {name} is nothing that this client acts upon here: leave it out"));
-        }
+        jaas.iter().flat_map(|jaas| jaas.options.keys()).try_for_each(|name| check_unused(name))?;
         Ok(Login { mechanism, source, extensions })
     }
 
@@ -127,6 +122,44 @@ impl Login {
         extensions.extend(self.extensions.iter().cloned());
         Ok(Credentials::Token { token, extensions })
     }
+}
+
+/// The login module from `sasl.jaas.config`, or else from the JAAS file.
+fn login_module(options: &Sasl, mechanism: SaslMechanism, module: &str) -> std::result::Result<Option<Jaas>, String> {
+    if !options.jaas.0.is_empty() {
+        return Jaas::parse(&options.jaas.0, PLAIN).map(Some).map_err(|why| format!("sasl.jaas.config: {why}"));
+    }
+    let path = &options.jaas_file;
+    if path.is_empty() || !options.username.is_empty() {
+        return Ok(None);
+    }
+    let file = JaasFile::read(path, &SystemProperties::of_process())?;
+    let section = match file.section(&["KafkaClient"])? {
+        Some(section) => section,
+        None if !options.token_url.is_empty() => return Ok(None),
+        None => return Err(format!("JAAS file {path} has no KafkaClient section: add one, or set sasl.jaas.config")),
+    };
+    if mechanism == SaslMechanism::Plain || mechanism.digest().is_some() {
+        return Ok(Some(Jaas { module: module.to_owned(), options: section.credentials() }));
+    }
+    let missing = || format!("{} has no {module}, which sasl.mechanism={} needs", section.place, mechanism.name());
+    section.module(module).ok_or_else(missing).map(Some)
+}
+
+/// Refuses an option that would be ignored. An unknown name is not printed: it may be the tail of a misquoted password.
+fn check_unused(name: &str) -> std::result::Result<(), String> {
+    // A broker's login module is often reused for its tools.
+    if name.starts_with("user_") || name == "serviceName" {
+        return Ok(());
+    }
+    let known = ["username", "password", "tokenauth", "clientId", "clientSecret", "scope", LIFETIME];
+    Err(match known.contains(&name) {
+        true => format!("sasl.jaas.config: {name} is nothing that this client acts upon here: leave it out"),
+        false => format!(
+            "the JAAS login module has an unknown option: check its quotes, and use only {}, {CLAIM}* and {EXTENSION}*",
+            known.join(", ")
+        ),
+    })
 }
 
 /// Options that begin alike, without that.
@@ -165,7 +198,7 @@ fn bearer(
         return Ok(Source::Missing);
     }
     let seconds = if lifetime.is_empty() { Ok(3600) } else { lifetime.parse() };
-    let seconds = seconds.map_err(|_| format!("sasl.jaas.config: {LIFETIME}={lifetime}: a number is needed"))?;
+    let seconds = seconds.map_err(|_| format!("sasl.jaas.config: {LIFETIME}: a number is needed"))?;
     let claims = claims.into_iter().map(|(name, value)| (name, Value::String(value))).collect();
     Ok(Source::Unsecured(claims, Duration::from_secs(seconds)))
 }

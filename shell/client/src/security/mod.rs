@@ -60,6 +60,7 @@ pub struct Security {
 pub struct Sasl {
     pub mechanism: Option<SaslMechanism>,
     pub jaas: Secret,
+    pub jaas_file: String,
     pub username: String,
     pub password: Secret,
     /// `sasl.oauthbearer.token.endpoint.url`

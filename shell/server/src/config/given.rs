@@ -63,11 +63,12 @@ pub fn gather(options: &Options, environment: &[(String, String)]) -> Result<Gat
             resolved.map_err(|why| problems.push(format!("{}: {}: {why}", given.place, given.name))).is_ok()
         });
     }
-    let zookeeper = zookeeper::take(&mut given, &mut elsewhere).unwrap_or_else(|problem| {
+    let jaas = security::jaas_file(&given, &elsewhere, environment);
+    let zookeeper = zookeeper::take(&mut given, &mut elsewhere, &jaas).unwrap_or_else(|problem| {
         problems.push(problem);
         None
     });
-    let of_listeners = security::take(&mut given, &mut elsewhere).unwrap_or_else(|wrong| {
+    let of_listeners = security::take(&mut given, &mut elsewhere, &jaas).unwrap_or_else(|wrong| {
         problems.extend(wrong);
         OfListeners::default()
     });

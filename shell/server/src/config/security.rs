@@ -3,6 +3,8 @@
 //!
 //! Fails closed: what is half configured is refused with what is missing.
 
+mod jaas_source;
+
 use super::given::Given;
 use super::listeners::normal;
 use super::{Listener, enforcement};
@@ -12,10 +14,11 @@ use broker::config::{Kind, LISTENER_PREFIX as PREFIX, Overrides, ResourceKind, S
 use broker::login::{Judge, SaslMechanism};
 use broker::types::{SecurityProtocol, Text};
 use broker::{Badge, Gate, ListenerPolicy, Security, Side};
+pub use jaas_source::{JaasSource, jaas_file};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use vltava_client::sources::Providers;
+use vltava_client::sources::{Providers, Section};
 use vltava_client::stores::{Jaas, Secret};
 
 const ENABLED: &str = "sasl.enabled.mechanisms";
@@ -38,6 +41,7 @@ pub struct OfListeners {
     own: Vec<Own>,
     /// Dynamic values for all listeners, with their placeholders resolved.
     general: BTreeMap<String, String>,
+    jaas: JaasSource,
 }
 
 impl OfListeners {
@@ -74,7 +78,7 @@ impl fmt::Debug for OfListeners {
 }
 
 /// Takes them out of all that was given.
-pub fn take(file: &mut Vec<Given>, others: &mut Vec<Given>) -> Result<OfListeners, Vec<String>> {
+pub fn take(file: &mut Vec<Given>, others: &mut Vec<Given>, jaas: &JaasSource) -> Result<OfListeners, Vec<String>> {
     let (mut taken, mut problems) = (Vec::new(), Vec::new());
     let mut is_other = |given: &mut Given| {
         let Some(rest) = given.name.strip_prefix(PREFIX) else { return true };
@@ -86,7 +90,11 @@ pub fn take(file: &mut Vec<Given>, others: &mut Vec<Given>) -> Result<OfListener
     };
     file.retain_mut(&mut is_other);
     others.retain_mut(&mut is_other);
-    if problems.is_empty() { Ok(OfListeners { own: taken, ..OfListeners::default() }) } else { Err(problems) }
+    if problems.is_empty() {
+        Ok(OfListeners { own: taken, jaas: jaas.clone(), ..OfListeners::default() })
+    } else {
+        Err(problems)
+    }
 }
 
 fn own(rest: &str, value: &str) -> Result<Own, String> {
@@ -164,16 +172,27 @@ impl<'a> Seen<'a> {
         options
     }
 
-    /// Where a setting of a mechanism would be.
-    fn place(&self, mechanism: SaslMechanism, name: &str) -> String {
+    /// The JAAS file's section for this listener, unless `sasl.jaas.config` with the mechanism's prefix overrides it.
+    fn section(&self, mechanism: SaslMechanism) -> Result<Option<Section<'a>>, String> {
+        if self.of(Some(mechanism), JAAS).is_some() { Ok(None) } else { self.own.jaas.listener(self.listener) }
+    }
+
+    /// Where the login module of a mechanism is configured, or would be.
+    fn place(&self, mechanism: SaslMechanism) -> String {
+        if let Ok(Some(section)) = self.section(mechanism) {
+            return section.place;
+        }
         let (listener, mechanism) = (self.listener.to_ascii_lowercase(), mechanism.name().to_ascii_lowercase());
-        format!("{PREFIX}{listener}.{mechanism}.{name}")
+        format!("{PREFIX}{listener}.{mechanism}.{JAAS}")
     }
 
     /// The login module of a mechanism, where there is one.
     fn jaas(&self, mechanism: SaslMechanism) -> Result<Option<Jaas>, String> {
+        if let Some(section) = self.section(mechanism)? {
+            return Ok(section.module(module(mechanism)));
+        }
         let Some(text) = self.of_mechanism(mechanism, JAAS) else { return Ok(None) };
-        let (place, module) = (self.place(mechanism, JAAS), module(mechanism));
+        let (place, module) = (self.place(mechanism), module(mechanism));
         let class = match mechanism {
             SaslMechanism::Plain => "plain",
             SaslMechanism::OAuthBearer => "oauthbearer",
@@ -198,6 +217,8 @@ impl<'a> Seen<'a> {
                 format!("{ENABLED} of listener {listener} has {name}, which is not spoken: choose from {known}")
             })?;
             enforcement::check_sasl_classes(self, mechanism)?;
+            // Also for SCRAM, which reads no option: the section may demand a module that cannot be enforced.
+            self.section(mechanism)?;
             let session = self.of_mechanism(mechanism, "connections.max.reauth.ms");
             let session = session.and_then(|ms| ms.parse().ok()).filter(|ms| *ms > 0);
             gate.mechanisms.push((mechanism, session));
@@ -212,7 +233,7 @@ impl<'a> Seen<'a> {
                         return Err(format!(
                             "PLAIN has no users at listener {listener}: name them in {}, as in \
                              org.apache.kafka.common.security.plain.PlainLoginModule required {USER}alice=\"secret\";",
-                            self.place(mechanism, JAAS)
+                            self.place(mechanism)
                         ));
                     }
                 }
@@ -243,8 +264,11 @@ impl<'a> Seen<'a> {
             return Err(format!("{setting}={name} is not among the {ENABLED} of listener {}", self.listener));
         }
         enforcement::check_login_class(self, mechanism)?;
-        let place = self.place(mechanism, JAAS);
-        let mut options = self.jaas(mechanism)?.map(|jaas| jaas.options).unwrap_or_default();
+        let place = self.place(mechanism);
+        let mut options = match self.section(mechanism)? {
+            Some(section) => section.credentials(),
+            None => self.jaas(mechanism)?.map(|jaas| jaas.options).unwrap_or_default(),
+        };
         let mut take = |name: &str| {
             let value = options.remove(name).filter(|value| !value.is_empty());
             value.ok_or_else(|| format!("{place} has no {name}: nodes log in at each other with it"))
@@ -350,6 +374,8 @@ pub fn secure(
         (None, None) => None,
     };
     let voters = if controllers.is_some() { Side::Controllers } else { Side::Brokers };
+    // A dedicated controller has no inter-broker listener, so it needs no inter-broker mechanism.
+    let is_dedicated = super::quorum::is_controller_alone(settings) && between_brokers == controllers;
     let mut outward = Outward::default();
     outward.security.voters = voters;
     for (side, way) in [(Side::Brokers, between_brokers), (Side::Controllers, controllers)] {
@@ -361,7 +387,8 @@ pub fn secure(
             .find(|known| *known.name == *name)
             .and_then(|known| known.door.gate.as_deref());
         if protocol.is_sasl() {
-            match seen.badge(side, gate) {
+            let fall_back = |why| if is_dedicated { seen.badge(Side::Controllers, gate) } else { Err(why) };
+            match seen.badge(side, gate).or_else(fall_back) {
                 Ok(badge) => drop(outward.security.badges.insert(side, badge)),
                 Err(why) => problems.push(why),
             }
@@ -376,6 +403,7 @@ pub fn secure(
             outward.join_security = seen.as_client(protocol, outward.security.badges.get(&side));
         }
     }
+    problems.dedup();
     enforcement::assign_policies(settings, listeners, peer, &outward.security);
     if problems.is_empty() { Ok(outward) } else { Err(problems) }
 }
@@ -394,11 +422,20 @@ pub fn door(seen: &Seen<'_>, protocol: SecurityProtocol, previous: &Door) -> Res
     let judge =
         |seen: &Seen<'_>| match previous.gate.as_ref().and_then(|gate| gate.judge.clone()).filter(|_| is_unchanged) {
             Some(judge) => Ok(judge),
-            None => tokens::judge(&|name| seen.of(Some(SaslMechanism::OAuthBearer), name).or_else(|| seen.text(name))),
+            None => token_validator(seen),
         };
     let gate = protocol.is_sasl().then(|| seen.gate(judge)).transpose()?.map(Arc::new);
     let is_ajar = tls.is_some() && seen.settings.boolean(OPTIONAL);
     Ok(Door { tls, gate, is_ajar, policy: None })
+}
+
+fn token_validator(seen: &Seen<'_>) -> Result<Arc<dyn Judge>, String> {
+    let mechanism = SaslMechanism::OAuthBearer;
+    let section = seen.section(mechanism)?;
+    tokens::judge(&|name| match &section {
+        Some(section) if name == JAAS => section.module(module(mechanism)).map(|jaas| jaas.to_inline()),
+        Some(_) | None => seen.of(Some(mechanism), name).or_else(|| seen.text(name)),
+    })
 }
 
 /// What `listener.security.protocol.map` says of a listener. Whether it makes sense was looked at before.

@@ -3,6 +3,7 @@
 mod security;
 
 use super::given::Given;
+use super::security::JaasSource;
 pub use security::{JAAS, KEYSTORE, Login, Security, TRUSTSTORE, Tls};
 use std::fmt;
 use std::time::Duration;
@@ -30,7 +31,7 @@ impl fmt::Display for ZooKeeper {
 }
 
 /// Takes these settings out of all that were given, of which the last ones are the strongest.
-pub fn take(file: &mut Vec<Given>, others: &mut Vec<Given>) -> Result<Option<ZooKeeper>, String> {
+pub fn take(file: &mut Vec<Given>, others: &mut Vec<Given>, jaas: &JaasSource) -> Result<Option<ZooKeeper>, String> {
     let given = |name: &str| file.iter().chain(&*others).rfind(|given| given.name == name);
     let last =
         |name: &str| file.iter().chain(&*others).rfind(|given| given.name == name && !given.value.trim().is_empty());
@@ -44,7 +45,7 @@ pub fn take(file: &mut Vec<Given>, others: &mut Vec<Given>) -> Result<Option<Zoo
         },
     };
     // An empty value means something there.
-    let security = security::read(&|name| given(name).map(|given| given.value.trim()));
+    let security = security::read(&|name| given(name).map(|given| given.value.trim()), jaas);
     let connect = last(CONNECT).map(|given| given.value.trim().to_owned());
     let is_mine = |name: &str| name == CONNECT || name == SESSION_TIMEOUT || connect.is_some() && security::has(name);
     for given in [file, others] {

@@ -116,6 +116,8 @@ pub const TABLE: &[Definition] = &[
         .doc("What goes into the audit's log: changes of the cluster, logins, refusals, and who begins to read or write what."),
     string("vltava.audit.log", "none")
         .doc("Where it is written who did what from where, as lines of JSON: a file, `log` for the broker's own log, or none."),
+    string("vltava.sasl.jaas.file", NULL)
+        .doc("A JAAS file with KafkaServer and Client sections. Overrides java.security.auth.login.config in KAFKA_OPTS."),
     boolean("vltava.sasl.oauthbearer.jwks.allow.http", "false")
         .doc("Allows an http:// JWKS URL. Anyone who can alter that traffic can then forge tokens."),
     boolean("vltava.security.ignore.dynamic", "false")

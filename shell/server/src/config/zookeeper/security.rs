@@ -1,5 +1,8 @@
 //! How a ZooKeeper is spoken to, as Kafka's names say it: over TLS, as which user, and whose the nodes are. Reads no file.
 
+use crate::config::security::JaasSource;
+use std::collections::BTreeMap;
+use vltava_client::sources::Section;
 use vltava_client::stores::{Jaas, Kind, Secret, Store, versions};
 
 /// The line that Kafka has in the section `Client` of a JAAS file.
@@ -48,14 +51,17 @@ pub struct Login {
 }
 
 /// What the settings come to, of which `given` has the strongest. The error says what cannot be had, and what to do instead.
-pub fn read<'a>(given: &dyn Fn(&str) -> Option<&'a str>) -> Result<Security, String> {
+pub fn read<'a>(given: &dyn Fn(&str) -> Option<&'a str>, jaas: &JaasSource) -> Result<Security, String> {
     let is_on = |name: &str| match given(name).unwrap_or_default().to_ascii_lowercase().as_str() {
         "" | "false" => Ok(false),
         "true" => Ok(true),
         other => Err(format!("{name}={other} is neither true nor false")),
     };
     let tls = if is_on(ENABLE)? { Some(tls(given, &is_on)?) } else { None };
-    let login = given(JAAS).filter(|line| !line.is_empty()).map(login).transpose()?;
+    let login = match given(JAAS).filter(|line| !line.is_empty()) {
+        Some(line) => Some(login(line)?),
+        None => jaas.zookeeper()?.as_ref().map(login_from_file).transpose()?,
+    };
     let sets_acls = is_on(SET_ACL)?;
     let is_known = login.is_some() || tls.as_ref().is_some_and(|tls| !tls.keystore.is_empty());
     if sets_acls && !is_known {
@@ -122,20 +128,33 @@ fn tls<'a>(
 }
 
 fn login(line: &str) -> Result<Login, String> {
-    let Jaas { module, mut options } = Jaas::parse(line, MODULE).map_err(|why| format!("{JAAS}: {why}"))?;
+    let Jaas { module, options } = Jaas::parse(line, MODULE).map_err(|why| format!("{JAAS}: {why}"))?;
     match module.as_str() {
         "DigestLoginModule" => {}
-        "Krb5LoginModule" => {
-            return Err(format!(
-                "{JAAS}: Kerberos is not spoken: give this broker a user and password in ZooKeeper's JAAS file, and name them \
-                 here with {MODULE}; or a certificate with {KEYSTORE}.location"
-            ));
-        }
+        "Krb5LoginModule" => return Err(kerberos_refusal(JAAS)),
         other => return Err(format!("{JAAS} names {other}, and ZooKeeper takes {MODULE}")),
     }
+    credentials(options, JAAS)
+}
+
+fn login_from_file(section: &Section<'_>) -> Result<Login, String> {
+    match section.module("Krb5LoginModule") {
+        Some(_) => Err(kerberos_refusal(&section.place)),
+        None => credentials(section.credentials(), &section.place),
+    }
+}
+
+fn kerberos_refusal(place: &str) -> String {
+    format!(
+        "{place}: Kerberos is not supported for ZooKeeper connections: add a user to ZooKeeper's JAAS file and name it here \
+         with {MODULE}, or use a certificate with {KEYSTORE}.location"
+    )
+}
+
+fn credentials(mut options: BTreeMap<String, String>, place: &str) -> Result<Login, String> {
     let mut take = |name: &str| {
         let value = options.remove(name).filter(|value| !value.is_empty());
-        value.ok_or_else(|| format!("{JAAS} has no {name}"))
+        value.ok_or_else(|| format!("{place} has no {name}"))
     };
     Ok(Login { username: take("username")?, password: Secret(take("password")?) })
 }
@@ -148,7 +167,10 @@ mod tests {
     fn check(text: &str, expected: &str) {
         let given: Vec<(&str, &str)> = text.lines().filter_map(|line| line.trim().split_once('=')).collect();
         assert!(given.iter().all(|(name, _)| *name == JAAS || has(name)), "{text}");
-        let said = match read(&|name| given.iter().rfind(|(known, _)| *known == name).map(|(_, value)| *value)) {
+        let said = match read(
+            &|name| given.iter().rfind(|(known, _)| *known == name).map(|(_, value)| *value),
+            &JaasSource::default(),
+        ) {
             Err(why) => why,
             Ok(Security { tls, login, sets_acls }) => {
                 let tls = tls.map(|Tls { truststore, keystore, names_are_checked, versions }| {
@@ -203,7 +225,7 @@ mod tests {
             check(&format!("zookeeper.ssl.client.enable=true\n{line}"), expected);
         }
         for (line, expected) in [
-            ("com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true;", "Kerberos is not spoken"),
+            ("com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true;", "Kerberos is not supported"),
             (
                 "org.apache.kafka.common.security.plain.PlainLoginModule required;",
                 "ZooKeeper takes org.apache.zookeeper",

@@ -1,0 +1,88 @@
+//! JAAS files: their sections, and how Kafka combines several login modules of one section.
+
+use super::parser::{Entry, Parser, Syntax};
+use super::{Jaas, SystemProperties, simple_name};
+use crate::options::properties;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+const PASSWORD_MODULES: [&str; 3] = [
+    "org.apache.kafka.common.security.plain.PlainLoginModule",
+    "org.apache.kafka.common.security.scram.ScramLoginModule",
+    "org.apache.zookeeper.server.auth.DigestLoginModule",
+];
+const OTHER_MODULES: [&str; 2] = [
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
+    "com.sun.security.auth.module.Krb5LoginModule",
+];
+
+#[derive(Clone)]
+pub struct JaasFile {
+    path: String,
+    sections: BTreeMap<String, Vec<Entry>>,
+}
+
+/// A section whose login modules are all supported.
+pub struct Section<'a> {
+    /// Names the section and its file in errors.
+    pub place: String,
+    entries: &'a [Entry],
+}
+
+impl JaasFile {
+    pub fn read(path: &str, properties: &SystemProperties) -> Result<JaasFile, String> {
+        let text = properties::read(Path::new(path)).map_err(|why| format!("cannot read JAAS file {path}: {why}"))?;
+        JaasFile::parse(path, &text, properties)
+    }
+
+    pub fn parse(path: &str, text: &str, properties: &SystemProperties) -> Result<JaasFile, String> {
+        let sections = Parser::new(text, Syntax::File).sections();
+        let mut sections = sections.map_err(|why| format!("JAAS file {path}, {why}"))?;
+        for Entry { options, line, .. } in sections.values_mut().flatten() {
+            for value in options.values_mut().filter(|value| !value.is_empty()) {
+                *value = properties.expand(value).filter(|value| !value.is_empty()).ok_or_else(|| {
+                    format!(
+                        "JAAS file {path}, line {line}: an option of this login module refers to a ${{NAME}} that is unset \
+                         or empty; add -DNAME=VALUE to KAFKA_OPTS"
+                    )
+                })?;
+            }
+        }
+        Ok(JaasFile { path: path.to_owned(), sections })
+    }
+
+    /// The first of these sections that has a login module.
+    pub fn section(&self, names: &[&str]) -> Result<Option<Section<'_>>, String> {
+        let mut found = names.iter().filter_map(|name| self.sections.get_key_value(*name));
+        let Some((name, entries)) = found.find(|(_, entries)| !entries.is_empty()) else { return Ok(None) };
+        let supported = [&PASSWORD_MODULES[..], &OTHER_MODULES].concat();
+        if let Some(Entry { line, .. }) = entries.iter().find(|entry| !supported.contains(&entry.class.as_str())) {
+            return Err(format!(
+                "JAAS file {}, line {line}: this login module cannot be enforced, because Java plugins are not supported. \
+                 Use one of {}",
+                self.path,
+                supported.join(", ")
+            ));
+        }
+        Ok(Some(Section { place: format!("section {name} of JAAS file {}", self.path), entries }))
+    }
+}
+
+impl Section<'_> {
+    /// The options of all login modules with this simple class name. The first value of an option wins.
+    #[must_use]
+    pub fn module(&self, module: &str) -> Option<Jaas> {
+        let mut entries = self.entries.iter().rev().filter(|entry| simple_name(&entry.class) == module).peekable();
+        entries.peek()?;
+        Some(Jaas { module: module.to_owned(), options: entries.flat_map(|entry| entry.options.clone()).collect() })
+    }
+
+    /// The options to authenticate with. Java's login modules fill one shared subject, so the section's first user name and
+    /// first password serve every mechanism.
+    #[must_use]
+    pub fn credentials(&self) -> BTreeMap<String, String> {
+        let entries = self.entries.iter().rev().filter(|entry| PASSWORD_MODULES.contains(&entry.class.as_str()));
+        let options = entries.flat_map(|entry| entry.options.clone());
+        options.filter(|(name, _)| ["username", "password", "tokenauth"].contains(&name.as_str())).collect()
+    }
+}
