@@ -107,9 +107,9 @@ pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
         cluster_id: identity.cluster_id.clone(),
         directory_id: identity.directory_id,
         shards: start.shards.max(1),
-        advertised: advertised(&settings, &start.listeners)?,
+        advertised: if start.is_controller_alone { BTreeMap::new() } else { advertised(&settings, &start.listeners)? },
         inter_broker,
-        rack: settings.text("broker.rack").cloned(),
+        rack: settings.text("broker.rack").filter(|rack| !rack.is_empty()).cloned(),
         peer_name: Text::from(format!("vltava-node-{}", identity.node_id)),
         listeners: start.listeners.clone(),
         loggers: start.loggers.clone(),
@@ -309,9 +309,19 @@ fn peer_endpoint<D: Disk>(start: &Start<D>, inter_broker: &Text) -> quorum::Endp
     let own = start.voters.iter().find(|(id, ..)| *id == start.settings.node_id());
     match (own, start.peer.as_ref().or(named)) {
         (Some((_, host, port)), _) => quorum::Endpoint { host: host.clone(), port: *port },
-        (None, Some(listener)) => quorum::Endpoint { host: listener.host.clone(), port: listener.port },
+        (None, Some(listener)) => advertised_controller(&start.settings, &listener.name)
+            .unwrap_or_else(|| quorum::Endpoint { host: listener.host.clone(), port: listener.port }),
         (None, None) => quorum::Endpoint { host: Text::from_static("localhost"), port: 0 },
     }
+}
+
+/// The entry of `advertised.listeners` for this listener, if it is the controller listener.
+fn advertised_controller(settings: &Settings, listener: &Text) -> Option<quorum::Endpoint> {
+    controller_listener(settings).filter(|name| name == listener)?;
+    let mut entries = settings.list("advertised.listeners").iter().filter_map(|entry| entry.split_once("://"));
+    let (host, port) = entries.find(|(name, _)| name.eq_ignore_ascii_case(listener))?.1.rsplit_once(':')?;
+    let port = port.parse().ok().filter(|port| *port != 0)?;
+    Some(quorum::Endpoint { host: Text::from(host.trim_matches(['[', ']'])), port })
 }
 
 fn quorum_config<D: Disk>(start: &Start<D>, node: &Node) -> quorum::Config {
@@ -506,8 +516,16 @@ fn identity<D: Disk>(start: &Start<D>, disk: &D, rng: &mut Rng) -> Result<Identi
     let node_id = start.settings.node_id();
     let in_zookeeper = start.in_zookeeper.is_some() && !has_metadata_log(disk);
     let failed = |error: log::DiskError| BootError(error.message);
+    let configured = start.settings.text("vltava.cluster.id").filter(|id| !id.is_empty());
+    let check = |holder: &str, found: &Text| match configured.filter(|id| *id != found) {
+        Some(id) => Err(BootError(format!(
+            "{holder} has the cluster id {found}, but vltava.cluster.id (CLUSTER_ID) is {id}. Correct or remove the setting"
+        ))),
+        None => Ok(()),
+    };
     if !disk.exists(META_PROPERTIES) {
-        let cluster_id = match &start.join_cluster_id {
+        start.join_cluster_id.iter().try_for_each(|id| check("the cluster to join", id))?;
+        let cluster_id = match start.join_cluster_id.as_ref().or(configured) {
             Some(joined) => joined.clone(),
             None => derived_cluster_id(&start.voters).unwrap_or_else(|| Uuid::random(rng).to_string().into()),
         };
@@ -518,6 +536,7 @@ fn identity<D: Disk>(start: &Start<D>, disk: &D, rng: &mut Rng) -> Result<Identi
     }
     let text = read_properties(disk).map_err(failed)?;
     let identity = Identity::parse(&text, disk, (node_id, in_zookeeper), rng)?;
+    check(&disk.describe(META_PROPERTIES), &identity.cluster_id)?;
     // A member of a larger cluster starts anyway: then it is the other node that is mistaken.
     if let Some(other) =
         start.join_cluster_id.as_ref().filter(|id| !start.join.is_empty() && **id != identity.cluster_id)
@@ -589,7 +608,7 @@ fn advertised(settings: &Settings, listeners: &[Listener]) -> Result<BTreeMap<Te
     for entry in settings.list("advertised.listeners") {
         let bad = || BootError(format!("advertised.listeners: {entry} is not NAME://host:port"));
         let (name, address) = entry.split_once("://").unwrap_or(("", entry));
-        if controllers.iter().any(|controller| **controller == *name) {
+        if controllers.iter().any(|controller| controller.eq_ignore_ascii_case(name)) {
             continue;
         }
         let (host, port) = address.rsplit_once(':').ok_or_else(bad)?;
@@ -597,7 +616,7 @@ fn advertised(settings: &Settings, listeners: &[Listener]) -> Result<BTreeMap<Te
         if host.is_empty() {
             return Err(bad());
         }
-        advertised.insert(Text::from(name), (Text::from(host), port.parse().map_err(|_| bad())?));
+        advertised.insert(Text::from(name.to_ascii_uppercase()), (Text::from(host), port.parse().map_err(|_| bad())?));
     }
     if let ([only], 1) = (listeners, advertised.len()) {
         advertised = advertised.into_values().map(|address| (only.name.clone(), address)).collect();
@@ -608,7 +627,9 @@ fn advertised(settings: &Settings, listeners: &[Listener]) -> Result<BTreeMap<Te
 /// The listener that other nodes reach this one through, and this one them.
 fn inter_broker(settings: &Settings, listeners: &[Listener], notes: &mut Vec<(Level, String)>) -> Text {
     let names: Vec<Text> = listeners.iter().map(|listener| listener.name.clone()).collect();
-    if let Some(name) = settings.text("inter.broker.listener.name").filter(|name| !names.contains(name)) {
+    let is_broker = settings.list("process.roles").iter().any(|role| *role == "broker");
+    let is_missing = |name: &&Text| is_broker && !names.iter().any(|known| known.eq_ignore_ascii_case(name));
+    if let Some(name) = settings.text("inter.broker.listener.name").filter(is_missing) {
         let text =
             format!("inter.broker.listener.name is {name}, but `listeners` has none of that name: it is not used");
         notes.push((Level::Warn, text));
@@ -621,7 +642,7 @@ fn inter_broker(settings: &Settings, listeners: &[Listener], notes: &mut Vec<(Le
 #[must_use]
 pub fn between_brokers(settings: &Settings, names: &[Text]) -> Option<usize> {
     let wanted = ["inter.broker.listener.name", "security.inter.broker.protocol"].map(|name| settings.text(name));
-    let place = |wanted: &Text| names.iter().position(|name| name == wanted);
+    let place = |wanted: &Text| names.iter().position(|name| name.eq_ignore_ascii_case(wanted));
     wanted.into_iter().flatten().find_map(place).or((!names.is_empty()).then_some(0))
 }
 

@@ -89,7 +89,9 @@ pub mod stores {
 /// Configuration sources shared with Vltava's broker and CLI. Not part of this crate's stable API.
 #[doc(hidden)]
 pub mod sources {
-    pub use crate::options::properties::read as read_properties_text;
+    pub use crate::options::properties::{
+        Property, entries as parse_properties, is_setting_name, read as read_properties_text,
+    };
     pub use crate::options::providers::{Providers, environment, resolve_all};
     pub use crate::security::jaas::{JaasFile, Section, SystemProperties};
 }

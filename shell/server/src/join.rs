@@ -14,8 +14,10 @@ use vltava_client::{AdminConfig, Client};
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Between rounds in which nobody answered.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Rounds after which the operator is told that something is wrong.
-const ROUNDS_MAX: u32 = 60;
+/// How long a new node waits for the cluster that it joins.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+const NEW_CLUSTER: &str = "Bootstrap servers only locate a running cluster. To create one, set \
+    controller.quorum.voters=ID@HOST:PORT,... (--voters) on all of its controllers";
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 /// A name server that takes longer is not asked about this machine.
 const LOOKUP_MAX: Duration = Duration::from_secs(1);
@@ -49,21 +51,23 @@ fn is_own(node: &Address, own: &[SocketAddr]) -> bool {
 /// that is let in; none where nobody is asked for anything.
 pub fn cluster_id(nodes: &[Address], security: &[(String, Secret)]) -> Result<Text, String> {
     let mut last = String::new();
-    for round in 0..ROUNDS_MAX {
+    let deadline = Instant::now() + WAIT_MAX;
+    while Instant::now() < deadline {
         for node in nodes {
+            let is_first = last.is_empty();
             match ask(node, security) {
                 Ok(id) => return Ok(id),
                 Err(why) => last = format!("{node}: {why}"),
             }
-        }
-        if round == 0 {
-            tracing::info!("waiting for a node of the cluster to join: {last}");
+            if is_first {
+                tracing::warn!("waiting for a node of the cluster to join: {last}. {NEW_CLUSTER}");
+            }
         }
         thread::sleep(PAUSE);
     }
     Err(format!(
-        "no node of the cluster that --join (controller.quorum.bootstrap.servers) names answers; the last one: {last}. Nodes \
-         that are to begin a new cluster together are named with --voters (controller.quorum.voters) instead"
+        "no node of the cluster that --join (controller.quorum.bootstrap.servers) names answers; the last one: {last}. \
+         {NEW_CLUSTER}"
     ))
 }
 
@@ -88,12 +92,24 @@ pub fn running_cluster_id(config: &Config) -> Result<Option<Text>, String> {
     let found = in_parallel(peers(config), 2 * TIMEOUT, move |node| Some((node.clone(), ask(node, &security).ok()?)));
     let Some((first, id)) = found.first() else { return Ok(None) };
     match found.iter().find(|(_, other)| other != id) {
+        // A node that joins does not vote until it has caught up, so the first voters must not join each other.
+        None if config.settings.text("vltava.cluster.id") == Some(id) && !has_metadata(config, &found) => Ok(None),
         None => Ok(Some(id.clone())),
         Some((second, other)) => Err(format!(
             "cannot tell which cluster to join: {first} belongs to {id}, but {second} to {other}. Check --voters \
              (controller.quorum.voters)"
         )),
     }
+}
+
+/// Whether one of these nodes has committed metadata.
+fn has_metadata(config: &Config, nodes: &[(Address, Text)]) -> bool {
+    let security = config.join_security.clone();
+    let probe = move |node: &Address| {
+        let found = with_client(node, &security, async |client| client.features().await).ok()?;
+        found.features.get("metadata.version").map(|feature| feature.level > 0)
+    };
+    in_parallel(nodes.iter().map(|(node, _)| node.clone()).collect(), 2 * TIMEOUT, probe).contains(&true)
 }
 
 /// Refuses to start as a voter beside Kafka's, before anything is written. Peers that need TLS, or start later, are checked when
@@ -132,7 +148,11 @@ fn in_parallel<T: Send + 'static>(
     std::iter::from_fn(|| results.recv_timeout(end.saturating_duration_since(Instant::now())).ok()).flatten().collect()
 }
 
-fn ask_as_client(node: &Address, security: &[(String, Secret)]) -> Result<Text, String> {
+fn with_client<T>(
+    node: &Address,
+    security: &[(String, Secret)],
+    request: impl AsyncFnOnce(&Client) -> Result<T, vltava_client::Error>,
+) -> Result<T, String> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
     let address = node.to_string();
@@ -142,10 +162,9 @@ fn ask_as_client(node: &Address, security: &[(String, Secret)]) -> Result<Text, 
     let config = AdminConfig::from_map(options).map_err(|error| error.to_string())?;
     let asked = runtime.block_on(async {
         let client = Client::new(config).await?;
-        client.overview().await
+        request(&client).await
     });
-    let overview = asked.map_err(|error| error.to_string())?;
-    overview.cluster_id.ok_or_else(|| "it does not say which cluster it is of".to_owned())
+    asked.map_err(|error| error.to_string())
 }
 
 fn ask(node: &Address, security: &[(String, Secret)]) -> Result<Text, String> {
@@ -155,7 +174,8 @@ fn ask(node: &Address, security: &[(String, Secret)]) -> Result<Text, String> {
         return broker::read_cluster_id(exchange(stream, &broker::ask_cluster_id())?);
     }
     drop(stream);
-    ask_as_client(node, security)
+    let overview = with_client(node, security, async |client| client.overview().await)?;
+    overview.cluster_id.ok_or_else(|| "its response has no cluster id".to_owned())
 }
 
 fn connect(node: &Address) -> Result<TcpStream, String> {
@@ -174,7 +194,10 @@ fn exchange(mut stream: TcpStream, request: &[u8]) -> Result<Bytes, String> {
     stream.set_read_timeout(Some(TIMEOUT)).map_err(text)?;
     stream.write_all(request).map_err(text)?;
     let mut length = [0; 4];
-    stream.read_exact(&mut length).map_err(text)?;
+    stream.read_exact(&mut length).map_err(|error| match error.kind() {
+        std::io::ErrorKind::WouldBlock => "it does not respond, and may be waiting too".to_owned(),
+        _ => error.to_string(),
+    })?;
     let length = usize::try_from(i32::from_be_bytes(length)).unwrap_or(usize::MAX);
     if length > ANSWER_BYTES_MAX {
         return Err("it does not speak Kafka's protocol".to_owned());

@@ -2,7 +2,7 @@
 
 use super::change::{Change, Rules, walk};
 use super::features::{OF_NEWER_GROUPS, SUPPORTED_FEATURES};
-use super::{LastStop, ProducerIds, Registration, after, finalize, internal_replication, minimum};
+use super::{LastStop, ProducerIds, Registration, after, finalize, internal_replication, minimum, users};
 use crate::Refused;
 use crate::config::Settings;
 use crate::generated::{BrokerRegistrationChangeRecord, ProducerIdsRecord, Record, UnregisterBrokerRecord};
@@ -60,6 +60,10 @@ pub(super) fn register(
     let mut records = first_features(image, initial_level.unwrap_or_else(|| image.finalized_level()));
     // The first level is never stored: the second release may still take the cluster past it, and would not update it.
     records.extend(initial_level.filter(|level| *level > upgrade::FIRST_RELEASE).map(upgrade::level_record));
+    // Only once, so that a restart neither resets a changed password nor restores a deleted user.
+    if image.feature(METADATA_VERSION).is_none() && image.users().credentials().next().is_none() {
+        records.extend(users::initial(settings));
+    }
     records.extend(minimum::unify(&after(image, &records), settings));
     let image = &after(image, &records);
     let settings = &settings.with_dynamic(image);

@@ -1,5 +1,6 @@
 //! Passwords for SCRAM and delegation tokens are set and taken away.
 
+use crate::config::Settings;
 use crate::generated::{
     DelegationTokenRecord, Record, RemoveDelegationTokenRecord, RemoveUserScramCredentialRecord,
     UserScramCredentialRecord,
@@ -7,6 +8,7 @@ use crate::generated::{
 use crate::image::Image;
 use crate::refused::{Refused, refuse};
 use crate::users::{SCRAM_SHA_256, SCRAM_SHA_512};
+use base64ct::{Base64, Encoding};
 use std::collections::{BTreeMap, BTreeSet};
 use types::Text;
 
@@ -80,6 +82,26 @@ fn validate(image: &Image, change: &PasswordChange) -> Result<(), Refused> {
         }
         PasswordChange::Set(_) | PasswordChange::Remove { .. } => Ok(()),
     }
+}
+
+/// The credentials that a new cluster starts with. The server has validated the setting and replaced its passwords with keys.
+pub(super) fn initial(settings: &Settings) -> Vec<Record> {
+    let credential = |entry: &str| {
+        let (mechanism, fields) = entry.strip_suffix(']')?.split_once("=[")?;
+        let field = |name: &str| fields.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
+        let bytes = |name: &str| Base64::decode_vec(field(name)?).ok().map(bytes::Bytes::from);
+        Some(Record::UserScramCredential(UserScramCredentialRecord {
+            name: Text::from(field("name")?),
+            mechanism: if mechanism == "SCRAM-SHA-512" { SCRAM_SHA_512 } else { SCRAM_SHA_256 },
+            salt: bytes("salt")?,
+            stored_key: bytes("stored_key")?,
+            server_key: bytes("server_key")?,
+            iterations: field("iterations")?.parse().ok()?,
+            ..Default::default()
+        }))
+    };
+    let entries = settings.text("vltava.initial.scram.users").map_or("", |text| text.as_str());
+    entries.split(';').filter_map(credential).collect()
 }
 
 /// Makes a token, or changes when it ends.

@@ -12,6 +12,8 @@ use std::path::PathBuf;
 ///
 /// Every setting has Kafka's name. It can be given in a file (--config), in the environment (VLTAVA_LOG_RETENTION_MS is
 /// log.retention.ms), by the flags below, or with --set; the later in this list wins.
+///
+/// With VLTAVA_KAFKA_ENV=apache, confluent or bitnami, the KAFKA_* variables of that container image are read too.
 #[derive(Debug, Args)]
 pub struct Serve {
     /// Number of this node in its cluster [node.id; 1 where nothing is set]
@@ -37,7 +39,7 @@ pub struct Serve {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// One setting; may be repeated
-    #[arg(long, value_name = "KEY=VALUE")]
+    #[arg(long, alias = "override", value_name = "KEY=VALUE")]
     set: Vec<String>,
     /// What to log: error, warn, info, debug, or a filter such as info,server=debug
     #[arg(long, value_name = "LEVEL", env = "VLTAVA_LOG", default_value = "info")]

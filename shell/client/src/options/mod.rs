@@ -337,7 +337,7 @@ impl Settings {
 
     fn set(&mut self, clients: u8, name: &str, value: &str) -> Result<(), String> {
         let Some(row) = table::TABLE.iter().find(|row| row.name == name && row.clients & clients != 0) else {
-            return Err(unknown(clients, name));
+            return Err(unknown(clients, name, value));
         };
         self.given.insert(row.name);
         let is_secret = ["password", "secret", "jaas.config", ".key"].iter().any(|end| name.ends_with(end));
@@ -348,7 +348,7 @@ impl Settings {
 }
 
 /// Why there is no option of this name.
-fn unknown(clients: u8, name: &str) -> String {
+fn unknown(clients: u8, name: &str, value: &str) -> String {
     let refused = table::REFUSED.iter().find(|(beginning, whose, _)| {
         whose & clients != 0 && (name == *beginning || beginning.ends_with('.') && name.starts_with(beginning))
     });
@@ -361,6 +361,11 @@ fn unknown(clients: u8, name: &str) -> String {
     let names = table::TABLE.iter().filter(|row| row.clients & clients != 0).map(|row| row.name);
     let nearest =
         names.max_by(|one, other| strsim::jaro_winkler(name, one).total_cmp(&strsim::jaro_winkler(name, other)));
+    // A line that continues a secret without a backslash is read as a name.
+    let is_misspelled = table::TABLE.iter().any(|row| strsim::damerau_levenshtein(name, row.name) <= 2);
+    if !(is_misspelled || properties::is_setting_name(name) && !value.is_empty()) {
+        return "unknown option, not shown because it may be part of a secret; a value that spans lines needs a backslash at each line break".to_owned();
+    }
     format!("there is no option {name}: did you mean {}?", nearest.unwrap_or_default())
 }
 

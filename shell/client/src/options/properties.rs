@@ -30,26 +30,73 @@ fn normalize(text: &str) -> String {
     text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n")
 }
 
-/// Reads `name=value` lines (`:` and blanks part them as well) with Java's comments, continued lines and escapes. A name
-/// that comes twice has its last value, as in Java.
+/// One entry of a properties file.
+#[non_exhaustive]
+pub struct Property {
+    /// The line where it starts, counted from 1.
+    pub line: usize,
+    /// The key, unescaped.
+    pub name: String,
+    /// The value, unescaped.
+    pub value: String,
+}
+
+/// The names and values. A name that comes twice has its last value, as in Java.
 pub fn parse(text: &str) -> Result<Vec<(String, String)>, String> {
     let mut options = Vec::new();
+    for Property { name, value, .. } in entries(text)? {
+        options.retain(|(known, _)| *known != name);
+        options.push((name, value));
+    }
+    Ok(options)
+}
+
+/// Parses Java's properties syntax. An error has the line number and quotes nothing, because any text may be part of a secret.
+pub fn entries(text: &str) -> Result<Vec<Property>, String> {
+    let mut entries = Vec::new();
     let text = normalize(text);
-    let mut lines = text.lines();
-    while let Some(line) = lines.next() {
-        let mut logical = line.trim_start().to_owned();
+    let mut lines = text.lines().zip(1..);
+    while let Some((first, line)) = lines.next() {
+        let mut logical = first.trim_start().to_owned();
         if logical.starts_with(['#', '!']) || logical.is_empty() {
             continue;
         }
         while logical.chars().rev().take_while(|last| *last == '\\').count() % 2 == 1 {
             logical.pop();
-            logical.push_str(lines.next().unwrap_or_default().trim_start());
+            logical.push_str(lines.next().map_or("", |(next, _)| next.trim_start()));
         }
-        let (name, value) = split(&logical)?;
-        options.retain(|(known, _)| *known != name);
-        options.push((name, value));
+        let (name, value) = split(&logical).map_err(|why| format!("line {line}: {why}"))?;
+        if has_absorbed_secret(&name, &value) {
+            return Err(format!(
+                "line {line}: the value contains another setting, which is a secret; put that on its own line, with no backslash before it"
+            ));
+        }
+        entries.push(Property { line, name, value });
     }
-    Ok(options)
+    Ok(entries)
+}
+
+/// Whether an unknown name has the form of a setting, so that a message may quote it.
+#[must_use]
+pub fn is_setting_name(name: &str) -> bool {
+    name.contains('.') && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-'))
+}
+
+/// A stray backslash or a lost line break moves a secret into a value that errors and DescribeConfigs would show.
+fn has_absorbed_secret(name: &str, value: &str) -> bool {
+    const SECRETS: [&str; 8] = [
+        "store.password",
+        "key.password",
+        "sasl.password",
+        "http.password",
+        "jaas.config",
+        "keystore.key",
+        "secret.key",
+        "client.secret",
+    ];
+    let is_assigned = |secret: &&str| value.split(secret).skip(1).any(|rest| rest.trim_start().starts_with('='));
+    let is_secret = ["jaas", "password", "secret"].iter().any(|word| name.contains(word));
+    !is_secret && SECRETS.iter().any(is_assigned)
 }
 
 fn split(line: &str) -> Result<(String, String), String> {
@@ -70,7 +117,7 @@ fn split(line: &str) -> Result<(String, String), String> {
     let value = value.strip_prefix(['=', ':']).unwrap_or(value).trim_start_matches([' ', '\t', '\u{c}']);
     let (mut text, mut rest) = (String::new(), value.chars());
     while let Some(next) = rest.next() {
-        text.push(if next == '\\' { escaped(&mut rest).map_err(|why| format!("{name}: {why}"))? } else { next });
+        text.push(if next == '\\' { escaped(&mut rest)? } else { next });
     }
     Ok((name, text))
 }

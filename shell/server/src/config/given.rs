@@ -1,12 +1,12 @@
-//! Where settings are given, weakest first: the file, the environment, the flags, `--set`. Each keeps the words that
+//! Where settings are given, weakest first: the file, a Kafka image's variables, the environment, the flags, `--set`. Each keeps the words that
 //! name its place, so that an error can say where to look.
 
 use super::Options;
-use super::properties;
 use super::security::{self, OfListeners};
 use super::zookeeper::{self, ZooKeeper};
 use broker::config::{ResourceKind, find, foreign, nearest};
-use vltava_client::sources::{Providers, read_properties_text};
+use std::path::Path;
+use vltava_client::sources::{Providers, is_setting_name, parse_properties, read_properties_text};
 
 const PREFIX: &str = "VLTAVA_";
 /// Settings of our own carry this before a name that Kafka does not know.
@@ -36,12 +36,17 @@ pub struct Gathered {
 }
 
 /// All that was given, or every problem found.
-pub fn gather(options: &Options, environment: &[(String, String)]) -> Result<Gathered, Vec<String>> {
+pub fn gather(
+    options: &Options,
+    of_image: Vec<Given>,
+    environment: &[(String, String)],
+) -> Result<Gathered, Vec<String>> {
     let mut problems = Vec::new();
-    let mut given = from_file(options).unwrap_or_else(|problem| {
+    let mut given = options.config.as_deref().map_or(Ok(Vec::new()), from_file).unwrap_or_else(|problem| {
         problems.push(problem);
         Vec::new()
     });
+    given.extend(of_image);
     // A variable that a placeholder refers to is a value, not a setting.
     let values =
         || given.iter().map(|given| &given.value).chain(&options.set).chain(environment.iter().map(|(_, value)| value));
@@ -76,7 +81,10 @@ pub fn gather(options: &Options, environment: &[(String, String)]) -> Result<Gat
     let mut foreign = Vec::new();
     given.retain(|given| match passed_over(given) {
         Some(why) => {
-            foreign.push((given.name.clone(), why));
+            // A line that continues a secret without a backslash is read as a name.
+            let is_name = broker::config::foreign(&given.name).is_some()
+                || is_setting_name(&given.name) && !given.value.is_empty();
+            foreign.push((if is_name { given.name.clone() } else { given.place.clone() }, why));
             false
         }
         None => true,
@@ -96,6 +104,9 @@ fn passed_over(given: &Given) -> Option<&'static str> {
     if find(ResourceKind::Broker, name).is_some() {
         return None;
     }
+    if name.starts_with("confluent.") {
+        return Some("settings of Confluent Platform");
+    }
     let unknown = || nearest(ResourceKind::Broker, name).is_none().then_some("no setting of Kafka's brokers");
     foreign(name).or_else(unknown)
 }
@@ -112,14 +123,13 @@ fn refusal(given: &Given) -> Option<String> {
     })
 }
 
-fn from_file(options: &Options) -> Result<Vec<Given>, String> {
-    let Some(path) = &options.config else { return Ok(Vec::new()) };
+pub fn from_file(path: &Path) -> Result<Vec<Given>, String> {
     let shown = path.display();
     let text = read_properties_text(path).map_err(|error| format!("cannot read --config {shown}: {error}"))?;
-    let properties = properties::parse(&text).map_err(|problem| format!("{shown}, {problem}"))?;
+    let properties = parse_properties(&text).map_err(|problem| format!("{shown}, {problem}"))?;
     let given = properties.into_iter().map(|property| Given {
         name: property.name,
-        value: property.value,
+        value: property.value.trim_end().to_owned(),
         place: format!("{shown}, line {}", property.line),
     });
     Ok(given.collect())
@@ -146,9 +156,15 @@ fn from_environment(environment: &[(String, String)]) -> Vec<Given> {
 /// every container of a pod about services called `vltava` or `vltava-SOMETHING`.
 fn is_foreign(variable: &str, value: &str) -> bool {
     let name = &variable[PREFIX.len()..];
-    let is_link = ["_SERVICE_HOST", "_SERVICE_PORT", "_PORT_"].iter().any(|part| variable.contains(part))
-        || variable.ends_with("_PORT") && value.contains("://");
-    is_link || ["LOG", "BOOTSTRAP", "PORT"].contains(&name) || name.starts_with("SERVICE_")
+    is_service_link(variable, value)
+        || ["LOG", "BOOTSTRAP", "PORT", "KAFKA_ENV"].contains(&name)
+        || name.starts_with("SERVICE_")
+}
+
+/// Whether Kubernetes or Docker has injected the variable for a service.
+pub fn is_service_link(variable: &str, value: &str) -> bool {
+    ["_SERVICE_HOST", "_SERVICE_PORT", "_PORT_"].iter().any(|part| variable.contains(part))
+        || variable.ends_with("_PORT") && value.contains("://")
 }
 
 fn from_flags(options: &Options) -> Vec<Given> {
@@ -169,13 +185,15 @@ fn from_flags(options: &Options) -> Vec<Given> {
 fn from_sets(options: &Options, problems: &mut Vec<String>) -> Vec<Given> {
     let mut given = Vec::new();
     for set in &options.set {
-        match set.split_once('=') {
+        // After a wrong separator, the rest may be a password.
+        let start = set.trim().split([':', ' ', '\t', '=']).next().unwrap_or_default();
+        match set.split_once('=').filter(|(name, _)| name.trim() == start) {
             Some((name, value)) => given.push(Given {
                 name: name.trim().to_owned(),
                 value: value.trim().to_owned(),
                 place: format!("--set {}", name.trim()),
             }),
-            None => problems.push(format!("--set {set}: expected key=value")),
+            None => problems.push(format!("--set {start}: expected key=value")),
         }
     }
     given

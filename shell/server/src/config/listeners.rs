@@ -2,6 +2,7 @@
 //! clients only addresses that somebody can reach.
 
 use super::address::parse_listener;
+use super::quorum::is_controller_alone;
 use broker::config::Settings;
 
 const PROTOCOLS: &[&str] = &["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
@@ -32,9 +33,11 @@ pub fn problems(settings: &Settings) -> Vec<String> {
             format!("listeners: {other} and {name} have one address, {host}:{port}; give each a port of its own")
         }));
     }
-    problems.extend(advertised(settings, &listeners));
-    problems.extend(between_brokers(settings, &listeners));
     let controllers = names(settings, "controller.listener.names");
+    // Controllers often share their configuration with brokers, whose listeners they do not have.
+    let is_broker = !is_controller_alone(settings) || listeners.iter().any(|(name, ..)| !controllers.contains(name));
+    problems.extend(advertised(settings, &listeners, is_broker));
+    problems.extend(between_brokers(settings, &listeners).filter(|_| is_broker));
     let is_known = |name: &String| controllers.contains(name) || listeners.iter().any(|(known, ..)| known == name);
     let early = names(settings, "early.start.listeners").into_iter().find(|name| !is_known(name));
     problems.extend(early.map(|name| format!("early.start.listeners names {name}, which is not in listeners")));
@@ -58,7 +61,8 @@ fn twice(setting: &str, entries: &[(String, String, u16)]) -> Option<String> {
     Some(format!("{setting} names {name} twice; give each listener a name of its own (listener.security.protocol.map)"))
 }
 
-fn advertised(settings: &Settings, listeners: &[(String, String, u16)]) -> Vec<String> {
+fn advertised(settings: &Settings, listeners: &[(String, String, u16)], is_broker: bool) -> Vec<String> {
+    let controllers = names(settings, "controller.listener.names");
     let list = settings.list(ADVERTISED);
     let wrong = list.iter().filter_map(|entry| parse_listener(entry).err());
     let mut problems: Vec<String> = wrong.map(|wrong| format!("{ADVERTISED}: {wrong}")).collect();
@@ -70,13 +74,12 @@ fn advertised(settings: &Settings, listeners: &[(String, String, u16)]) -> Vec<S
                 "{ADVERTISED}: nobody can connect to {name}://{host}:{port}; name the host that clients reach this broker by"
             ));
         }
-        if !listeners.iter().any(|(known, ..)| known == name) {
+        if is_broker && !controllers.contains(name) && !listeners.iter().any(|(known, ..)| known == name) {
             let known: Vec<&str> = listeners.iter().map(|(known, ..)| known.as_str()).collect();
             problems.push(format!("{ADVERTISED} names {name}, but listeners has {} only", known.join(", ")));
         }
     }
-    let controllers = names(settings, "controller.listener.names");
-    if !told.is_empty() && told.iter().all(|(name, ..)| controllers.contains(name)) {
+    if is_broker && !told.is_empty() && told.iter().all(|(name, ..)| controllers.contains(name)) {
         problems.push(format!("{ADVERTISED}: there is none for clients; all are in controller.listener.names"));
     }
     problems

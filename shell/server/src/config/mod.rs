@@ -4,16 +4,19 @@
 //! directories.
 
 mod address;
+mod bootstrap;
 mod enforcement;
 mod given;
+mod host_name;
+mod image;
 mod listeners;
 mod live;
-mod properties;
 mod quorum;
 mod security;
 mod zookeeper;
 
 pub use address::Address;
+pub use bootstrap::{BOOTSTRAP_FILE, hash_scram_users};
 pub use live::{Doors, limits};
 pub use security::Door;
 use security::Outward;
@@ -129,15 +132,18 @@ pub struct Http {
 impl Config {
     /// Reads everything that was given; the error lists every problem, each with its place.
     pub fn read(options: &Options, environment: &[(String, String)]) -> Result<Config, Vec<String>> {
+        let image = image::translate(options, environment).map_err(|problem| vec![problem])?;
+        let environment = image.environment.as_slice();
         let given::Gathered { settings: given, of_listeners, providers, foreign, zookeeper } =
-            given::gather(options, environment)?;
-        let settings = Settings::read(given.iter().map(|given| (given.name.as_str(), given.value.as_str())))?;
+            given::gather(options, image.settings, environment)?;
+        let settings = settings(given, environment)?;
         let settings = settings.with_listener_values(of_listeners.values());
         let problems = listeners::problems(&settings);
         if !problems.is_empty() {
             return Err(problems);
         }
         let mut notes: Vec<String> = idle(&settings, &foreign).into_iter().collect();
+        notes.extend(image.warnings);
         let (mut listeners, mut controllers) = listeners(&settings).map_err(|problem| vec![problem])?;
         let has_none_for_clients =
             listeners.is_empty() || !settings.is_set("listeners") && options.peer_listen.is_some();
@@ -216,6 +222,18 @@ impl Config {
     pub fn bound(&self, addresses: &[SocketAddr]) -> Vec<broker::Listener> {
         self.listeners.iter().zip(addresses).map(|(listener, address)| listener.bound(*address)).collect()
     }
+}
+
+/// The settings, completed with what the data directory and the host contribute.
+fn settings(mut given: Vec<given::Given>, environment: &[(String, String)]) -> Result<Settings, Vec<String>> {
+    let read =
+        |given: &[given::Given]| Settings::read(given.iter().map(|given| (given.name.as_str(), given.value.as_str())));
+    let directories = data_dirs(&read(&given)?, environment).map(|(directories, _)| directories).unwrap_or_default();
+    bootstrap::complete(&mut given, &directories).map_err(|problem| vec![problem])?;
+    for given in given.iter_mut().filter(|given| given.name == "advertised.listeners") {
+        given.value = host_name::fill_empty_hosts(&given.value);
+    }
+    read(&given)
 }
 
 /// Why what belongs to an authorizer does nothing.

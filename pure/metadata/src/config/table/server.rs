@@ -110,10 +110,14 @@ pub const TABLE: &[Definition] = &[
     int("telemetry.max.bytes", "1048576").at_least(1).doc("Largest metrics payload that a client may push."),
     boolean("unstable.api.versions.enable", "false").inactive(JVM).internal(),
     boolean("unstable.feature.versions.enable", "false").inactive(JVM).internal(),
+    string("vltava.cluster.id", NULL)
+        .doc("The id that a new cluster gets, as with `kafka-storage format --cluster-id`. A node refuses to start in a cluster with another id."),
     string("vltava.http.listen", NULL)
         .doc("Where /metrics and /health are served, as host:port, https://host:port with the certificate of ssl.keystore, or none; where it is not set, on the host of the first listener at its port plus 10000."),
     password("vltava.http.password", NULL)
         .doc("Who asks for /metrics or /health has to give it, as the password of any user or as a bearer token."),
+    password("vltava.initial.scram.users", NULL)
+        .doc("SCRAM users that a new cluster starts with, separated by semicolons: `SCRAM-SHA-512=[name=alice,password=secret]`. Set it on every controller. It does not change an existing cluster."),
     string("vltava.log.format", "text").valid(Valid::OneOf(&["text", "json"])).doc("How the broker writes its log."),
     password("vltava.zookeeper.sasl.jaas.config", NULL)
         .doc("Who this broker is to a ZooKeeper that has the metadata: the line that Kafka has in the section Client of its JAAS file, with DigestLoginModule."),
