@@ -1,6 +1,35 @@
-FROM scratch
+# Drop-in images: --target apache, confluent or bitnami. They have the shell, paths and user that Compose files expect.
+FROM debian:13-slim AS drop-in
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends ca-certificates curl libgssapi-krb5-2 netcat-openbsd \
+    && rm -rf /var/lib/apt/lists/*
+COPY vltava /usr/local/bin/vltava
+COPY image /usr/local/share/vltava
+RUN /usr/local/share/vltava/install.sh / \
+    && chown -R 1000:0 /etc/kafka /mnt/shared /opt/kafka/config /var/lib/kafka \
+    && chown -R 1001:0 /bitnami /opt/bitnami/kafka/config
+EXPOSE 9092
+CMD ["/etc/kafka/docker/run"]
+
+FROM drop-in AS apache
+ENV VLTAVA_KAFKA_ENV=apache
+USER 1000:1000
+VOLUME /var/lib/kafka/data
+
+FROM drop-in AS confluent
+ENV VLTAVA_KAFKA_ENV=confluent
+USER 1000:1000
+VOLUME /var/lib/kafka/data
+
+FROM drop-in AS bitnami
+ENV VLTAVA_KAFKA_ENV=bitnami
+USER 1001:0
+VOLUME /bitnami/kafka
+
+# The default image holds only the static binary.
+FROM scratch AS minimal
 COPY vltava /vltava
-# An empty folder that the plain user may write to; a volume takes over whose it is.
+# A new volume inherits the owner of this empty directory.
 COPY --chown=1000:1000 data /var/lib/vltava
 USER 1000:1000
 VOLUME /var/lib/vltava

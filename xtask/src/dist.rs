@@ -8,7 +8,8 @@ use std::process::{Command, Stdio};
 
 const USAGE: &str = "usage: cargo xtask dist [--target TRIPLE]
 
-  --target TRIPLE  x86_64-unknown-linux-musl (the default on such a machine) or aarch64-unknown-linux-musl";
+  --target TRIPLE  x86_64-unknown-linux-musl (the default on such a machine) or aarch64-unknown-linux-musl;
+                   with gnu in place of musl, a dynamically linked binary, which Kerberos needs";
 
 /// The program alone, in bytes: what is downloaded and copied a thousand times should stay small.
 const SIZE_MAX: u64 = 20 << 20;
@@ -84,6 +85,9 @@ fn image(out: &Path, program: &Path) -> Result<(), String> {
     let folder = out.join("docker");
     copy(program, &folder.join("vltava"))?;
     copy(&own("Dockerfile"), &folder.join("Dockerfile"))?;
+    for name in ["install.sh", "kafka-server-start", "run"] {
+        copy(&own("image").join(name), &folder.join("image").join(name))?;
+    }
     let data = folder.join("data");
     fs::create_dir_all(&data).map_err(|error| format!("{}: {error}", data.display()))?;
     println!("{}", folder.display());

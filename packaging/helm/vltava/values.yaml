@@ -1,0 +1,49 @@
+image:
+  repository: vltava
+  # Defaults to the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+replicas: 3
+# The first pods are also controllers. Do not change this after the installation.
+controllers: 3
+clusterDomain: cluster.local
+
+# Broker settings by Kafka's names. They go into a ConfigMap: for a secret, use ${env:NAME} with extraEnv.
+config: {}
+extraEnv: []
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. Enables TLS on all Kafka listeners.
+  existingSecret: ""
+  # Client certificates on the client listener: none, requested or required.
+  clientAuth: none
+
+auth:
+  # A Secret with admin-password and node-password. Enables SCRAM-SHA-512 and ACLs.
+  existingSecret: ""
+
+rack:
+  # Spreads the pods over zones and uses each pod's zone as its broker.rack. Needs Kubernetes 1.35.
+  fromZone: false
+  # Alternatively the rack of each pod, by index, where volumes already tie the pods to racks.
+  names: []
+
+storage:
+  size: 20Gi
+  className: ""
+
+resources:
+  requests: {cpu: 250m, memory: 512Mi}
+
+# Admits only the cluster's own pods to the controller and inter-broker ports.
+networkPolicy: true
+updateStrategy: RollingUpdate
+# The time that a restarted pod gets to catch up before the next one stops.
+minReadySeconds: 30
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+# Replaces the default, which prefers a different machine for each pod.
+affinity: {}
