@@ -354,6 +354,7 @@ impl Following {
         };
         let Some(asked) = asked else { return };
         let high_watermark = Offset(data.high_watermark);
+        let start_before = replica.log().map(log::Log::start_offset);
         let appended = replica.append_fetched(
             now,
             &Fetched {
@@ -365,6 +366,10 @@ impl Following {
             },
         );
         part.caught_up = replica.log().is_some_and(|log| log.end_offset() >= high_watermark);
+        if replica.log().map(log::Log::start_offset) != start_before {
+            // Otherwise deleted records would return if this replica crashed and then became the leader.
+            replicas.checkpoint_soon(here);
+        }
         match appended {
             Ok(bytes) => {
                 replicas.note_taken(now.at, partition, bytes as u64);

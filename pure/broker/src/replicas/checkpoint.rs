@@ -25,10 +25,10 @@ pub(crate) struct Closing {
 impl<D: Disk> Replicas<D> {
     /// A start offset has moved: it is written down soon, so that what was deleted stays so after a crash.
     pub(crate) fn checkpoint_soon(&mut self, here: &mut Here<D>) {
-        if here.me == ShardId(0) {
-            here.plan(here.now.at.plus_ms(SOON_MS), Deadline::CheckpointOnce);
-        } else {
+        if here.me != ShardId(0) {
             here.tell_shard(ShardId(0), Message::CheckpointSoon);
+        } else if self.checkpoint_due.is_none_or(|due| due <= here.now.at) {
+            here.plan(*self.checkpoint_due.insert(here.now.at.plus_ms(SOON_MS)), Deadline::CheckpointOnce);
         }
     }
 

@@ -76,6 +76,8 @@ pub(crate) struct Replicas<D: Disk> {
     leaving: BTreeMap<TopicPartition, Found>,
     /// Partitions whose folder's name another still has, and since when they wait for it.
     unnamed: BTreeMap<TopicPartition, Instant>,
+    /// When the last early checkpoint was or is due. It covers all changes before then.
+    checkpoint_due: Option<Instant>,
     closing: Closing,
     news: Vec<News>,
 }
@@ -124,6 +126,7 @@ impl<D: Disk> Replicas<D> {
             reopen: BTreeSet::new(),
             leaving: BTreeMap::new(),
             unnamed: BTreeMap::new(),
+            checkpoint_due: None,
             closing: Closing::default(),
             news: Vec::new(),
         }

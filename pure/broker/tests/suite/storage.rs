@@ -234,3 +234,21 @@ fn refused_writes_ends_when_space_is_freed_even_without_traffic() {
         disk.set_capacity_bytes(u64::MAX);
     }
 }
+
+#[test]
+fn followers_checkpoint_a_deletion_without_waiting_for_the_interval() {
+    use wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+    let mut brokers = Brokers::start(3, 1, 2, &[]);
+    create(&mut brokers, "t", 1, 3);
+    let leader = (1..=3).find(|node| produce(&mut brokers, *node, "t", 0, "a").is_ok()).expect("one leads");
+    assert_eq!(produce(&mut brokers, leader, "t", 0, "b"), ErrorCode::NONE);
+    let partitions = vec![DeleteRecordsPartition { offset: 1, ..Default::default() }];
+    let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions, ..Default::default() }];
+    let request = wire::DeleteRecordsRequest { topics, timeout_ms: 5000, ..Default::default() };
+    assert_eq!(brokers.ask(leader, 2, &request).topics[0].partitions[0].error_code, ErrorCode::NONE);
+    brokers.sleep_ms(1000);
+    for disks in &brokers.disks {
+        let checkpoint = disks[0].read_small("log-start-offset-checkpoint", 1024).expect("it was written");
+        assert_eq!(&checkpoint[..], b"0\n1\nt 0 1\n");
+    }
+}
