@@ -217,6 +217,12 @@ fn replay(tree: &Tree) -> (Image, bool) {
 /// The controller that wrote behind the gap also mirrored its complete image. A later one may have overwritten that with the image
 /// before the gap, so topics created behind the gap are taken from the log as well.
 fn salvage(tree: &Tree, log: &LogState, current: &Image) -> Result<Image, String> {
+    // After a restore, older releases can run without a registration. One of them still becomes the controller.
+    if tree.contains_key("/controller") {
+        return Err(
+            "brokers of this cluster still run: ZooKeeper names an active controller; stop them first".to_owned()
+        );
+    }
     let mut records = current.snapshot();
     records.retain(|record| matches!(record, Record::FeatureLevel(_)));
     records.extend(zookeeper::read(tree)?.records);
