@@ -102,6 +102,7 @@ impl Server {
             (None, true) => Some(join::cluster_id(&asked, &config.join_security)?),
             (None, false) => running_id,
         };
+        broker::takeover::reimport::fence_zookeeper_mode(&present)?;
         let booted = broker::boot(broker::Start {
             disks,
             settings: config.settings.clone(),

@@ -1,7 +1,7 @@
 //! A node whose metadata log came from ZooKeeper, where Kafka may have run again since.
 
-use super::{LastUser, last_user, read_image, read_properties};
-use crate::replicas::has_metadata_log;
+use super::{LastUser, last_user, older_properties, read_image, read_properties};
+use crate::replicas::{META_PROPERTIES, has_metadata_log};
 use log::Disk;
 use metadata::Image;
 use metadata::config::{METADATA_HOME, Resource, ResourceKind};
@@ -57,6 +57,37 @@ impl Import {
         let names = self.image.topics().map(|topic| topic.name.to_string());
         names.filter(|name| !tree.contains_key(&format!("/brokers/topics/{name}"))).collect()
     }
+}
+
+/// Keeps Kafka in ZooKeeper mode from starting on a replicated cluster whose import is about to be served. ZooKeeper's
+/// leaders and epochs become outdated, so Kafka could truncate records and could no longer replicate. Like Kafka's own
+/// migration, this raises `meta.properties` to version 1.
+pub fn fence_zookeeper_mode<D: Disk>(disks: &[D]) -> Result<(), String> {
+    let version_0 = |disk| Some((disk, read_properties(disk).ok().filter(|text| older_properties(text).is_none())?));
+    let unfenced: Vec<(&D, String)> = disks.iter().filter_map(version_0).collect();
+    if unfenced.is_empty() {
+        return Ok(());
+    }
+    // Log recovery deals with a metadata log that cannot be read.
+    let Ok(Some(import)) = Import::read(disks) else { return Ok(()) };
+    let mut partitions = import.image.topics().flat_map(|topic| &topic.partitions);
+    if import.controller_epoch.is_none() || partitions.all(|partition| partition.replicas.len() == 1) {
+        return Ok(());
+    }
+    for (disk, text) in unfenced {
+        let raised = |line: &str| match line.trim().split_once('=') {
+            Some(("version", _)) => "version=1\n".to_owned(),
+            Some(("broker.id", id)) => format!("node.id={id}\n"),
+            _ => format!("{line}\n"),
+        };
+        let text: String = text.lines().map(raised).collect();
+        match disk.write_small(META_PROPERTIES, text.as_bytes(), true) {
+            // A broker must start on a full disk. The next start tries again.
+            Err(error) if error.kind == log::ErrorKind::Full => {}
+            written => written.map_err(|error| error.to_string())?,
+        }
+    }
+    Ok(())
 }
 
 /// Renames the metadata log, under a name that Kafka tolerates in a log directory, and returns the new path.

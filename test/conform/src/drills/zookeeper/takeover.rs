@@ -9,6 +9,8 @@ use std::fs::{self, File};
 const KAFKA: &str = "bin/kafka-server-start.sh config/server.properties";
 /// The last release line that supports ZooKeeper.
 const KAFKA_VERSION: &str = "3.9.1";
+const LOG_ERRORS: &str = "log4j.rootLogger=ERROR,out\nlog4j.appender.out=org.apache.log4j.ConsoleAppender\n\
+                          log4j.appender.out.layout=org.apache.log4j.SimpleLayout\n";
 
 pub fn import(cluster: &mut Cluster) -> Outcome {
     let (apply, serve) = (cluster.documented("--apply")?, cluster.documented("vltava serve")?);
@@ -21,18 +23,26 @@ pub fn import(cluster: &mut Cluster) -> Outcome {
     // Interruption: the operator gives up after one node, and starts over.
     cluster.run(&on(1, &apply))?;
     run_on_all(cluster, &apply)?;
-    start(cluster, &serve)?;
-    cluster.verify()?;
 
     // Mistakes: Kafka runs on ZooKeeper again, and then the import is not repeated.
-    cluster.stop_load();
-    cluster.stop_all()?;
     start(cluster, KAFKA)?;
     create_topic(cluster, "springs", "1:2:3")?;
     cluster.change_metadata()?;
     cluster.stop_all()?;
     cluster.refuse(&on(1, &serve), "out of date")?;
     run_on_all(cluster, &apply)?;
+    start(cluster, &serve)?;
+    cluster.verify()?;
+    create_topic(cluster, "wells", "2:3:1")?;
+
+    // Mistakes: after Vltava has served, Kafka is started on the outdated ZooKeeper, and the import is repeated.
+    cluster.stop_all()?;
+    cluster.site.write("log4j.properties", LOG_ERRORS)?;
+    for id in 1..=3 {
+        let kafka = format!("JAVA_TOOL_OPTIONS=-Dlog4j.configuration=file:log4j.properties {}", on(id, KAFKA));
+        cluster.refuse(&kafka, "only support version 0")?;
+        cluster.wait_output(&on(id, &apply), "nothing was imported")?;
+    }
     start(cluster, &serve)
 }
 
