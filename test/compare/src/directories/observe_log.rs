@@ -54,7 +54,7 @@ pub fn everything(client: &mut Client, view: &mut View, partition: &Partition) -
     }
     timestamps(client, view, partition, &headers)?;
     leader_epochs(client, view, partition, &headers)?;
-    producers(client, view, partition)
+    producers(client, view, partition, &headers)
 }
 
 /// What a `read_committed` consumer receives. Brokers may list different aborted transactions with the same effect.
@@ -157,13 +157,18 @@ fn leader_epochs(client: &mut Client, view: &mut View, partition: &Partition, he
     Ok(())
 }
 
-fn producers(client: &mut Client, view: &mut View, partition: &Partition) -> Result<()> {
+fn producers(client: &mut Client, view: &mut View, partition: &Partition, headers: &[Header]) -> Result<()> {
     let note = deletion_note(client, partition)?;
     for one in active_producers(client, partition)? {
         let name =
             format!("producers {partition} {} (epoch, sequence, time, coordinator, open at){note}", one.producer_id);
         let open_at = one.current_txn_start_offset;
-        view.add(name, (one.producer_epoch, one.last_sequence, one.last_timestamp, one.coordinator_epoch, open_at));
+        // Compaction can remove the newest record of the producer's last batch. Either broker then reports that record's
+        // time if it loaded a snapshot, and the time of what is left if it replayed the segment.
+        let last = headers.iter().rfind(|header| header.producer_id.0 == one.producer_id);
+        let compacted = last.filter(|last| i64::from(last.record_count) < last.next_offset().0 - last.base_offset.0);
+        let time = compacted.map_or(one.last_timestamp, |last| one.last_timestamp.min(last.max_timestamp.0));
+        view.add(name, (one.producer_epoch, one.last_sequence, time, one.coordinator_epoch, open_at));
     }
     Ok(())
 }

@@ -88,7 +88,12 @@ impl Producer {
             batch.set_producer(ProducerId(id), ProducerEpoch(epoch), Sequence(sequence));
         }
         let (count, batch) = (batch.count(), batch.finish());
-        let response = self.send(client, partition, batch.clone())?;
+        let mut response = self.send(client, partition, batch.clone())?;
+        // Kafka loses a transaction's verification if the log moves to another directory just before the append.
+        let is_bare = response.error_code == ErrorCode::INVALID_TXN_STATE && response.error_message.is_none();
+        if is_bare && client.layout.copies_replicas() {
+            response = self.send(client, partition, batch.clone())?;
+        }
         match response.error_code {
             ErrorCode::NONE => {
                 let last =
