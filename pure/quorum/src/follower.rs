@@ -52,7 +52,9 @@ impl<D: Disk> Quorum<D> {
             ),
             None => (Call::Fetch(self.verifying_fetch().unwrap_or_else(|| self.next_fetch())), Purpose::Fetch),
         };
-        let timeout_ms = self.config.fetch_max_wait_ms + self.config.request_timeout_ms;
+        // A failed fetch starts a pre-vote, so silence must not fail it before the fetch timeout.
+        let timeout_ms =
+            (self.config.fetch_max_wait_ms + self.config.request_timeout_ms).max(self.config.fetch_timeout_ms);
         let token = self.send(now, to.clone(), call, purpose, timeout_ms);
         if let Some(following) = self.following() {
             following.fetching = Some(token);

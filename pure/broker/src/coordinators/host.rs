@@ -241,7 +241,9 @@ impl<M: Tenant> Host<M> {
             }
             None => Template::default(),
         };
-        let mut builder = Builder::new(template);
+        let compression = replicas.leader(partition).and_then(|replica| replica.log()?.config().compression);
+        let (codec, level) = compression.unwrap_or((template.codec, template.level));
+        let mut builder = Builder::new(Template { codec, level, ..template });
         for record in &decision.records {
             builder.append(here.now.wall, Some(&record.key), record.value.as_deref(), &[]);
         }

@@ -16,7 +16,7 @@ use log::Disk;
 use quorum::{Call, Input, LeaderView, Output as Wanted, Peer, Request};
 use types::ErrorCode;
 
-/// How long a question to another node may take. The quorum gives up sooner; this is for the link.
+/// The shortest timeout of a link to another quorum node. The quorum gives up on a request sooner.
 const TIMEOUT_MS: u64 = 5_000;
 
 impl<D: Disk> Membership<D> {
@@ -235,12 +235,15 @@ impl<D: Disk> Membership<D> {
         lane: Lane,
         request: &C,
     ) {
-        self.check_peer(here, to, lane, TIMEOUT_MS);
+        // The link must outlast the quorum's own timeouts, which an operator may have raised.
+        let configured = ["controller.quorum.request.timeout.ms", "controller.quorum.fetch.timeout.ms"];
+        let timeout_ms = configured.iter().map(|name| 2 * here.settings.unsigned(name)).fold(TIMEOUT_MS, u64::max);
+        self.check_peer(here, to, lane, timeout_ms);
         // The quorum times the request out.
         if self.is_kafka(to) {
             return;
         }
-        let question = Question { to, lane, version: C::VERSION, request, timeout_ms: TIMEOUT_MS };
+        let question = Question { to, lane, version: C::VERSION, request, timeout_ms };
         let to = to.clone();
         self.ask(here, &question, move |membership, here, answer| {
             if membership.is_kafka(&to) {
