@@ -4,6 +4,9 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "quorum/settings.rs"]
+mod settings;
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -60,8 +63,12 @@ impl Cluster {
         let line = format!(
             "serve --data-dir {node} --node-id {node} --listen {address} --set vltava.http.listen=127.0.0.1:{http} {flags}"
         );
+        self.spawn(node, &line);
+    }
+
+    fn spawn(&mut self, node: usize, line: &str) {
         let log = File::create(self.root.join(format!("{node}.log"))).unwrap();
-        let child = self.command(&line).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
+        let child = self.command(line).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
         self.running.insert(node, child);
     }
 

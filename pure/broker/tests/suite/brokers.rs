@@ -54,6 +54,10 @@ pub struct Brokers {
     /// A broker, numbered from 1, whose read jobs complete only through `finish_read`.
     pub slow_reader: Option<usize>,
     pending_reads: VecDeque<(Place, Input<MemoryDisk>)>,
+    /// If set, collects the requests between brokers.
+    pub requests: Option<Vec<Bytes>>,
+    /// Connection attempts to brokers that are down.
+    pub refused_dials: i64,
 }
 
 impl Brokers {
@@ -90,6 +94,8 @@ impl Brokers {
             held: None,
             slow_reader: None,
             pending_reads: VecDeque::new(),
+            requests: None,
+            refused_dials: 0,
         };
         (0..count).for_each(|_| brokers.add(disks));
         brokers.sleep_ms(3000);
@@ -316,6 +322,7 @@ impl Brokers {
             Output::Dial { link, port, .. } => {
                 let node = usize::from(port) - 9001;
                 if self.shards[node].is_empty() {
+                    self.refused_dials += 1;
                     let reason = "refused".to_owned();
                     return self.plan(LATENCY_US, Event::Input(place, Input::LinkClosed { link, reason }));
                 }
@@ -336,6 +343,7 @@ impl Brokers {
                 );
             }
             Output::SendLink { link, frame } => {
+                self.requests.iter_mut().for_each(|requests| requests.push(frame.slice(4..)));
                 if let Some(connection) = self.links.get(&(place, link)) {
                     self.plan(2 * LATENCY_US, Event::Request(*connection, frame.slice(4..)));
                 }

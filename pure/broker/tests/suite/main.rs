@@ -17,6 +17,7 @@ mod producers;
 mod refusals;
 mod requests;
 mod rights;
+mod settings;
 mod storage;
 mod takeover;
 mod throttles;

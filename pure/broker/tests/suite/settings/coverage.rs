@@ -1,0 +1,53 @@
+//! Fails if an active setting has no case.
+
+use super::{coordinators, pairs, quorum, replication, requests, storage};
+use metadata::config::{ResourceKind, Status, definitions};
+
+/// Prefixes of the security settings. `shell/server/tests/tls/effects.rs` has their cases and the same check.
+const SECURITY: &str = "ssl. sasl. delegation.token. max.connection connection. connections. vltava.ssl. vltava.sasl. \
+    vltava.security. authorizer.class.name super.users allow.everyone.if.no.acl.found security.inter.broker.protocol";
+
+macro_rules! source {
+    ($path:literal) => {
+        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../", $path))
+    };
+}
+
+/// Settings that need sockets, files or other servers, with the tests that use them.
+const ELSEWHERE: &[(&str, &str)] = &[
+    (
+        source!("shell/cli/tests/quorum/settings.rs"),
+        "broker.id node.id listeners log.dir log.dirs metadata.log.dir process.roles controller.listener.names \
+         controller.quorum.voters controller.quorum.bootstrap.servers vltava.http.listen vltava.log.format",
+    ),
+    (source!("pure/broker/tests/suite/listeners.rs"), "advertised.listeners inter.broker.listener.name"),
+    (source!("pure/broker/tests/suite/logins.rs"), "vltava.audit.events vltava.audit.log"),
+    (
+        source!("shell/server/src/listen_tests.rs"),
+        "socket.listen.backlog.size socket.receive.buffer.bytes socket.send.buffer.bytes",
+    ),
+    (source!("shell/server/tests/hostile.rs"), "queued.max.request.bytes socket.request.max.bytes"),
+    (source!("shell/server/tests/tls/enforcement.rs"), "config.providers"),
+    (source!("shell/server/tests/tls/main.rs"), "vltava.http.password"),
+    (source!("test/conform/tests/secured/mod.rs"), "listener.security.protocol.map"),
+    (source!("test/conform/tests/zookeeper_secure.rs"), "vltava.zookeeper.sasl.jaas.config"),
+];
+
+fn is_covered_elsewhere(name: &str) -> bool {
+    SECURITY.split(' ').any(|prefix| name.starts_with(prefix))
+        || ELSEWHERE.iter().any(|(source, names)| names.split(' ').any(|known| known == name) && source.contains(name))
+        // Set only by `cluster move-metadata`, which the drill `zookeeper-move` runs.
+        || name == metadata::config::METADATA_HOME
+}
+
+#[test]
+fn every_active_setting_has_a_case() {
+    let cases = [coordinators::cases(), quorum::cases(), replication::cases(), requests::cases(), storage::cases()];
+    let covered: Vec<&str> = cases.iter().flatten().flat_map(|case| pairs(case.settings)).map(|pair| pair.0).collect();
+    let kinds = [ResourceKind::Broker, ResourceKind::Topic, ResourceKind::Group, ResourceKind::ClientMetrics];
+    let active =
+        kinds.into_iter().flat_map(definitions).filter(|known| known.status == Status::Active && !known.internal);
+    let mut missing: Vec<&str> = active.map(|known| known.name).collect();
+    missing.retain(|name| !covered.contains(name) && !is_covered_elsewhere(name));
+    assert!(missing.is_empty(), "no case shows the effect of {missing:?}");
+}
