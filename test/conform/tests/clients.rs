@@ -35,6 +35,7 @@ cases! {
     java_admin: "java/Administration.java";
     java_streams: "java/Streams.java" "at_least_once";
     java_streams_exactly_once: "java/Streams.java" "exactly_once_v2";
+    java_abort_after_a_timeout: "java/TimedOut.java";
     java_tools: "java/tools.sh";
 }
 
