@@ -19,7 +19,7 @@ pub use consumer::{
     ConsumerOptions, GroupMetadata, GroupOptions, GroupProtocol, Member, Members, OffsetAndMetadata, PartitionAssignor,
     Position, Reset, Spot,
 };
-pub use login::{Credentials, SaslMechanism};
+pub use login::{Credentials, SaslMechanism, gssapi};
 pub use metadata::{Broker, Partition, Topic};
 pub use producer::{
     Acks, Delivery, Ending, ErrorGroup, NotTaken, Partitioner, Partitioning, Place, Producer, ProducerMetrics,

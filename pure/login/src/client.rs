@@ -3,7 +3,7 @@
 
 mod scram;
 
-use crate::SaslMechanism;
+use crate::{SaslMechanism, gssapi};
 use scram::Scram;
 use std::fmt;
 
@@ -21,6 +21,8 @@ pub enum Credentials {
     },
     /// For OAUTHBEARER; with what else the broker is to know (KIP-342).
     Token { token: String, extensions: Vec<(String, String)> },
+    /// For GSSAPI.
+    Kerberos(gssapi::Initiated),
 }
 
 /// Secrets get into no log.
@@ -35,6 +37,7 @@ pub enum Exchange {
     /// All has been said; the broker's yes is all that is awaited.
     Said,
     Scram(Scram),
+    Gssapi(gssapi::Client),
     Token,
     /// The broker has said why it does not take the token, and says no once that is acknowledged.
     TokenRefused(String),
@@ -67,6 +70,11 @@ impl Exchange {
                 message.push('\u{1}');
                 Ok((Exchange::Token, message.into_bytes()))
             }
+            (Credentials::Kerberos(gssapi::Initiated { context, token }), None)
+                if mechanism == SaslMechanism::Gssapi =>
+            {
+                Ok((Exchange::Gssapi(gssapi::Client::Proof(context)), token))
+            }
             _ => Err(format!("there are no credentials for {}", mechanism.name())),
         }
     }
@@ -75,6 +83,7 @@ impl Exchange {
     pub fn next(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
         match self {
             Exchange::Scram(scram) => scram.next(challenge),
+            Exchange::Gssapi(client) => client.next(challenge),
             Exchange::Token if !challenge.is_empty() => {
                 *self = Exchange::TokenRefused(String::from_utf8_lossy(challenge).into_owned());
                 Ok(Some(vec![1]))
@@ -88,7 +97,7 @@ impl Exchange {
     pub fn reason(&self) -> Option<&str> {
         match self {
             Exchange::TokenRefused(why) => Some(why),
-            Exchange::Said | Exchange::Scram(_) | Exchange::Token => None,
+            Exchange::Said | Exchange::Scram(_) | Exchange::Gssapi(_) | Exchange::Token => None,
         }
     }
 }

@@ -5,12 +5,15 @@
 
 mod client;
 mod digest;
+pub mod gssapi;
+mod kerberos_rules;
 mod names;
 mod nonces;
 mod server;
 
 pub use client::{Credentials, Exchange};
 pub use digest::{Credential, Digest, is_same};
+pub use kerberos_rules::KerberosRules;
 pub use names::Names;
 pub use nonces::Nonces;
 pub use server::{Directory, Judge, Judged, Login, Refusal, Said, TokenUser, Who, user_of_scram};
@@ -22,11 +25,17 @@ pub enum SaslMechanism {
     ScramSha256,
     ScramSha512,
     OAuthBearer,
+    Gssapi,
 }
 
 impl SaslMechanism {
-    pub const ALL: [SaslMechanism; 4] =
-        [SaslMechanism::Plain, SaslMechanism::ScramSha256, SaslMechanism::ScramSha512, SaslMechanism::OAuthBearer];
+    pub const ALL: [SaslMechanism; 5] = [
+        SaslMechanism::Plain,
+        SaslMechanism::ScramSha256,
+        SaslMechanism::ScramSha512,
+        SaslMechanism::OAuthBearer,
+        SaslMechanism::Gssapi,
+    ];
 
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -35,6 +44,7 @@ impl SaslMechanism {
             SaslMechanism::ScramSha256 => "SCRAM-SHA-256",
             SaslMechanism::ScramSha512 => "SCRAM-SHA-512",
             SaslMechanism::OAuthBearer => "OAUTHBEARER",
+            SaslMechanism::Gssapi => "GSSAPI",
         }
     }
 
@@ -49,7 +59,7 @@ impl SaslMechanism {
         match self {
             SaslMechanism::ScramSha256 => Some(Digest::Sha256),
             SaslMechanism::ScramSha512 => Some(Digest::Sha512),
-            SaslMechanism::Plain | SaslMechanism::OAuthBearer => None,
+            SaslMechanism::Plain | SaslMechanism::OAuthBearer | SaslMechanism::Gssapi => None,
         }
     }
 }

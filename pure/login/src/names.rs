@@ -25,15 +25,32 @@ struct Made {
 }
 
 #[derive(Debug)]
-enum Piece {
+pub(crate) enum Piece {
     Text(char),
     Group(usize),
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Case {
+pub(crate) enum Case {
     Lower,
     Upper,
+}
+
+impl Case {
+    pub(crate) fn apply(case: Option<Case>, name: String) -> String {
+        match case {
+            Some(Case::Lower) => name.to_lowercase(),
+            Some(Case::Upper) => name.to_uppercase(),
+            None => name,
+        }
+    }
+}
+
+/// What `$N` means in a replacement when the pattern has fewer groups.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UnknownGroup {
+    Literal,
+    Error,
 }
 
 impl Names {
@@ -86,12 +103,12 @@ fn made(body: &str) -> Result<(Option<Rule>, &str), String> {
         _ => (None, after),
     };
     let part = compile(pattern)?;
-    let replacement = pieces(replacement, part.captures_len() - 1)?;
+    let replacement = pieces(replacement, part.captures_len() - 1, UnknownGroup::Literal)?;
     let all = compile(&format!("^(?:{pattern})$"))?;
     Ok((Some(Rule::Made(Box::new(Made { all, part, replacement, case }))), after))
 }
 
-fn compile(pattern: &str) -> Result<Regex, String> {
+pub(crate) fn compile(pattern: &str) -> Result<Regex, String> {
     Regex::new(pattern).map_err(|error| format!("{pattern} is no regular expression that is understood here: {error}"))
 }
 
@@ -107,7 +124,7 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Reads a replacement as Java does: `$1` is a group, and a backslash takes the meaning from what is after it.
-fn pieces(text: &str, groups: usize) -> Result<Vec<Piece>, String> {
+pub(crate) fn pieces(text: &str, groups: usize, unknown: UnknownGroup) -> Result<Vec<Piece>, String> {
     let (mut pieces, mut letters) = (Vec::new(), text.chars().peekable());
     while let Some(letter) = letters.next() {
         let digit = |letter: &char| letter.to_digit(10).map(|digit| digit as usize);
@@ -118,6 +135,9 @@ fn pieces(text: &str, groups: usize) -> Result<Vec<Piece>, String> {
                     letters.peek().and_then(digit).ok_or("a $ in its replacement needs the number of a group")?;
                 if first > groups && groups == 0 {
                     return Err(format!("its replacement has ${first}, and its pattern no group in brackets"));
+                }
+                if first > groups && unknown == UnknownGroup::Error {
+                    return Err(format!("its replacement has ${first}, but its pattern has fewer groups"));
                 }
                 if first > groups {
                     // Kafka takes that as it is written.
@@ -141,29 +161,31 @@ fn pieces(text: &str, groups: usize) -> Result<Vec<Piece>, String> {
 }
 
 impl Made {
-    /// Replaces each match, as Java does: after one that is not empty may come an empty one.
     fn apply(&self, name: &str) -> String {
-        let (mut made, mut copied, mut from) = (String::new(), 0, 0);
-        while from <= name.len()
-            && let Some(groups) = self.part.captures_at(name, from)
-            && let Some(whole) = groups.get(0)
-        {
-            made.push_str(&name[copied..whole.start()]);
-            for piece in &self.replacement {
-                match piece {
-                    Piece::Text(letter) => made.push(*letter),
-                    Piece::Group(group) => made.push_str(groups.get(*group).map_or("", |group| group.as_str())),
-                }
-            }
-            copied = whole.end();
-            let next = name[copied..].chars().next().map_or(1, char::len_utf8);
-            from = if whole.is_empty() { copied + next } else { copied };
-        }
-        made.push_str(&name[copied..]);
-        match self.case {
-            Some(Case::Lower) => made.to_lowercase(),
-            Some(Case::Upper) => made.to_uppercase(),
-            None => made,
-        }
+        Case::apply(self.case, replace(name, &self.part, &self.replacement, usize::MAX))
     }
+}
+
+/// Replaces up to `count` matches. As in Java, an empty match may follow a non-empty one.
+pub(crate) fn replace(name: &str, pattern: &Regex, replacement: &[Piece], mut count: usize) -> String {
+    let (mut made, mut copied, mut from) = (String::new(), 0, 0);
+    while count > 0
+        && from <= name.len()
+        && let Some(groups) = pattern.captures_at(name, from)
+        && let Some(whole) = groups.get(0)
+    {
+        made.push_str(&name[copied..whole.start()]);
+        for piece in replacement {
+            match piece {
+                Piece::Text(letter) => made.push(*letter),
+                Piece::Group(group) => made.push_str(groups.get(*group).map_or("", |group| group.as_str())),
+            }
+        }
+        count -= 1;
+        copied = whole.end();
+        let next = name[copied..].chars().next().map_or(1, char::len_utf8);
+        from = if whole.is_empty() { copied + next } else { copied };
+    }
+    made.push_str(&name[copied..]);
+    made
 }

@@ -10,6 +10,7 @@ mod scram;
 mod tests;
 
 use crate::digest::Credential;
+use crate::gssapi::{self, Acceptor, Progress};
 use crate::nonces::Nonces;
 use crate::{Digest, SaslMechanism};
 use scram::Scram;
@@ -26,6 +27,10 @@ pub trait Directory {
     fn token(&self, digest: Digest, id: &str) -> Option<TokenUser>;
     /// Who reads the tokens of OAUTHBEARER.
     fn judge(&self) -> Option<&dyn Judge>;
+    /// Validates Kerberos tickets, if GSSAPI is enabled.
+    fn acceptor(&self) -> Option<&dyn Acceptor> {
+        None
+    }
     /// Makes the salt of a user that does not exist, always the same one.
     fn decoy_salt(&self, user: &str) -> Vec<u8>;
 }
@@ -72,6 +77,8 @@ pub struct Refusal {
 /// What follows a client's message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Said {
+    /// The message is being validated on another thread: pass it in again later.
+    Pending,
     More(Vec<u8>),
     Welcome(Vec<u8>, Who),
     Refused(Refusal),
@@ -91,6 +98,7 @@ pub struct Login {
 enum Stage {
     Begun,
     Scram(Box<Scram>),
+    Gssapi(gssapi::Server),
     /// The client acknowledges that its token was refused, and is refused then.
     TokenRefused(Refusal),
     Over,
@@ -112,6 +120,7 @@ impl Login {
         let heard = match std::mem::replace(&mut self.stage, Stage::Over) {
             Stage::Begun => self.begun(message, directory, nonces),
             Stage::Scram(scram) => scram.finish(message),
+            Stage::Gssapi(server) => self.gssapi(server, message),
             Stage::TokenRefused(refusal) => return Said::Refused(refusal),
             Stage::Over => Err("it goes on after its last message".to_owned()),
         };
@@ -122,6 +131,10 @@ impl Login {
         let Some(digest) = self.mechanism.digest() else {
             return Ok(match self.mechanism {
                 SaslMechanism::OAuthBearer => self.bearer(message, directory)?,
+                SaslMechanism::Gssapi => {
+                    let acceptor = directory.acceptor().ok_or("this listener has no keytab")?;
+                    self.gssapi(gssapi::Server::Ticket(acceptor.begin()), message)?
+                }
                 _ => plain::hear(message, directory),
             });
         };
@@ -134,6 +147,19 @@ impl Login {
         let (scram, first) = Scram::begin(digest, message, directory, &nonces.text())?;
         self.stage = Stage::Scram(Box::new(scram));
         Ok(Said::More(first))
+    }
+
+    fn gssapi(&mut self, server: gssapi::Server, message: &[u8]) -> Result<Said, String> {
+        let (server, said) = match server.next(message)? {
+            Progress::Pending(server) => (server, Said::Pending),
+            Progress::Challenge(server, challenge) => (server, Said::More(challenge)),
+            // As in Kafka, a session outlives its ticket unless `connections.max.reauth.ms` ends it.
+            Progress::Authenticated(name) => {
+                return Ok(Said::Welcome(Vec::new(), Who { name, by_delegation_token: false, expires_at_ms: None }));
+            }
+        };
+        self.stage = Stage::Gssapi(server);
+        Ok(said)
     }
 
     fn bearer(&mut self, message: &[u8], directory: &dyn Directory) -> Result<Said, String> {

@@ -89,11 +89,11 @@ impl Dialer {
         Ok(socket)
     }
 
-    pub fn identify(&self) -> Identifying {
-        let login = self.login.clone();
+    pub fn identify(&self, host: &str) -> Identifying {
+        let (login, host) = (self.login.clone(), host.to_owned());
         Box::pin(async move {
             let login = login.ok_or_else(|| Error::new(ErrorKind::PermissionDenied, "there are no credentials"))?;
-            login.credentials().await
+            login.credentials(&host).await
         })
     }
 }

@@ -310,7 +310,7 @@ impl<E: Engine> Driver<E> {
             }
             Transmit::Identify { link } => {
                 if let Some(link) = self.links.get_mut(&link) {
-                    link.identifying = Some(self.dialer.identify());
+                    link.identifying = Some(self.dialer.identify(&link.host));
                 }
             }
             Transmit::Close { link, why, is_denied } => {

@@ -86,6 +86,14 @@ pub mod stores {
     pub use crate::security::trust::{Stamp, Trust, suites};
 }
 
+/// Kerberos, shared with Vltava's broker. Not part of this crate's stable API.
+#[doc(hidden)]
+pub mod kerberos {
+    pub use crate::security::kerberos::{
+        Initiator, LOGIN_MODULE, LoginOptions, Renewal, ServiceKey, default_realm, qualified,
+    };
+}
+
 /// Configuration sources shared with Vltava's broker and CLI. Not part of this crate's stable API.
 #[doc(hidden)]
 pub mod sources {

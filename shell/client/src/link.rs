@@ -39,6 +39,7 @@ enum State {
 pub struct Link {
     /// Where it goes; troubles begin with this.
     pub address: String,
+    pub host: String,
     pub inbox: BytesMut,
     pub outbox: VecDeque<Bytes>,
     state: State,
@@ -58,10 +59,12 @@ impl Link {
         // Last comes first. The protocol's first question is answered to anybody, in TLS where that is spoken.
         let hints = [(sasl, dialer.login.is_some()), (tls, dialer.tls.is_some())];
         let hints = hints.map(|(hint, is_known)| if is_known { "" } else { hint }).to_vec();
-        let connecting = async move { dialer.dial(&host, port).await };
+        let target = host.clone();
+        let connecting = async move { dialer.dial(&target, port).await };
         let state = State::Connecting(Box::pin(connecting));
         Link {
             address,
+            host,
             inbox: BytesMut::new(),
             outbox: VecDeque::new(),
             state,

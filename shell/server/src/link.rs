@@ -11,6 +11,7 @@ use crate::platform;
 use crate::reading::{End, Reading, Taker};
 use crate::resolve::resolve;
 use crate::tls::{self, Session};
+use broker::login::Credentials;
 use broker::types::limits::UNSENT_BYTES_PER_LINK_MAX;
 use broker::types::{HashMap, Text};
 use broker::{Frame, Input, LinkId};
@@ -26,9 +27,13 @@ use std::time::Duration;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
+use vltava_client::kerberos::Initiator;
 
 /// How long a dial may take, the lookup of the name included.
 const DIAL_MAX: Duration = Duration::from_secs(2);
+/// How long a link waits for the KDC: less than a request's timeout, so that the cause is logged. A ticket that arrives later is
+/// cached for the next link.
+const TICKET_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The home of links: where they read, and who is told.
 pub trait Home {
@@ -92,7 +97,12 @@ impl Links {
 
     async fn run<H: Home>(self: Rc<Links>, link: Rc<Link>, to: To, home: Rc<H>) {
         let reason = match timeout(DIAL_MAX, to.reach()).await {
-            Ok(Ok(line)) => link.serve(line, &*home).await,
+            Ok(Ok(line)) => {
+                if let Some(initiator) = to.kerberos.as_ref().filter(|_| !line.is_open) {
+                    home.tell(Input::LinkCredentials { link: link.id, credentials: ticket(initiator, &to.host).await });
+                }
+                link.serve(line, &*home).await
+            }
             Ok(Err(reason)) => reason,
             Err(_) => format!("{}:{} did not answer within {} s", to.host, to.port, DIAL_MAX.as_secs()),
         };
@@ -110,6 +120,7 @@ pub struct To {
     pub port: u16,
     /// How TLS is spoken there, where it is.
     pub tls: Option<Arc<tls::Client>>,
+    pub kerberos: Option<Arc<Initiator>>,
 }
 
 /// A connection that stands.
@@ -296,6 +307,15 @@ impl<H: Home> Taker for Heard<'_, H> {
     }
 
     fn heard(&self) {}
+}
+
+async fn ticket(initiator: &Initiator, host: &str) -> Result<Credentials, String> {
+    match timeout(TICKET_WAIT_MAX, initiator.credentials(host)).await {
+        Ok(credentials) => credentials.map_err(|error| error.to_string()),
+        Err(_) => {
+            Err(format!("the KDC issued no ticket within {} s: check kdc in krb5.conf", TICKET_WAIT_MAX.as_secs()))
+        }
+    }
 }
 
 /// Tries the addresses of a host in turn, each for its share of the time.

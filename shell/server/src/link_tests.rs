@@ -62,7 +62,11 @@ impl Shard {
     }
 
     fn dial_to(self: &Rc<Shard>, number: u64, host: &str, port: u16) {
-        self.links.dial(LinkId(number), To { host: Text::from(host.to_owned()), port, tls: None }, Rc::clone(self));
+        self.links.dial(
+            LinkId(number),
+            To { host: Text::from(host.to_owned()), port, tls: None, kerberos: None },
+            Rc::clone(self),
+        );
     }
 
     fn send(&self, number: u64, body: &[u8]) {

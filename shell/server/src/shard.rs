@@ -211,7 +211,8 @@ impl Host {
             Output::Dial { link, host, port, side } => {
                 if let Some(home) = self.itself.upgrade() {
                     let tls = self.around.doors.link_tls(side);
-                    self.links.dial(link, To { host, port, tls }, home);
+                    let kerberos = self.around.doors.current().outward.link_kerberos.get(&side).cloned();
+                    self.links.dial(link, To { host, port, tls, kerberos }, home);
                 }
             }
             Output::SendLink { link, frame } => self.links.send(link, frame),

@@ -20,8 +20,13 @@ use wire::{
 const IN_BETWEEN: &str = "another request in the midst of its login";
 /// How soon a login is looked at again that came before this node knows any user.
 const RETRY_MS: u64 = 50;
+/// How often the validation of a Kerberos ticket is polled.
+const POLL_MS: u64 = 5;
 /// The longest valid mechanism name (RFC 4422).
 const MECHANISM_CHARS_MAX: usize = 20;
+
+/// The response to a SASL message and the session lifetime; none while the message is being validated.
+type Response = Option<(Vec<u8>, i64)>;
 
 pub(crate) fn start_handshake<D: Disk>(shard: &mut Shard<D>, request: Request, asked: SaslHandshakeRequest) -> Step<D> {
     let now = shard.here.now.at;
@@ -71,7 +76,8 @@ pub(crate) fn start_authenticate<D: Disk>(
         return after(shard, RETRY_MS, move |shard| start_authenticate(shard, request, asked));
     }
     match hear(shard, connection, &asked.auth_bytes) {
-        Ok((message, session_lifetime_ms)) => request.reply(&SaslAuthenticateResponse {
+        Ok(None) => after(shard, POLL_MS, move |shard| start_authenticate(shard, request, asked)),
+        Ok(Some((message, session_lifetime_ms))) => request.reply(&SaslAuthenticateResponse {
             auth_bytes: message.into(),
             session_lifetime_ms,
             ..Default::default()
@@ -103,8 +109,9 @@ pub(crate) fn hear_bare<D: Disk>(shard: &mut Shard<D>, connection: ConnId, messa
         return after(shard, RETRY_MS, move |shard| hear_bare(shard, connection, message));
     }
     match hear(shard, connection, &message) {
+        Ok(None) => after(shard, POLL_MS, move |shard| hear_bare(shard, connection, message)),
         // Also where it says nothing: it is waited for.
-        Ok((answer, _)) => {
+        Ok(Some((answer, _))) => {
             let mut frame = BytesMut::with_capacity(wire::LENGTH_BYTES + answer.len());
             frame.put_u32(u32::try_from(answer.len()).expect("answers are short"));
             frame.put_slice(&answer);
@@ -126,7 +133,7 @@ fn must_wait<D: Disk>(shard: &Shard<D>, message: &[u8]) -> bool {
 }
 
 /// Takes a message of a login: the answer to it, and how long the login is good where it is done.
-fn hear<D: Disk>(shard: &mut Shard<D>, connection: ConnId, message: &[u8]) -> Result<(Vec<u8>, i64), Refusal> {
+fn hear<D: Disk>(shard: &mut Shard<D>, connection: ConnId, message: &[u8]) -> Result<Response, Refusal> {
     let mechanism = shard.logins.visitor(connection).and_then(|visitor| match &visitor.stage {
         Stage::Talking { login, .. } => Some(login.mechanism().name()),
         _ => None,
@@ -144,7 +151,7 @@ fn hear<D: Disk>(shard: &mut Shard<D>, connection: ConnId, message: &[u8]) -> Re
     heard
 }
 
-fn listen<D: Disk>(shard: &mut Shard<D>, connection: ConnId, message: &[u8]) -> Result<(Vec<u8>, i64), Refusal> {
+fn listen<D: Disk>(shard: &mut Shard<D>, connection: ConnId, message: &[u8]) -> Result<Response, Refusal> {
     let refused = |why: &str| Refusal { told: why.to_owned(), why: why.to_owned() };
     let visitor = shard.logins.visitor(connection).ok_or_else(|| refused("there is no login"))?;
     let gate = visitor.gate.clone();
@@ -161,16 +168,20 @@ fn listen<D: Disk>(shard: &mut Shard<D>, connection: ConnId, message: &[u8]) -> 
     let now = shard.here.now;
     let visitor = shard.logins.visitor(connection).ok_or_else(|| refused("there is no login"))?;
     match said {
+        Said::Pending => {
+            visitor.stage = Stage::Talking { login, is_bare };
+            Ok(None)
+        }
         Said::More(answer) => {
             visitor.stage = Stage::Talking { login, is_bare };
-            Ok((answer, 0))
+            Ok(Some((answer, 0)))
         }
         Said::Welcome(answer, Who { name, by_delegation_token, expires_at_ms }) => {
             let principal = Text::from(format!("User:{name}"));
             check_unchanged(visitor, &principal)?;
             let lifetime_ms = visitor.let_in(now, principal.clone(), login.mechanism(), expires_at_ms);
             shard.connections.name_principal(connection, principal, by_delegation_token);
-            Ok((answer, lifetime_ms))
+            Ok(Some((answer, lifetime_ms)))
         }
         Said::Refused(refusal) => Err(refusal),
     }

@@ -1,9 +1,8 @@
 //! How this node says who it is on a link to another one, before anything else is asked there.
 
 use crate::seam::question::{Unanswered, read_answer};
-use crate::seam::security::Badge;
 use bytes::Bytes;
-use login::{Credentials, Exchange};
+use login::{Credentials, Exchange, SaslMechanism};
 use types::Text;
 use wire::{Body, Call, SaslAuthenticateRequest, SaslHandshakeRequest};
 
@@ -13,8 +12,9 @@ const HANDSHAKE: i16 = 1;
 const AUTHENTICATE: i16 = 1;
 
 pub(crate) struct Introduction {
-    badge: Badge,
-    nonce: String,
+    mechanism: SaslMechanism,
+    /// An error is reported after the handshake, like any other failure to authenticate.
+    credentials: Result<Credentials, String>,
     exchange: Option<Exchange>,
 }
 
@@ -29,14 +29,18 @@ pub(crate) enum Heard {
 
 impl Introduction {
     /// With its first request.
-    pub fn begin(badge: Badge, nonce: String, sender: &Text) -> (Introduction, Bytes) {
-        let request = SaslHandshakeRequest { mechanism: Text::from_static(badge.mechanism.name()) };
-        (Introduction { badge, nonce, exchange: None }, encoded(sender, HANDSHAKE, &request))
+    pub fn begin(
+        mechanism: SaslMechanism,
+        credentials: Result<Credentials, String>,
+        sender: &Text,
+    ) -> (Introduction, Bytes) {
+        let request = SaslHandshakeRequest { mechanism: Text::from_static(mechanism.name()) };
+        (Introduction { mechanism, credentials, exchange: None }, encoded(sender, HANDSHAKE, &request))
     }
 
     /// The error is for the operator.
     pub fn hear(&mut self, frame: Bytes, sender: &Text) -> Result<Heard, String> {
-        let name = self.badge.mechanism.name();
+        let name = self.mechanism.name();
         let Some(exchange) = &mut self.exchange else {
             let answer = read::<SaslHandshakeRequest>(frame, HANDSHAKE)?;
             if !answer.error_code.is_ok() {
@@ -47,10 +51,7 @@ impl Introduction {
                     answer.error_code
                 ));
             }
-            let Badge { mechanism, username, password } = self.badge.clone();
-            let nonce = std::mem::take(&mut self.nonce);
-            let credentials = Credentials::Password { username, password, nonce, is_delegation_token: false };
-            let (exchange, first) = Exchange::begin(mechanism, credentials)?;
+            let (exchange, first) = Exchange::begin(self.mechanism, self.credentials.clone()?)?;
             self.exchange = Some(exchange);
             return Ok(Heard::Say(say(sender, first)));
         };

@@ -7,6 +7,7 @@ use crate::seam::ConnId;
 use crate::seam::security::Gate;
 use base64ct::{Base64, Encoding};
 use log::Disk;
+use login::gssapi::Acceptor;
 use login::{Credential, Digest, Directory, Judge, Login, SaslMechanism, TokenUser};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -248,6 +249,10 @@ impl<D: Disk> Directory for KnownUsers<'_, D> {
 
     fn judge(&self) -> Option<&dyn Judge> {
         self.gate.judge.as_deref()
+    }
+
+    fn acceptor(&self) -> Option<&dyn Acceptor> {
+        self.gate.acceptor.as_deref()
     }
 
     /// The same on every node, and another for each cluster.

@@ -10,6 +10,7 @@ use crate::seam::question::{Address, Lane, Letter, Unanswered};
 use crate::seam::{Level, LinkId, Output};
 use bytes::Bytes;
 use log::Disk;
+use login::Credentials;
 use std::collections::{BTreeMap, VecDeque};
 use types::Instant;
 
@@ -32,6 +33,8 @@ struct Link<S> {
     next_correlation_id: i32,
     asked: VecDeque<Asked<S>>,
     standing: Standing,
+    /// From the shell, until the link opens.
+    credentials: Option<Result<Credentials, String>>,
     /// When the other node wants to know again who this is; another link is dialled before.
     good_until: Option<Instant>,
 }
@@ -91,11 +94,18 @@ impl<S> Peers<S> {
         let is_asked = here.node.security.badges.contains_key(&to.side);
         let standing = if is_asked { Standing::Strange(None, Vec::new()) } else { Standing::Known };
         let (asked, good_until) = (VecDeque::new(), None);
-        let link = Link { lane, to: to.clone(), next_correlation_id: 0, asked, standing, good_until };
+        let link =
+            Link { lane, to: to.clone(), next_correlation_id: 0, asked, standing, credentials: None, good_until };
         self.links.insert(id, link);
         self.by_lane.insert(key, id);
         here.out.push(Output::Dial { link: id, host: to.host.clone(), port: to.port, side: to.side });
         id
+    }
+
+    pub fn set_credentials(&mut self, id: LinkId, credentials: Result<Credentials, String>) {
+        if let Some(link) = self.links.get_mut(&id) {
+            link.credentials = Some(credentials);
+        }
     }
 
     /// A link stands: the other node is told who this is, unless it asks nobody (`is_open`).
@@ -111,7 +121,8 @@ impl<S> Peers<S> {
         }
         let badge = here.node.security.badges.get(&link.to.side);
         if let (Standing::Strange(introduction, _), Some(badge)) = (&mut link.standing, badge) {
-            let (begun, frame) = Introduction::begin(badge.clone(), here.nonces.text(), &here.node.peer_name);
+            let credentials = link.credentials.take().unwrap_or_else(|| Ok(badge.credentials(here.nonces.text())));
+            let (begun, frame) = Introduction::begin(badge.mechanism, credentials, &here.node.peer_name);
             *introduction = Some(begun);
             here.out.push(Output::SendLink { link: id, frame });
         }

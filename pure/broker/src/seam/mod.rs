@@ -63,6 +63,11 @@ pub enum Input<D: Disk> {
     Closed {
         connection: ConnId,
     },
+    /// For GSSAPI, just before `LinkOpened`: the ticket for the other node, or why there is none.
+    LinkCredentials {
+        link: LinkId,
+        credentials: Result<login::Credentials, String>,
+    },
     /// A link stands; `local` is our end of it. `is_open` where the other node turned out to ask nobody who they are.
     LinkOpened {
         link: LinkId,

@@ -1,6 +1,7 @@
 //! Who may come in, and as whom this node goes to others.
 
-use login::{Credential, Digest, Judge, SaslMechanism};
+use login::gssapi::Acceptor;
+use login::{Credential, Credentials, Digest, Judge, SaslMechanism};
 use metadata::config::{Overrides, Settings};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -51,6 +52,8 @@ pub struct Gate {
     pub passwords: BTreeMap<String, String>,
     /// Who reads the tokens of OAUTHBEARER.
     pub judge: Option<Arc<dyn Judge>>,
+    /// Validates the tickets of GSSAPI.
+    pub acceptor: Option<Arc<dyn Acceptor>>,
     /// Longest message of a login.
     pub message_bytes_max: usize,
     /// Nobody has to say who it is, and what controllers answer is all that is served.
@@ -86,6 +89,7 @@ pub enum Side {
 pub struct Badge {
     pub mechanism: SaslMechanism,
     pub username: String,
+    /// Empty for GSSAPI, whose credentials come with each link.
     pub password: String,
 }
 
@@ -93,6 +97,13 @@ pub struct Badge {
 impl fmt::Debug for Badge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Badge").field("mechanism", &self.mechanism).finish_non_exhaustive()
+    }
+}
+
+impl Badge {
+    pub(crate) fn credentials(&self, nonce: String) -> Credentials {
+        let Badge { username, password, .. } = self.clone();
+        Credentials::Password { username, password, nonce, is_delegation_token: false }
     }
 }
 

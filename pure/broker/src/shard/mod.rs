@@ -137,6 +137,7 @@ impl<D: Disk> Shard<D> {
             Input::Received { .. } if self.here.stopping => {}
             Input::Received { connection, frame } => self.received(connection, frame),
             Input::Closed { connection } => self.closed(connection),
+            Input::LinkCredentials { link, credentials } => self.peers.set_credentials(link, credentials),
             Input::LinkOpened { link, is_open, .. } => self.peers.opened(&mut self.here, link, is_open),
             Input::LinkReceived { link, frame } => {
                 let answers = self.peers.receive(&mut self.here, link, frame);

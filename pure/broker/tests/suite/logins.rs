@@ -1,5 +1,7 @@
 //! Who says who it is: through requests, bare as after handshake 0, again when its time is up, and by a delegation token.
 
+mod gssapi;
+
 use crate::world::World;
 use broker::login::{Credentials, Exchange, SaslMechanism};
 use broker::{ConnId, Entrance, Gate, Input};
@@ -21,6 +23,7 @@ fn gate(session_ms: Option<u64>) -> Arc<Gate> {
         mechanisms: vec![(SCRAM, session_ms), (SaslMechanism::Plain, None)],
         passwords: BTreeMap::from([("alice".to_owned(), "pencil".to_owned())]),
         judge: None,
+        acceptor: None,
         message_bytes_max: 1000,
         is_for_controllers: false,
     })

@@ -60,6 +60,7 @@ fn shake(mechanism: SaslMechanism, credentials: Credentials) -> Result<Who, Refu
     let (mut server, mut nonces, users) = (Login::begin(mechanism), Nonces::new(b"secret".to_vec()), users());
     for _ in 0..4 {
         match server.hear(&message, &users, &mut nonces) {
+            Said::Pending => {}
             Said::More(challenge) => {
                 message = client.next(&challenge).expect("it is right").expect("the broker wants more");
             }

@@ -4,6 +4,7 @@
 use super::Settings;
 use super::value::*;
 use crate::admin::addresses;
+use crate::security::kerberos::Renewal;
 use crate::security::{Kind as StoreKind, Secret, store, tls};
 use client::{Acks, Assignor, Codec, GroupProtocol, Partitioning, Reset, SaslMechanism, Text};
 
@@ -73,7 +74,7 @@ pub const TABLE: &[Definition] = &[
     row("client.id", ALL, "vltava", Other(|s, v| put(&mut s.cluster.client_id, Ok(v.to_owned()))),
         "How brokers name this client in logs, metrics and quotas"),
     row("client.dns.lookup", ALL, "use_all_dns_ips", Other(|_, v| only(v, &["use_all_dns_ips"],
-        "canonical names are of use with Kerberos alone, which is not spoken: leave this option out")),
+        "for Kerberos, set dns_canonicalize_hostname in krb5.conf and leave this option out")),
         "All addresses of a name are tried, in their order"),
     row("request.timeout.ms", ALL, "30000", Ms(|s| &mut s.cluster.request_timeout_ms), "How long an answer may take"),
     row("default.api.timeout.ms", CONSUMER | ADMIN, "60000", Ms(|s| &mut s.cluster.api_timeout_ms), "How long a call may take"),
@@ -125,13 +126,25 @@ pub const TABLE: &[Definition] = &[
     row("ssl.cipher.suites", ALL, "", Other(|s, v| put(&mut s.security.tls.suites, tls::suites(v))),
         "Suites that may be used; all that are sound where none are named"),
     row("sasl.mechanism", ALL, "GSSAPI", Other(|s, v| put(&mut s.security.sasl.mechanism, mechanism(v))),
-        "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"),
+        "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI (Kerberos)"),
     row("sasl.jaas.config", ALL, "", Hidden(|s| &mut s.security.sasl.jaas),
         "The user: org.apache.kafka.common.security.scram.ScramLoginModule required username=\"..\" password=\"..\";"),
     row("sasl.jaas.file", ALL, "", Words(|s| &mut s.security.sasl.jaas_file),
         "A JAAS file whose KafkaClient section is used if neither sasl.jaas.config nor sasl.username is set"),
     row("sasl.username", ALL, "", Words(|s| &mut s.security.sasl.username), "The user, without sasl.jaas.config"),
     row("sasl.password", ALL, "", Hidden(|s| &mut s.security.sasl.password), "The user's password"),
+    row("sasl.kerberos.service.name", ALL, "", Words(|s| &mut s.security.sasl.kerberos_service),
+        "The first component of the brokers' Kerberos principals, usually kafka"),
+    row("sasl.kerberos.ticket.renew.window.factor", ALL, "0.8",
+        Other(|s, v| put(&mut s.security.sasl.kerberos_renewal.window_factor, Renewal::fraction(v))),
+        "The fraction of its lifetime after which the Kerberos ticket is renewed"),
+    row("sasl.kerberos.ticket.renew.jitter", ALL, "0.05", Other(|s, v| put(&mut s.security.sasl.kerberos_renewal.jitter, Renewal::fraction(v))),
+        "The largest random amount that is added to that fraction"),
+    row("sasl.kerberos.min.time.before.relogin", ALL, "60000", Ms(|s| &mut s.security.sasl.kerberos_renewal.interval_ms_min),
+        "The minimum time between renewals, unless the ticket would expire first"),
+    row("sasl.kerberos.kinit.cmd", ALL, "/usr/bin/kinit", Other(|_, v| only(v, &["/usr/bin/kinit", "kinit"],
+        "tickets are renewed through the Kerberos library, and no command is run: leave this option out")),
+        "A ticket cache is renewed as by kinit -R"),
     row("sasl.oauthbearer.token.endpoint.url", ALL, "", Words(|s| &mut s.security.sasl.token_url),
         "Where tokens are: an OAuth server's, or file:///PATH"),
     row("sasl.oauthbearer.client.credentials.client.id", ALL, "", Words(|s| &mut s.security.sasl.client_id),
@@ -221,7 +234,7 @@ pub const REFUSED: &[(&str, u8, &str)] = &[
     ("metadata.recovery.rebootstrap.trigger.ms", ALL,
         "bootstrap.servers are tried as soon as no known broker answers: leave this option out"),
     ("transaction.two.phase.commit.enable", PRODUCER, "two-phase commit (KIP-939) is not spoken: leave this option out"),
-    ("sasl.kerberos.", ALL, "Kerberos is not spoken: use SCRAM-SHA-512 or OAUTHBEARER"),
+    ("sasl.kerberos.", ALL, "name the keytab and the principal in sasl.jaas.config, with Krb5LoginModule"),
     ("sasl.login.", ALL, "Java classes cannot be loaded, and tokens are renewed by themselves: leave this option out"),
     ("sasl.client.callback.handler.class", ALL, "Java classes cannot be loaded: bring tokens by `token_supplier`"),
     ("sasl.oauthbearer.", ALL, "tokens come from sasl.oauthbearer.token.endpoint.url or `token_supplier`: leave this option out"),
@@ -270,9 +283,7 @@ fn kind(text: &str) -> Result<Option<StoreKind>, String> {
 }
 
 fn mechanism(text: &str) -> Result<Option<SaslMechanism>, String> {
-    let [one, two, three, four] = SaslMechanism::ALL.map(|mechanism| (mechanism.name(), Some(mechanism)));
-    // What Kafka has where nothing is said; it is refused once SASL is to be spoken.
-    choice(text, &[one, two, three, four, ("GSSAPI", None)])
+    choice(text, &SaslMechanism::ALL.map(|known| (known.name(), (known != SaslMechanism::Gssapi).then_some(known))))
 }
 
 fn partitioner(settings: &mut Settings, name: &str) -> Result<(), String> {

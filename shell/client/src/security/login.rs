@@ -2,6 +2,7 @@
 
 use super::endpoint::Endpoint;
 use super::jaas::{Jaas, JaasFile, SystemProperties};
+use super::kerberos::{Initiator, LoginOptions};
 use super::tls::Tls;
 use super::token::TokenSupplier;
 use super::{Sasl, Secret};
@@ -39,6 +40,7 @@ pub enum Source {
         password: Secret,
         is_delegation_token: bool,
     },
+    Kerberos(Initiator),
     Supplier(Arc<dyn TokenSupplier>),
     Endpoint(Box<Endpoint>),
     File(String),
@@ -51,14 +53,12 @@ pub enum Source {
 impl Login {
     /// What the options make of it; `tls` is for a token's endpoint.
     pub fn new(options: Sasl, tls: Option<Arc<Tls>>) -> std::result::Result<Login, String> {
-        let mechanism = options.mechanism.ok_or(
-            "sasl.mechanism is not set, or GSSAPI: Kerberos is not spoken; set it to PLAIN, SCRAM-SHA-256, \
-             SCRAM-SHA-512 or OAUTHBEARER",
-        )?;
+        let mechanism = options.mechanism.unwrap_or(SaslMechanism::Gssapi);
         let module = match mechanism {
             SaslMechanism::Plain => "PlainLoginModule",
             SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => "ScramLoginModule",
             SaslMechanism::OAuthBearer => "OAuthBearerLoginModule",
+            SaslMechanism::Gssapi => "Krb5LoginModule",
         };
         let mut jaas = login_module(&options, mechanism, module)?;
         if let Some(other) = jaas.as_ref().filter(|jaas| jaas.module != module) {
@@ -69,6 +69,7 @@ impl Login {
         }
         let mut take = |name: &str| jaas.as_mut().and_then(|jaas| jaas.options.remove(name)).unwrap_or_default();
         let source = match mechanism {
+            SaslMechanism::Gssapi => kerberos(&options, jaas.take())?,
             SaslMechanism::OAuthBearer => {
                 let client = [take("clientId"), take("clientSecret"), take("scope")];
                 let lifetime = take(LIFETIME);
@@ -96,8 +97,8 @@ impl Login {
         Ok(Login { mechanism, source, extensions })
     }
 
-    /// Credentials for one authentication.
-    pub async fn credentials(&self) -> Result<Credentials> {
+    /// Credentials for one authentication to the broker at `host`.
+    pub async fn credentials(&self, host: &str) -> Result<Credentials> {
         let (token, mut extensions) = match &self.source {
             Source::Password { username, password, is_delegation_token } => {
                 let mut nonce = [0; 24];
@@ -107,6 +108,7 @@ impl Login {
                     (username.clone(), password.0.clone(), *is_delegation_token);
                 return Ok(Credentials::Password { username, password, nonce, is_delegation_token });
             }
+            Source::Kerberos(initiator) => return initiator.credentials(host).await,
             Source::Supplier(supplier) => {
                 let token = supplier.token().await.map_err(|why| Error::other(format!("no token: {why}")))?;
                 (token.value, token.extensions)
@@ -144,6 +146,18 @@ fn login_module(options: &Sasl, mechanism: SaslMechanism, module: &str) -> std::
     }
     let missing = || format!("{} has no {module}, which sasl.mechanism={} needs", section.place, mechanism.name());
     section.module(module).ok_or_else(missing).map(Some)
+}
+
+/// Without a login module, the default ticket cache is used.
+fn kerberos(options: &Sasl, jaas: Option<Jaas>) -> std::result::Result<Source, String> {
+    if jaas.is_none() && options.kerberos_service.is_empty() {
+        let why = "sasl.mechanism is GSSAPI by default: set sasl.kerberos.service.name for Kerberos, or set sasl.mechanism to \
+                   PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER";
+        return Err(why.to_owned());
+    }
+    let module = jaas.map_or_else(|| [("useTicketCache".to_owned(), "true".to_owned())].into(), |jaas| jaas.options);
+    Initiator::new(LoginOptions::new(&module, &options.kerberos_service)?, options.kerberos_renewal)
+        .map(Source::Kerberos)
 }
 
 /// Refuses an option that would be ignored. An unknown name is not printed: it may be the tail of a misquoted password.

@@ -13,6 +13,7 @@ mod endpoint;
 #[path = "no_endpoint.rs"]
 mod endpoint;
 pub mod jaas;
+pub mod kerberos;
 mod login;
 pub mod store;
 #[cfg(feature = "tls")]
@@ -58,6 +59,7 @@ pub struct Security {
 /// `sasl.*`
 #[derive(Clone, Debug, Default)]
 pub struct Sasl {
+    /// None is the default, GSSAPI.
     pub mechanism: Option<SaslMechanism>,
     pub jaas: Secret,
     pub jaas_file: String,
@@ -69,6 +71,8 @@ pub struct Sasl {
     pub client_secret: Secret,
     pub scope: String,
     pub login_backoff: Backoff,
+    pub kerberos_service: String,
+    pub kerberos_renewal: kerberos::Renewal,
 }
 
 /// `sasl.login.retry.backoff.ms` and `sasl.login.retry.backoff.max.ms`: the first wait after a failure, and for how long it
@@ -95,9 +99,13 @@ impl Security {
                 "{name} is of no use without SASL: set security.protocol to SASL_SSL or SASL_PLAINTEXT"
             ));
         }
+        // `sasl.kerberos.service.name` is common in files for other mechanisms.
         let strange: &[&str] = match self.sasl.mechanism {
-            Some(SaslMechanism::OAuthBearer) => &["sasl.username", "sasl.password"],
-            _ => &["sasl.oauthbearer."],
+            None => &["sasl.username", "sasl.password", "sasl.oauthbearer."],
+            Some(SaslMechanism::OAuthBearer) => {
+                &["sasl.username", "sasl.password", "sasl.kerberos.ticket.", "sasl.kerberos.min."]
+            }
+            Some(_) => &["sasl.oauthbearer.", "sasl.kerberos.ticket.", "sasl.kerberos.min."],
         };
         if let Some(name) = strange.iter().find_map(|beginning| set(beginning)) {
             return Err(format!("{name} is of no use with this sasl.mechanism: leave it out, or change that"));

@@ -28,7 +28,7 @@ fn options_that_do_not_go_together_are_refused_with_their_remedy() {
         (&[("security.protocol", "TLS")][..], "one of `PLAINTEXT`, `SSL`, `SASL_PLAINTEXT`, `SASL_SSL` is needed"),
         (&[("sasl.mechanism", "PLAIN")], "sasl.mechanism is of no use without SASL: set security.protocol to SASL_SSL"),
         (&[("ssl.truststore.location", "x")], "ssl.truststore.location is of no use without TLS"),
-        (&[sasl], "Kerberos is not spoken; set it to PLAIN"),
+        (&[sasl], "for Kerberos, or set sasl.mechanism to PLAIN"),
         (&[sasl, ("sasl.mechanism", "DIGEST-MD5")], "one of `PLAIN`, `SCRAM-SHA-256`"),
         (&[sasl, ("sasl.mechanism", "PLAIN")], "PLAIN has no user: set sasl.jaas.config to `PlainLoginModule required"),
         (
@@ -78,7 +78,7 @@ fn login(options: &[(&str, &str)]) -> AdminConfig {
 }
 
 async fn credentials(config: &AdminConfig) -> client::Credentials {
-    config.dialer.identify().await.expect("there are some")
+    config.dialer.identify("a").await.expect("there are some")
 }
 
 #[tokio::test]
@@ -163,7 +163,7 @@ async fn an_oauth_server_is_asked_once_for_as_long_as_its_token_is_good() {
     }
     let refused = login(&names);
     let server = tokio::spawn(async move { answer(&listener, "401 Unauthorized", "no such client").await });
-    let error = refused.dialer.identify().await.expect_err("it is refused");
+    let error = refused.dialer.identify("a").await.expect_err("it is refused");
     assert_eq!(error.kind(), ErrorKind::PermissionDenied);
     assert!(error.to_string().contains("401 Unauthorized: no such client"), "{error}");
     server.await.expect("it ends");

@@ -23,6 +23,7 @@ const JWT_VALIDATOR: Plugin =
 const CALLBACK_HANDLER: Plugin = (
     "sasl.server.callback.handler.class",
     &[
+        "authenticator.SaslServerCallbackHandler",
         "plain.internals.PlainServerCallbackHandler",
         "scram.internals.ScramServerCallbackHandler",
         "oauthbearer.OAuthBearerValidatorCallbackHandler",

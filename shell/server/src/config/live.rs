@@ -105,6 +105,7 @@ impl Doors {
             }
             None => why,
         })?;
+        let outward = outward.with_tickets_of(&current.outward);
         Ok(Some(Secured { overrides, listeners, peer, outward }))
     }
 }
@@ -124,7 +125,7 @@ impl ListenerValidator for Doors {
                 return Err(format!("{name} cannot change while the broker runs"));
             }
         }
-        if next.outward.security.badges != current.outward.security.badges {
+        if !next.outward.has_credentials_of(&current.outward) {
             return Err(
                 "this node's own SASL credentials cannot change while it runs: set them in its configuration file"
                     .to_owned(),

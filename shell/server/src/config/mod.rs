@@ -172,7 +172,7 @@ impl Config {
             notes.extend(enforcement::check_prefix(&settings, &all, name).map_err(|problem| vec![problem])?);
         }
         let outward = security::secure(&settings, &of_listeners, &mut listeners, peer.as_mut())?;
-        let Outward { security, link_tls, join_security } = outward.clone();
+        let Outward { security, link_tls, join_security, .. } = outward.clone();
         if settings.boolean("vltava.security.ignore.dynamic") {
             notes.push(
                 "dynamic TLS and SASL settings are not enforced until vltava.security.ignore.dynamic is removed"

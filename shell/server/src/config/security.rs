@@ -3,7 +3,9 @@
 //!
 //! Fails closed: what is half configured is refused with what is missing.
 
+mod acceptor;
 mod jaas_source;
+mod kerberos;
 
 use super::given::Given;
 use super::listeners::normal;
@@ -18,6 +20,7 @@ pub use jaas_source::{JaasSource, jaas_file};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use vltava_client::kerberos::{Initiator, LOGIN_MODULE};
 use vltava_client::sources::{Providers, Section};
 use vltava_client::stores::{Jaas, Secret};
 
@@ -157,19 +160,21 @@ impl<'a> Seen<'a> {
     }
 
     /// What a client needs that is to be let in as this node is.
-    fn as_client(&self, protocol: SecurityProtocol, badge: Option<&Badge>) -> Vec<(String, Secret)> {
+    fn as_client(&self, protocol: SecurityProtocol, badge: Option<&Badge>) -> Result<Vec<(String, Secret)>, String> {
         let mut options = vec![("security.protocol".to_owned(), Secret(protocol.name().to_owned()))];
         if protocol.is_tls() {
             let given = |name: &&str| self.of(None, name).is_some() || self.settings.is_set(name);
             let given = OF_CLIENTS.iter().filter(|name| given(name));
             options.extend(given.filter_map(|name| Some(((*name).to_owned(), Secret(self.text(name)?)))));
         }
-        if let Some(Badge { mechanism, username, password }) = badge {
+        if badge.is_some_and(|badge| badge.mechanism == SaslMechanism::Gssapi) {
+            options.extend(self.kerberos_client()?);
+        } else if let Some(Badge { mechanism, username, password }) = badge {
             let of_sasl =
                 [("sasl.mechanism", mechanism.name()), ("sasl.username", username), ("sasl.password", password)];
             options.extend(of_sasl.map(|(name, value)| (name.to_owned(), Secret(value.to_owned()))));
         }
-        options
+        Ok(options)
     }
 
     /// The JAAS file's section for this listener, unless `sasl.jaas.config` with the mechanism's prefix overrides it.
@@ -193,12 +198,13 @@ impl<'a> Seen<'a> {
         }
         let Some(text) = self.of_mechanism(mechanism, JAAS) else { return Ok(None) };
         let (place, module) = (self.place(mechanism), module(mechanism));
-        let class = match mechanism {
-            SaslMechanism::Plain => "plain",
-            SaslMechanism::OAuthBearer => "oauthbearer",
-            _ => "scram",
+        let of_kafka = |package| format!("org.apache.kafka.common.security.{package}.{module}");
+        let usual = match mechanism {
+            SaslMechanism::Plain => of_kafka("plain"),
+            SaslMechanism::OAuthBearer => of_kafka("oauthbearer"),
+            SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => of_kafka("scram"),
+            SaslMechanism::Gssapi => LOGIN_MODULE.to_owned(),
         };
-        let usual = format!("org.apache.kafka.common.security.{class}.{module}");
         let jaas = Jaas::parse(&text, &usual).map_err(|why| format!("{place}: {why}"))?;
         if jaas.module != module {
             return Err(format!("{place} names {}, and {} needs {usual}", jaas.module, mechanism.name()));
@@ -238,6 +244,7 @@ impl<'a> Seen<'a> {
                     }
                 }
                 SaslMechanism::OAuthBearer => gate.judge = Some(judge(self)?),
+                SaslMechanism::Gssapi => gate.acceptor = Some(self.kerberos_acceptor()?),
                 SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => {}
             }
         }
@@ -258,12 +265,15 @@ impl<'a> Seen<'a> {
         let name = self.text(setting).unwrap_or_default();
         let mechanism = SaslMechanism::named(&name).filter(|known| *known != SaslMechanism::OAuthBearer);
         let mechanism = mechanism.ok_or_else(|| {
-            format!("{setting}={name}: nodes log in at each other by SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN: set it to one of them")
+            format!("{setting}={name}: nodes log in at each other by SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or GSSAPI: set it to one of them")
         })?;
         if gate.is_some_and(|gate| !gate.mechanisms.iter().any(|(known, _)| *known == mechanism)) {
             return Err(format!("{setting}={name} is not among the {ENABLED} of listener {}", self.listener));
         }
         enforcement::check_login_class(self, mechanism)?;
+        if mechanism == SaslMechanism::Gssapi {
+            return self.kerberos_badge();
+        }
         let place = self.place(mechanism);
         let mut options = match self.section(mechanism)? {
             Some(section) => section.credentials(),
@@ -290,6 +300,7 @@ fn module(mechanism: SaslMechanism) -> &'static str {
         SaslMechanism::Plain => "PlainLoginModule",
         SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => "ScramLoginModule",
         SaslMechanism::OAuthBearer => "OAuthBearerLoginModule",
+        SaslMechanism::Gssapi => "Krb5LoginModule",
     }
 }
 
@@ -308,6 +319,7 @@ pub struct Door {
 pub struct Outward {
     pub security: Security,
     pub link_tls: BTreeMap<Side, Arc<tls::Client>>,
+    pub link_kerberos: BTreeMap<Side, Arc<Initiator>>,
     /// The same as options of a client, for a node that joins a cluster.
     pub join_security: Vec<(String, Secret)>,
 }
@@ -393,6 +405,12 @@ pub fn secure(
                 Err(why) => problems.push(why),
             }
         }
+        if outward.security.badges.get(&side).is_some_and(|badge| badge.mechanism == SaslMechanism::Gssapi) {
+            match seen.kerberos_initiator() {
+                Ok(initiator) => drop(outward.link_kerberos.insert(side, initiator)),
+                Err(why) => problems.push(why),
+            }
+        }
         if protocol.is_tls() {
             match tls::Client::new(&|name| seen.text(name), settings.boolean(OPTIONAL)) {
                 Ok(client) => drop(outward.link_tls.insert(side, client)),
@@ -400,7 +418,8 @@ pub fn secure(
             }
         }
         if side == voters && protocol != SecurityProtocol::Plaintext {
-            outward.join_security = seen.as_client(protocol, outward.security.badges.get(&side));
+            outward.join_security =
+                seen.as_client(protocol, outward.security.badges.get(&side)).map_err(|why| vec![why])?;
         }
     }
     problems.dedup();

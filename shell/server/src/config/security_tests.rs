@@ -39,7 +39,11 @@ fn what_is_half_configured_is_refused() {
     for (text, expected) in [
         (SCRAM.to_owned(), "scram-sha-512.sasl.jaas.config has no username"),
         (format!("{SCRAM}{NODE}sasl.enabled.mechanisms=SCRAM-SHA-256"), "is not among the sasl.enabled.mechanisms"),
-        ("listeners=SASL_PLAINTEXT://127.0.0.1:0".to_owned(), "has GSSAPI, which is not spoken"),
+        (
+            "listeners=SASL_PLAINTEXT://127.0.0.1:0".to_owned(),
+            "GSSAPI needs com.sun.security.auth.module.Krb5LoginModule",
+        ),
+        (format!("{SCRAM}{NODE}sasl.enabled.mechanisms=NTLM"), "has NTLM, which is not spoken"),
         (format!("{SCRAM}{NODE}listeners=SASL_PLAINTEXT://:1,CONTROLLER://:2"), "CONTROLLER has no protocol"),
         (format!("{PLAIN}listener.name.client.ssl.client.auth=required"), "is for listener CLIENT, but"),
         (format!("{PLAIN}listener.name.clients.ssl.client.auth=required"), "needs TLS"),

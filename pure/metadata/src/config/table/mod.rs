@@ -30,7 +30,6 @@ const TIMESTAMP_TYPES: &[&str] = &["CreateTime", "LogAppendTime"];
 const THREADS: &str = "Not active: one thread for each core owns its connections and partitions; there are no pools.";
 const DISK_THREADS: &str = "Not active: each core has a few threads of its own for whatever waits for the disk.";
 const JVM: &str = "Not active: it configures the Java broker, its plug-in classes or its metrics.";
-const KERBEROS: &str = "Not active: Kerberos is not spoken.";
 const NODE_LOGIN: &str = "Not active: nodes log in at each other by SCRAM or PLAIN, and need no tokens.";
 const TWO_PHASES: &str = "Not active: transactions that another system decides (KIP-939) are not built yet.";
 const TIERING: &str = "Not active: tiered storage is not built yet.";

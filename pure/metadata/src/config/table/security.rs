@@ -3,7 +3,7 @@
 use super::super::definition::{
     Definition, NULL, Valid, boolean, class, double, int, list, long, password, short, string,
 };
-use super::{JVM, KERBEROS, NODE_LOGIN};
+use super::{JVM, NODE_LOGIN};
 
 pub const TABLE: &[Definition] = &[
     boolean("allow.everyone.if.no.acl.found", "false")
@@ -27,14 +27,14 @@ pub const TABLE: &[Definition] = &[
         .per_broker()
         .inactive(JVM),
     class("sasl.client.callback.handler.class", NULL).inactive(JVM),
-    list("sasl.enabled.mechanisms", "GSSAPI").per_broker().doc("How clients may log in: SCRAM-SHA-512, SCRAM-SHA-256, PLAIN and OAUTHBEARER; Kerberos (GSSAPI) is not spoken."),
+    list("sasl.enabled.mechanisms", "GSSAPI").per_broker().doc("SASL mechanisms that clients may use: SCRAM-SHA-512, SCRAM-SHA-256, PLAIN, OAUTHBEARER and GSSAPI (Kerberos)."),
     password("sasl.jaas.config", NULL).per_broker().doc("Passwords for PLAIN and of nodes, as Java's login modules are configured; best as listener.name.NAME.MECHANISM.sasl.jaas.config."),
-    string("sasl.kerberos.kinit.cmd", "/usr/bin/kinit").per_broker().inactive(KERBEROS),
-    long("sasl.kerberos.min.time.before.relogin", "60000").per_broker().inactive(KERBEROS),
-    list("sasl.kerberos.principal.to.local.rules", "DEFAULT").per_broker().inactive(KERBEROS),
-    string("sasl.kerberos.service.name", NULL).per_broker().inactive(KERBEROS),
-    double("sasl.kerberos.ticket.renew.jitter", "0.05").per_broker().inactive(KERBEROS),
-    double("sasl.kerberos.ticket.renew.window.factor", "0.8").per_broker().inactive(KERBEROS),
+    string("sasl.kerberos.kinit.cmd", "/usr/bin/kinit").per_broker().inactive("Not active: tickets are renewed through the Kerberos library, and no command is run."),
+    long("sasl.kerberos.min.time.before.relogin", "60000").per_broker().doc("Minimum milliseconds between renewals of this node's Kerberos ticket, unless it would expire first."),
+    list("sasl.kerberos.principal.to.local.rules", "DEFAULT").per_broker().doc("Rules that map Kerberos principals to user names. DEFAULT takes the first component of principals in the default realm."),
+    string("sasl.kerberos.service.name", NULL).per_broker().doc("The first component of the other nodes' Kerberos principals, usually kafka."),
+    double("sasl.kerberos.ticket.renew.jitter", "0.05").per_broker().doc("The largest random amount that is added to the renewal window factor."),
+    double("sasl.kerberos.ticket.renew.window.factor", "0.8").per_broker().doc("The fraction of its lifetime after which this node's Kerberos ticket is renewed."),
     class("sasl.login.callback.handler.class", NULL).inactive(JVM),
     class("sasl.login.class", NULL).inactive(JVM),
     int("sasl.login.connect.timeout.ms", NULL).inactive(NODE_LOGIN),
