@@ -142,7 +142,7 @@ fn login_module(options: &Sasl, mechanism: SaslMechanism, module: &str) -> std::
         None => return Err(format!("JAAS file {path} has no KafkaClient section: add one, or set sasl.jaas.config")),
     };
     if mechanism == SaslMechanism::Plain || mechanism.digest().is_some() {
-        return Ok(Some(Jaas { module: module.to_owned(), options: section.credentials() }));
+        return Ok(Some(Jaas { module: module.to_owned(), options: section.credentials(module) }));
     }
     let missing = || format!("{} has no {module}, which sasl.mechanism={} needs", section.place, mechanism.name());
     section.module(module).ok_or_else(missing).map(Some)

@@ -276,7 +276,7 @@ impl<'a> Seen<'a> {
         }
         let place = self.place(mechanism);
         let mut options = match self.section(mechanism)? {
-            Some(section) => section.credentials(),
+            Some(section) => section.credentials(module(mechanism)),
             None => self.jaas(mechanism)?.map(|jaas| jaas.options).unwrap_or_default(),
         };
         let mut take = |name: &str| {

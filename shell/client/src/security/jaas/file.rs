@@ -77,12 +77,15 @@ impl Section<'_> {
         Some(Jaas { module: module.to_owned(), options: entries.flat_map(|entry| entry.options.clone()).collect() })
     }
 
-    /// The options to authenticate with. Java's login modules fill one shared subject, so the section's first user name and
-    /// first password serve every mechanism.
+    /// The options to authenticate with. In Java, the modules up to the first sufficient one share their credentials, and
+    /// different ones are picked in hash order. Here those of `module` are preferred, and then the first.
     #[must_use]
-    pub fn credentials(&self) -> BTreeMap<String, String> {
-        let entries = self.entries.iter().rev().filter(|entry| PASSWORD_MODULES.contains(&entry.class.as_str()));
-        let options = entries.flat_map(|entry| entry.options.clone());
+    pub fn credentials(&self, module: &str) -> BTreeMap<String, String> {
+        let entries = self.entries.split_inclusive(|entry| entry.is_sufficient).next().unwrap_or_default();
+        let has_user =
+            |entry: &&Entry| PASSWORD_MODULES.contains(&entry.class.as_str()) && entry.options.contains_key("username");
+        let chosen = entries.iter().filter(has_user).min_by_key(|entry| simple_name(&entry.class) != module);
+        let options = chosen.into_iter().flat_map(|entry| entry.options.clone());
         options.filter(|(name, _)| ["username", "password", "tokenauth"].contains(&name.as_str())).collect()
     }
 }

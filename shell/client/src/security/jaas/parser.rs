@@ -18,6 +18,7 @@ pub struct Entry {
     pub class: String,
     pub options: BTreeMap<String, String>,
     pub line: usize,
+    pub is_sufficient: bool,
 }
 
 pub struct Parser<'a> {
@@ -58,7 +59,8 @@ impl<'a> Parser<'a> {
         let class = self.word("expected the class name of a login module")?;
         let line = self.line;
         let no_flag = "expected `required`, `requisite`, `sufficient` or `optional` after the class name";
-        if !CONTROL_FLAGS.contains(&self.word(no_flag)?.to_ascii_lowercase().as_str()) {
+        let flag = self.word(no_flag)?.to_ascii_lowercase();
+        if !CONTROL_FLAGS.contains(&flag.as_str()) {
             return Err(self.error(no_flag));
         }
         let mut options = BTreeMap::new();
@@ -67,7 +69,7 @@ impl<'a> Parser<'a> {
             self.require('=', "expected `=` after an option name (in a value, write a quote as \\\")")?;
             options.insert(name, self.word("expected a quoted value after `=`")?);
         }
-        Ok(Entry { class, options, line })
+        Ok(Entry { class, options, line, is_sufficient: flag == "sufficient" })
     }
 
     pub fn is_at_end(&mut self) -> Result<bool, String> {

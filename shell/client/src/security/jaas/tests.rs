@@ -66,3 +66,16 @@ fn the_last_system_property_names_the_file() {
         assert_eq!(properties.jaas_path(), Some("/a"));
     }
 }
+
+#[test]
+fn credentials_come_from_the_module_of_the_mechanism_if_it_has_any() {
+    let scram = "org.apache.kafka.common.security.scram.ScramLoginModule";
+    for (flag, options, expected) in
+        [("required", "username=b", "b"), ("required", "", "a"), ("sufficient", "username=b", "a")]
+    {
+        let text = format!("A {{ {PLAIN} {flag} username=a; {scram} required {options}; }};");
+        let file = JaasFile::parse("f", &text, &SystemProperties::default()).expect("it is valid");
+        let section = file.section(&["A"]).ok().flatten().expect("it exists");
+        assert_eq!(section.credentials("ScramLoginModule")["username"], expected, "{text}");
+    }
+}

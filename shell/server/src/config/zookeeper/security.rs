@@ -140,7 +140,7 @@ fn login(line: &str) -> Result<Login, String> {
 fn login_from_file(section: &Section<'_>) -> Result<Login, String> {
     match section.module("Krb5LoginModule") {
         Some(_) => Err(kerberos_refusal(&section.place)),
-        None => credentials(section.credentials(), &section.place),
+        None => credentials(section.credentials("DigestLoginModule"), &section.place),
     }
 }
 
