@@ -5,6 +5,7 @@ mod allocations;
 mod damage;
 mod local_copy;
 mod placeholders;
+mod sasl;
 
 use bytes::Bytes;
 use std::fmt;
@@ -33,6 +34,7 @@ impl Tally {
     /// Runs one case; a broken promise is a panic, whose message names the case.
     pub fn run(&mut self, case: u64) {
         if case.is_multiple_of(16) {
+            sasl::run(&mut Rng::new(case));
             local_copy::run(case);
             placeholders::run(&mut Rng::new(case));
         }
