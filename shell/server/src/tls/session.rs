@@ -29,6 +29,8 @@ pub struct Session {
     own: Sealed,
     /// The other end has said that it is done.
     is_over: bool,
+    /// After a fatal error rustls may only hand out its alert: it would process the same input again.
+    failure: Option<Error>,
 }
 
 enum End {
@@ -82,6 +84,7 @@ impl Session {
             held: Vec::new(),
             own: Sealed::default(),
             is_over: false,
+            failure: None,
         }
     }
 
@@ -89,6 +92,14 @@ impl Session {
         match &self.end {
             End::Server(connection) => connection.is_handshaking(),
             End::Client(connection) => connection.is_handshaking(),
+            End::Keyed(_) | End::Lost => false,
+        }
+    }
+
+    fn has_output(&self) -> bool {
+        match &self.end {
+            End::Server(connection) => connection.wants_write(),
+            End::Client(connection) => connection.wants_write(),
             End::Keyed(_) | End::Lost => false,
         }
     }
@@ -235,6 +246,9 @@ impl Session {
     ) -> (usize, Result<(), Error>) {
         let (mut used, mut goes_on) = (0, true);
         while goes_on {
+            if let Some(failure) = self.failure.as_ref().filter(|_| !self.has_output()) {
+                return (used, Err(failure.clone()));
+            }
             let left = &mut there[used..];
             let (done, acted) = match &mut self.end {
                 End::Server(connection) => act(connection.process_tls_records(left), out, &mut wish, take),
@@ -247,7 +261,7 @@ impl Session {
                 Ok(Step::Again) => {}
                 Ok(Step::Enough) => goes_on = false,
                 Ok(Step::Over) => self.is_over = true,
-                Err(error) => return (used, Err(error)),
+                Err(error) => return (used, Err(self.failure.insert(error).clone())),
             }
         }
         (used, Ok(()))
