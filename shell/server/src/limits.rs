@@ -1,10 +1,11 @@
-//! How many connections there may be: in all (`max.connections`) and from one address (`max.connections.per.ip`).
+//! Connection limits: for the broker, for one listener and for one address.
 //! Shared by the acceptor and all shards; touched when a connection opens and when it closes, never between.
 
 use crate::descriptors::Taken;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// What the settings allow.
@@ -14,6 +15,25 @@ pub struct ConnectionLimits {
     pub per_ip: usize,
     /// `max.connections.per.ip.overrides`
     pub overrides: Vec<(IpAddr, usize)>,
+    /// `listener.name.NAME.max.connections`, by the listener's name in capitals.
+    pub per_listener: HashMap<String, usize>,
+    /// `listener.name.NAME.max.connection.creation.rate`
+    pub rates: HashMap<String, usize>,
+}
+
+/// A listener, as far as limits are concerned.
+#[derive(Debug)]
+pub struct Endpoint {
+    pub name: Arc<str>,
+    /// Nodes connect through it, so clients on other listeners must not use up its `max.connections`.
+    pub is_protected: bool,
+}
+
+/// The connections that a listener has accepted in the current second.
+#[derive(Debug, Default)]
+pub struct RateWindow {
+    end: Option<Instant>,
+    count: usize,
 }
 
 #[derive(Debug)]
@@ -26,6 +46,7 @@ pub struct Connections {
 #[derive(Debug, Default)]
 struct Open {
     total: usize,
+    per_listener: HashMap<Arc<str>, usize>,
     /// Only addresses that have a connection.
     per_ip: HashMap<IpAddr, usize>,
 }
@@ -35,6 +56,7 @@ struct Open {
 pub struct Permit {
     connections: Arc<Connections>,
     ip: IpAddr,
+    listener: Arc<str>,
     _taken: Taken,
 }
 
@@ -58,14 +80,30 @@ impl Connections {
         Arc::clone(&self.limits.read().unwrap_or_else(PoisonError::into_inner))
     }
 
+    /// Waits until the listener's creation rate allows one more connection.
+    pub async fn throttle(&self, listener: &Endpoint, window: &mut RateWindow) {
+        let Some(rate) = self.limits().rates.get(&*listener.name).copied() else { return };
+        if let Some(end) = window.end.filter(|_| window.count >= rate) {
+            tokio::time::sleep_until(end.into()).await;
+        }
+        let now = Instant::now();
+        if window.end.is_none_or(|end| now >= end) {
+            *window = RateWindow { end: Some(now + Duration::from_secs(1)), count: 0 };
+        }
+        window.count += 1;
+    }
+
     /// Waits until there may be one more. True where it had to wait.
-    pub async fn room(&self) -> bool {
+    pub async fn room(&self, listener: &Endpoint) -> bool {
         let mut waited = false;
         loop {
             // Asked for before looking, so that a close in between is not missed.
             let closed = self.one_closed.notified();
-            let most = self.limits().total;
-            if self.with(|open| open.total < most) {
+            let limits = self.limits();
+            let (all, own) =
+                self.with(|open| (open.total, open.per_listener.get(&listener.name).copied().unwrap_or(0)));
+            let counted = if listener.is_protected { own } else { all };
+            if counted < limits.total && limits.per_listener.get(&*listener.name).is_none_or(|most| own < *most) {
                 return waited;
             }
             waited = true;
@@ -74,7 +112,7 @@ impl Connections {
     }
 
     /// Admits a connection, or says how many its address may have.
-    pub fn admit(self: &Arc<Connections>, ip: IpAddr) -> Result<Permit, usize> {
+    pub fn admit(self: &Arc<Connections>, ip: IpAddr, listener: &Endpoint) -> Result<Permit, usize> {
         let limits = self.limits();
         let special = limits.overrides.iter().find(|(address, _)| *address == ip);
         let most = special.map_or(limits.per_ip, |(_, most)| *most);
@@ -84,8 +122,14 @@ impl Connections {
                 return Err(most);
             }
             open.total += 1;
+            *open.per_listener.entry(listener.name.clone()).or_default() += 1;
             open.per_ip.insert(ip, count + 1);
-            Ok(Permit { connections: Arc::clone(self), ip, _taken: Taken::by_connection() })
+            Ok(Permit {
+                connections: Arc::clone(self),
+                ip,
+                listener: listener.name.clone(),
+                _taken: Taken::by_connection(),
+            })
         })
     }
 
@@ -98,6 +142,9 @@ impl Drop for Permit {
     fn drop(&mut self) {
         self.connections.with(|open| {
             open.total -= 1;
+            if let Some(count) = open.per_listener.get_mut(&self.listener) {
+                *count -= 1;
+            }
             if let Some(count) = open.per_ip.get_mut(&self.ip) {
                 *count -= 1;
                 if *count == 0 {
@@ -116,13 +163,20 @@ mod tests {
     #[test]
     fn an_address_has_its_own_bound_and_gets_it_back() {
         let [home, guest] = [IpAddr::from([127, 0, 0, 1]), IpAddr::from([10, 0, 0, 9])];
-        let limits = ConnectionLimits { total: 9, per_ip: 2, overrides: vec![(guest, 0)] };
+        let limits = ConnectionLimits {
+            total: 9,
+            per_ip: 2,
+            overrides: vec![(guest, 0)],
+            per_listener: HashMap::new(),
+            rates: HashMap::new(),
+        };
+        let listener = Endpoint { name: "A".into(), is_protected: false };
         let connections = Connections::new(limits);
-        let first = connections.admit(home).expect("one of two");
-        let _second = connections.admit(home).expect("two of two");
-        assert_eq!(connections.admit(home).err(), Some(2));
-        assert_eq!(connections.admit(guest).err(), Some(0));
+        let first = connections.admit(home, &listener).expect("one of two");
+        let _second = connections.admit(home, &listener).expect("two of two");
+        assert_eq!(connections.admit(home, &listener).err(), Some(2));
+        assert_eq!(connections.admit(guest, &listener).err(), Some(0));
         drop(first);
-        assert!(connections.admit(home).is_ok());
+        assert!(connections.admit(home, &listener).is_ok());
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::config::{Door, Doors};
 use crate::descriptors;
-use crate::limits::{Connections, Permit};
+use crate::limits::{Connections, Endpoint, Permit, RateWindow};
 use crate::notices::Notices;
 use crate::platform;
 use crate::shard::{Host, Mail, Mailbox};
@@ -118,16 +118,23 @@ impl Acceptor {
             Err(error) => return tracing::error!("cannot accept connections: {error}"),
         };
         let bound = listener.local_addr().ok().filter(|address| !address.ip().is_unspecified());
+        let (endpoint, mut window) = (self.doors.endpoint(number), RateWindow::default());
         loop {
-            if self.connections.room().await {
-                tracing::warn!("there were max.connections connections; new ones had to wait until one closed");
-            }
             while !descriptors::has_room() {
                 self.complain("files of logs have to be closed first");
                 tokio::time::sleep(RETRY).await;
             }
             match listener.accept().await {
-                Ok((stream, peer)) => self.accepted(stream, canonical(peer), bound, number),
+                Ok((stream, peer)) => {
+                    // Only now: limits may change, and other listeners fill up, while this one waits for a client.
+                    self.connections.throttle(&endpoint, &mut window).await;
+                    if self.connections.room(&endpoint).await {
+                        let text =
+                            format!("listener {} reached max.connections: new connections had to wait", endpoint.name);
+                        self.notices.borrow_mut().say(Instant::now(), &text);
+                    }
+                    self.accepted(stream, canonical(peer), bound, (number, &endpoint));
+                }
                 // A client that gave up before it was served.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
@@ -143,8 +150,14 @@ impl Acceptor {
         self.notices.borrow_mut().say(Instant::now(), &format!("cannot accept connections: {reason}; {help}"));
     }
 
-    fn accepted(&self, stream: TcpStream, peer: SocketAddr, bound: Option<SocketAddr>, number: usize) {
-        let permit = match self.connections.admit(peer.ip()) {
+    fn accepted(
+        &self,
+        stream: TcpStream,
+        peer: SocketAddr,
+        bound: Option<SocketAddr>,
+        (number, endpoint): (usize, &Endpoint),
+    ) {
+        let permit = match self.connections.admit(peer.ip(), endpoint) {
             Ok(permit) => permit,
             Err(most) => {
                 let cause = format!("its address has {most} connections already (max.connections.per.ip)");

@@ -6,6 +6,7 @@ mod damage;
 mod local_copy;
 mod placeholders;
 mod sasl;
+mod stores;
 
 use bytes::Bytes;
 use std::fmt;
@@ -35,6 +36,7 @@ impl Tally {
     pub fn run(&mut self, case: u64) {
         if case.is_multiple_of(16) {
             sasl::run(&mut Rng::new(case));
+            stores::run(case);
             local_copy::run(case);
             placeholders::run(&mut Rng::new(case));
         }

@@ -108,8 +108,8 @@ pub fn validate(settings: &Settings, resource: &Resource, values: &Overrides) ->
 
 /// What does not fit with the other settings of this broker; another one's are known to itself alone.
 fn validate_broker(settings: &Settings, resource: &Resource, values: &Overrides) -> Result<(), Refused> {
-    for name in ["max.connections", "max.connection.creation.rate"] {
-        if values.get(name).is_some_and(|value| value.parse() == Ok(0)) {
+    for (name, value) in values {
+        if listener::is_limit(name) && value.parse() == Ok(0) {
             return refuse!(INVALID_REQUEST, "{name}=0 would let nobody connect any more, not even to change it back");
         }
     }

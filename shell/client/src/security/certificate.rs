@@ -1,17 +1,15 @@
-//! Certificates as Kafka's own guide has them made, which TLS for the web does not look at: of version 1, with the host in
-//! their common name alone, or signed by themselves. Must never know a connection, nor whom somebody trusts.
+//! Properties of X.509 certificates, including those that webpki cannot parse, and DER primitives.
 
 use super::subject;
+use rustls::CertificateError;
 use rustls::client::verify_server_name;
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct};
 use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
 
 pub struct Certificate<'a> {
-    der: &'a CertificateDer<'a>,
-    parsed: X509Certificate<'a>,
+    pub(super) der: &'a CertificateDer<'a>,
+    pub(super) parsed: X509Certificate<'a>,
 }
 
 impl<'a> Certificate<'a> {
@@ -53,33 +51,23 @@ impl<'a> Certificate<'a> {
         if ParsedCertificate::try_from(self.der).is_ok_and(|parsed| verify_server_name(&parsed, host).is_ok()) {
             return true;
         }
-        let has_others = !matches!(self.parsed.subject_alternative_name(), Ok(None));
         let ServerName::DnsName(host) = host else { return false };
+        self.fallback_name().is_some_and(|name| is_named(name, host.as_ref()))
+    }
+
+    /// The common name, if there are no alternative names.
+    pub(super) fn fallback_name(&self) -> Option<&str> {
         let last = self.parsed.subject().iter_common_name().last().and_then(|name| name.as_str().ok());
-        !has_others && last.is_some_and(|name| is_named(name, host.as_ref()))
+        last.filter(|_| matches!(self.parsed.subject_alternative_name(), Ok(None)))
     }
 
-    /// Whether an authority that is trusted has signed it.
-    pub fn is_signed_by(&self, authority: &Certificate<'_>, algorithms: &WebPkiSupportedAlgorithms) -> bool {
-        let signed = || {
-            let (whole, _) = split(self.der)?;
-            let (_, after) = split(whole)?;
-            let (algorithm, _) = split(after)?;
-            let data = &whole[..whole.len() - after.len()];
-            let signature = &self.parsed.signature_value.data;
-            let (key_algorithm, key) = authority.key()?;
-            let fits = algorithms.all.iter().filter(|known| {
-                *known.signature_alg_id() == *algorithm && *known.public_key_alg_id() == *key_algorithm
-            });
-            fits.into_iter().find(|known| known.verify_signature(key, data, signature).is_ok())
-        };
-        self.parsed.issuer().as_raw() == authority.parsed.subject().as_raw()
-            && authority.may_sign()
-            && signed().is_some()
+    pub fn alternative_names(&self) -> Vec<String> {
+        let extension = self.parsed.subject_alternative_name().ok().flatten();
+        extension.iter().flat_map(|names| &names.value.general_names).map(ToString::to_string).collect()
     }
 
-    /// Whether it is an authority's, and for all names.
-    fn may_sign(&self) -> bool {
+    /// Whether it may issue certificates. A v1 certificate cannot say, and may as a trust anchor.
+    pub(super) fn may_sign(&self) -> bool {
         let is_authority = match self.parsed.basic_constraints() {
             Ok(Some(constraints)) => constraints.value.ca,
             Ok(None) => self.is_first_version(),
@@ -89,32 +77,14 @@ impl<'a> Certificate<'a> {
             Ok(usage) => usage.is_none_or(|usage| usage.value.key_cert_sign()),
             Err(_) => false,
         };
-        is_authority && signs && matches!(self.parsed.name_constraints(), Ok(None))
+        is_authority && signs
     }
 
     /// Its key's algorithm, and the key.
-    fn key(&self) -> Option<(&[u8], &[u8])> {
+    pub(super) fn key(&self) -> Option<(&[u8], &[u8])> {
         let (content, _) = split(self.parsed.public_key().raw)?;
         let (algorithm, _) = split(content)?;
         Some((algorithm, &self.parsed.public_key().subject_public_key.data))
-    }
-
-    /// Whether its owner has signed this part of a handshake, in TLS 1.2 or 1.3.
-    pub fn has_signed(
-        &self,
-        message: &[u8],
-        signed: &DigitallySignedStruct,
-        algorithms: &WebPkiSupportedAlgorithms,
-        is_tls13: bool,
-    ) -> bool {
-        if is_tls13 {
-            let key = SubjectPublicKeyInfoDer::from(self.parsed.public_key().raw);
-            return verify_tls13_signature_with_raw_key(message, &key, signed, algorithms).is_ok();
-        }
-        let Some((algorithm, key)) = self.key() else { return false };
-        let of_scheme = algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
-        let mut fits = of_scheme.flat_map(|(_, known)| *known).filter(|known| *known.public_key_alg_id() == *algorithm);
-        fits.any(|known| known.verify_signature(key, message, signed.signature()).is_ok())
     }
 }
 
@@ -182,13 +152,11 @@ pub fn split(der: &[u8]) -> Option<(&[u8], &[u8])> {
 }
 
 /// A value of DER with these parts in it.
-fn join(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+pub fn join(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
-    let length = u16::try_from(content.len()).expect("no key of a curve is so long").to_be_bytes();
-    let head: &[u8] = match length {
-        [0, short @ ..=0x7f] => &[tag, short],
-        [0, long] => &[tag, 0x81, long],
-        [high, low] => &[tag, 0x82, high, low],
-    };
-    [head, &content].concat()
+    let length: Vec<u8> = content.len().to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect();
+    match u8::try_from(content.len()) {
+        Ok(short @ ..=0x7f) => [&[tag, short], &content[..]].concat(),
+        _ => [&[tag, 0x80 | length.len().to_le_bytes()[0]], &length[..], &content].concat(),
+    }
 }

@@ -1,32 +1,58 @@
-//! Certificates and keys in files and options: PEM and PKCS #12. Must never know whom they are shown to.
+//! Loads certificates and keys from JKS, PKCS #12 and PEM stores.
 
-use super::store::{Kind, Store};
-use super::{Secret, certificate};
+#[cfg(feature = "pkcs12")]
+mod encrypted;
+#[cfg(feature = "pkcs12")]
+mod jks;
+mod selection;
+
+use super::Secret;
+use super::certificate::{self, Certificate};
+use super::store::{Checked, Kind, Options, Store};
+use super::trust::algorithms;
 use base64ct::{Base64, Encoding};
-use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::SigningKey;
+use selection::KeySelector;
+use std::io::Read;
 use std::sync::Arc;
 
-/// No store is longer.
 const STORE_BYTES_MAX: u64 = 16 << 20;
 
 #[derive(Debug, Default)]
 pub struct Content {
+    /// Those outside the chains of key entries.
     pub certificates: Vec<CertificateDer<'static>>,
-    /// Those that a truststore trusts. Who has signed the certificate of a key beside it is not among them, as in Java: who
-    /// trusts his own store trusts himself.
-    trusted: Vec<CertificateDer<'static>>,
-    pub key: Option<PrivateKeyDer<'static>>,
+    /// What it trusts as a trust store. As in Java, that includes the certificate of a key entry but not its issuers.
+    pub trusted: Vec<CertificateDer<'static>>,
+    pub keys: Vec<KeyEntry>,
+    warnings: Vec<String>,
 }
 
-/// Who somebody is, and what proves it.
+#[derive(Debug, PartialEq)]
+pub struct KeyEntry {
+    alias: String,
+    pub key: PrivateKeyDer<'static>,
+    chain: Vec<CertificateDer<'static>>,
+}
+
+/// A usable private key with its certificates.
 #[derive(Debug)]
 pub struct Identity {
-    /// Its own certificate, and then who has signed each.
+    /// The key's certificate, then its issuers.
     pub chain: Vec<CertificateDer<'static>>,
     pub key: PrivateKeyDer<'static>,
     pub signer: Arc<dyn SigningKey>,
+}
+
+impl Options {
+    /// Reads the key store.
+    pub fn key_selector(&self) -> Checked<Arc<KeySelector>> {
+        let (identities, warnings) = self.keystore.identities("ssl.keystore", &self.key_password)?;
+        let mut suites = self.provider().cipher_suites.clone();
+        suites.retain(|suite| self.spoken().contains(&suite.version()));
+        Ok(Arc::new(KeySelector::new(identities, suites, warnings)))
+    }
 }
 
 impl Store {
@@ -34,85 +60,151 @@ impl Store {
         self.location.is_empty() && self.certificates.0.is_empty() && self.key.0.is_empty()
     }
 
-    /// Reads it; `name` is how its options begin.
-    pub fn read(&self, name: &str, key_password: &Secret) -> Result<Content, String> {
+    /// `name` is the prefix of its settings. A trust store has no `key_password`, and its keys are not needed.
+    pub fn read(&self, name: &str, key_password: Option<&Secret>) -> Checked<Content> {
         let is_inline = !(self.certificates.0.is_empty() && self.key.0.is_empty());
         let (origin, bytes) = match (is_inline, self.location.is_empty()) {
-            (true, true) => (format!("{name}.*"), format!("{}\n{}", self.certificates.0, self.key.0).into_bytes()),
-            (true, false) => return Err(format!("{name}.location is set, and PEM besides it: leave one of them out")),
-            (false, _) => (format!("{name}.location={}", self.location), self.load(name)?),
+            (true, true) => (format!("{name}.*"), Ok(format!("{}\n{}", self.certificates.0, self.key.0).into_bytes())),
+            (true, false) => return Err(format!("{name}.location and inline PEM are both set: leave one of them out")),
+            (false, _) => (format!("{name}.location={}", self.location), self.load()),
         };
-        let wrong = |why: String| format!("{origin}: {why}");
-        let is_pem = find(&bytes, b"-----BEGIN ").is_some();
-        match bytes[..] {
-            [0xfe, 0xed, 0xfe, 0xed, ..] => {
-                let (from, to) = (&self.location, self.location.trim_end_matches(".jks"));
-                Err(wrong(format!(
-                    "it is in Java's old format JKS: convert it with `keytool -importkeystore -srckeystore {from} \
-                     -destkeystore {to}.p12 -deststoretype PKCS12`, and name {to}.p12 instead"
-                )))
-            }
-            _ if is_pem && self.kind == Some(Kind::Pkcs12) => Err(wrong(format!("it is PEM: set {name}.type=PEM"))),
-            _ if is_pem => pem(&String::from_utf8_lossy(&bytes), key_password).map_err(wrong),
-            [0x30, ..] if self.kind == Some(Kind::Pem) => Err(wrong(format!("it is PKCS #12: set {name}.type=PKCS12"))),
-            [0x30, ..] => encrypted::pkcs12(&bytes, &self.password)
-                .map_err(|why| wrong(format!("{why}: is it PKCS #12, and {name}.password the right one?"))),
-            _ => Err(wrong("it is neither PEM nor PKCS #12: convert it to one of them".to_owned())),
+        bytes.and_then(|bytes| self.parse(&bytes, name, key_password)).map_err(|why| format!("{origin}: {why}"))
+    }
+
+    /// As in Java, JKS and PKCS #12 are told apart by content, whichever of the two is declared.
+    pub fn parse(&self, bytes: &[u8], name: &str, key_password: Option<&Secret>) -> Checked<Content> {
+        const BEGIN: &[u8] = b"-----BEGIN ";
+        let source = Source { store: self, name, key_password: key_password.map(|password| password.0.as_str()) };
+        let is_pem = bytes.windows(BEGIN.len()).any(|window| window == BEGIN);
+        let mismatch = |kind| Err(format!("it is {kind}: set {name}.type={kind}"));
+        match bytes {
+            [0xfe, 0xed, 0xfe, 0xed, ..] if self.kind == Some(Kind::Pem) => mismatch("JKS"),
+            [0xfe, 0xed, 0xfe, 0xed, ..] => encrypted::jks(bytes, &source),
+            [0xce, 0xce, 0xce, 0xce, ..] => Err(self.unsupported_type(name, "JCEKS")),
+            _ if is_pem && self.kind == Some(Kind::Pkcs12) => mismatch("PEM"),
+            _ if is_pem => pem(&String::from_utf8_lossy(bytes), &source),
+            _ if Certificate::read(&bytes.into()).is_some() => Err(format!(
+                "it is a DER certificate: convert it to PEM with `openssl x509 -inform DER -in {} -out {}`",
+                source.path(""),
+                source.path(".pem")
+            )),
+            [0x30, ..] if self.kind == Some(Kind::Pem) => mismatch("PKCS12"),
+            [0x30, ..] => encrypted::pkcs12(bytes, &source),
+            _ => Err("it is not a JKS, PKCS #12 or PEM file".to_owned()),
         }
     }
 
-    /// Whom it trusts; without anything in it, whom this system does.
-    pub fn authorities(&self, name: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+    /// The error for another of Java's store types.
+    pub fn unsupported_type(&self, name: &str, kind: &str) -> String {
+        let source = Source { store: self, name, key_password: None };
+        format!("{name}.type={kind} is not supported: {}", source.convert_to_jks(kind))
+    }
+
+    /// The trusted certificates; those of the operating system if no store is configured.
+    pub fn authorities(&self, name: &str) -> Checked<Vec<CertificateDer<'static>>> {
         let (found, problem) = match self.is_empty() {
             true => (
                 rustls_native_certs::load_native_certs().certs,
-                format!("this system has no authorities to trust: set {name}.location"),
+                format!("this system has no CA certificates: set {name}.location"),
             ),
-            false => (self.read(name, &self.password)?.trusted, format!("{name} has no certificate in it")),
+            false => (self.read(name, None)?.trusted, format!("{name} has no certificate in it")),
         };
         if found.is_empty() { Err(problem) } else { Ok(found) }
     }
 
-    /// Its key, with the certificates that go with it.
-    pub fn identity(&self, name: &str, key_password: &Secret) -> Result<Identity, String> {
-        let Content { certificates, key, .. } = self.read(name, key_password)?;
-        let key =
-            key.ok_or_else(|| format!("{name} has no private key: add the one that goes with its certificate"))?;
-        let complete = || {
-            let mut keys = certificates.iter().filter_map(|of| certificate::complete(&key, of));
-            keys.find_map(|key| Some((any_supported_type(&key).ok()?, key)))
-        };
-        let (signer, key) = match any_supported_type(&key) {
-            Ok(signer) => (signer, key),
-            Err(error) => complete().ok_or_else(|| format!("{name}: its key is of no use: {error}"))?,
+    /// The first usable key.
+    pub fn identity(&self, name: &str, key_password: &Secret) -> Checked<Identity> {
+        Ok(self.identities(name, key_password)?.0.swap_remove(0))
+    }
+
+    /// At least one usable key, and warnings about the others.
+    fn identities(&self, name: &str, key_password: &Secret) -> Checked<(Vec<Identity>, Vec<String>)> {
+        let Content { certificates, mut keys, mut warnings, .. } = self.read(name, Some(key_password))?;
+        let count = keys.len();
+        keys.sort_by_key(|entry| selection::java_order(&entry.alias, count));
+        let mut identities = Vec::new();
+        let mut problem = format!("{name} has no private key: add the one that goes with its certificate");
+        for entry in keys {
+            let alias = if entry.alias.is_empty() { String::new() } else { format!(" {:?}", entry.alias) };
+            match entry.into_identity(&certificates) {
+                Ok(identity) => identities.push(identity),
+                Err(why) => {
+                    problem = format!("{name}: its key{alias} cannot be used: {why}");
+                    warnings.push(problem.clone());
+                }
+            }
+        }
+        if identities.is_empty() { Err(problem) } else { Ok((identities, warnings)) }
+    }
+
+    fn load(&self) -> Checked<Vec<u8>> {
+        let mut bytes = Vec::new();
+        let read =
+            std::fs::File::open(&self.location).and_then(|file| file.take(STORE_BYTES_MAX + 1).read_to_end(&mut bytes));
+        match read.map_err(|error| error.to_string())? as u64 {
+            ..=STORE_BYTES_MAX => Ok(bytes),
+            _ => Err(format!("it is larger than {STORE_BYTES_MAX} bytes, the limit for a store")),
+        }
+    }
+}
+
+impl KeyEntry {
+    fn into_identity(self, others: &[CertificateDer<'static>]) -> Checked<Identity> {
+        let certificates = [&self.chain, others].concat();
+        let completed = certificates.iter().filter_map(|of| certificate::complete(&self.key, of));
+        let mut keys = completed.chain([self.key.clone_key()]);
+        let Some((signer, key)) = keys.find_map(|key| Some((algorithms::signer(&key)?, key))) else {
+            certificates.iter().filter_map(Certificate::read).try_for_each(|one| algorithms::check_key(&one))?;
+            return Err("it is corrupt, or does not match any certificate".to_owned());
         };
         let chain = match signer.public_key() {
             Some(public) => certificate::chain(&public, &certificates),
-            None => Some(certificates),
+            None => Some(certificates.clone()),
         };
-        let chain =
-            chain.ok_or_else(|| format!("{name}: its key and certificates do not go together: add the key's own"))?;
-        Ok(Identity { chain, key, signer })
-    }
-
-    fn load(&self, name: &str) -> Result<Vec<u8>, String> {
-        let read = std::fs::metadata(&self.location).and_then(|about| match about.len() {
-            ..=STORE_BYTES_MAX => std::fs::read(&self.location),
-            bytes => Err(std::io::Error::other(format!("{bytes} bytes are too many for a store"))),
-        });
-        read.map_err(|error| format!("{name}.location={}: {error}", self.location))
+        Ok(Identity { chain: chain.ok_or("it does not match any certificate: add its own")?, key, signer })
     }
 }
 
-fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
-    bytes.windows(wanted.len()).position(|window| window == wanted)
+/// A store that is being parsed.
+struct Source<'a> {
+    store: &'a Store,
+    name: &'a str,
+    key_password: Option<&'a str>,
 }
 
-/// Reads PEM, also all on one line as options files have it.
-fn pem(text: &str, password: &Secret) -> Result<Content, String> {
+impl Source<'_> {
+    /// Its path with a suffix, quoted for a shell.
+    fn path(&self, suffix: &str) -> String {
+        let path = if self.store.location.is_empty() { "key.pem" } else { &self.store.location };
+        format!("'{}{suffix}'", path.replace('\'', r"'\''"))
+    }
+
+    fn convert_to_jks(&self, kind: &str) -> String {
+        let (from, to, name) = (self.path(""), self.path(".jks"), self.name);
+        format!(
+            "convert it with `keytool -importkeystore -srckeystore {from} -srcstoretype {kind} -destkeystore {to} \
+             -deststoretype JKS`, and use the new file with {name}.type=JKS"
+        )
+    }
+
+    fn convert_key(&self) -> String {
+        let (from, to) = (self.path(""), self.path(".key"));
+        format!(
+            "replace the key with the result of `openssl pkcs8 -topk8 -v2 aes-256-cbc -provider legacy -provider default \
+             -in {from} -out {to}`"
+        )
+    }
+}
+
+/// Also reads PEM that is on one line, as in a properties file. Only the first key counts.
+fn pem(text: &str, source: &Source<'_>) -> Checked<Content> {
     let (mut content, mut rest) = (Content::default(), text);
     while let Some((_, begun)) = rest.split_once("-----BEGIN ") {
         let (label, body) = begun.split_once("-----").ok_or("a BEGIN is cut off")?;
+        // After a damaged BEGIN line the label would be key material, which must not reach an error.
+        if !label.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b' ' | b'.' | b'#')) {
+            return Err("a BEGIN is cut off".to_owned());
+        }
         let (body, after) = body.split_once("-----END ").ok_or_else(|| format!("{label} has no END"))?;
         rest = after;
         let letters: String = body.chars().filter(|letter| !letter.is_whitespace()).collect();
@@ -122,78 +214,28 @@ fn pem(text: &str, password: &Secret) -> Result<Content, String> {
                 content.certificates.push(der()?.into());
                 continue;
             }
-            _ if body.contains("ENCRYPTED") => {
-                return Err(
-                    "its key is encrypted in OpenSSL's old way: convert it with `openssl pkcs8 -topk8`".to_owned()
-                );
+            _ if source.key_password.is_none() || !content.keys.is_empty() => continue,
+            _ if body.contains(",ENCRYPTED") => {
+                return Err(format!("its key is encrypted in OpenSSL's traditional format: {}", source.convert_key()));
             }
             "PRIVATE KEY" => PrivateKeyDer::Pkcs8(der()?.into()),
             "RSA PRIVATE KEY" => PrivateKeyDer::Pkcs1(der()?.into()),
             "EC PRIVATE KEY" => PrivateKeyDer::Sec1(der()?.into()),
-            "ENCRYPTED PRIVATE KEY" => {
-                let open = encrypted::key(&der()?, password);
-                open.map_err(|why| format!("its key cannot be decrypted: is ssl.key.password right? {why}"))?
-            }
+            "ENCRYPTED PRIVATE KEY" => encrypted::key(&der()?, source)?,
             _ => continue,
         };
-        content.key = content.key.or(Some(key));
+        content.keys.push(KeyEntry { alias: String::new(), key, chain: Vec::new() });
     }
     content.trusted.clone_from(&content.certificates);
     Ok(content)
 }
 
-/// What is opened with a password.
-#[cfg(feature = "pkcs12")]
-mod encrypted {
-    use super::{Content, PrivateKeyDer, Secret};
-    use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
-    use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
-
-    pub fn key(der: &[u8], password: &Secret) -> Result<PrivateKeyDer<'static>, String> {
-        let parsed = pkcs8::EncryptedPrivateKeyInfoRef::try_from(der);
-        let open = parsed.and_then(|key| key.decrypt(&password.0)).map_err(|error| error.to_string())?;
-        Ok(PrivateKeyDer::Pkcs8(open.as_bytes().to_vec().into()))
-    }
-
-    pub fn pkcs12(bytes: &[u8], password: &Secret) -> Result<Content, String> {
-        let store = KeyStore::from_pkcs12(bytes, &password.0, Pkcs12ImportPolicy::Relaxed);
-        let store = store.map_err(|error| error.to_string())?;
-        let mut content = Content::default();
-        for (_, entry) in store.entries() {
-            let (certificates, is_of_first_key) = match entry {
-                KeyStoreEntry::PrivateKeyChain(chain) => (chain.certs(), content.key.is_none()),
-                KeyStoreEntry::Certificate(certificate) => (std::slice::from_ref(certificate), true),
-                KeyStoreEntry::Secret(_) => (&[][..], false),
-            };
-            let certificates: Vec<CertificateDer<'static>> =
-                certificates.iter().map(|found| found.as_der().to_vec().into()).collect();
-            content.trusted.extend(certificates.first().cloned());
-            if is_of_first_key {
-                content.certificates.extend(certificates);
-            }
-            if let KeyStoreEntry::PrivateKeyChain(chain) = entry {
-                let key = || PrivatePkcs8KeyDer::from(chain.key().as_der().to_vec()).into();
-                content.key.get_or_insert_with(key);
-            }
-        }
-        Ok(content)
-    }
-}
-
-/// This program was built without that.
 #[cfg(not(feature = "pkcs12"))]
 mod encrypted {
-    use super::{Content, PrivateKeyDer, Secret};
+    pub(super) use {unavailable as jks, unavailable as key, unavailable as pkcs12};
 
-    const WHY: &str =
-        "this program reads only PEM that is not encrypted, for it was built without vltava-client's feature `pkcs12`";
-
-    pub fn key(_: &[u8], _: &Secret) -> Result<PrivateKeyDer<'static>, String> {
-        Err(WHY.to_owned())
-    }
-
-    pub fn pkcs12(_: &[u8], _: &Secret) -> Result<Content, String> {
-        Err(WHY.to_owned())
+    pub(super) fn unavailable<T>(_: &[u8], _: &super::Source<'_>) -> Result<T, String> {
+        Err("only unencrypted PEM is supported without vltava-client's feature `pkcs12`".to_owned())
     }
 }
 

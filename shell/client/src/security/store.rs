@@ -13,7 +13,7 @@ pub enum Kind {
 /// `ssl.truststore.*` or `ssl.keystore.*`
 #[derive(Clone, Debug, Default)]
 pub struct Store {
-    /// Whatever it is where nothing was said, or JKS, which is read as PKCS #12 by Java as well.
+    /// None for JKS, the default, with which the content decides.
     pub kind: Option<Kind>,
     pub location: String,
     pub password: Secret,
@@ -45,11 +45,43 @@ impl Default for Options {
     }
 }
 
-/// Checks `ssl.enabled.protocols`.
-pub fn versions(text: &str) -> Checked<[bool; 2]> {
-    let given: Vec<&str> = text.split(',').map(str::trim).collect();
-    match given.iter().find(|name| !["TLSv1.2", "TLSv1.3"].contains(name)) {
-        Some(_) => Err("TLSv1.2 and TLSv1.3 are spoken: name one of them, or both".to_owned()),
-        None => Ok([given.contains(&"TLSv1.2"), given.contains(&"TLSv1.3")]),
+/// The supported part of a list, with a warning about the rest.
+pub struct Supported<T> {
+    pub value: T,
+    pub warning: Option<String>,
+}
+
+impl<T> Supported<T> {
+    pub(super) fn new(setting: &str, value: T, skipped: &str) -> Supported<T> {
+        let warning =
+            || format!("{setting}: not enabling {skipped} (obsolete or unsupported); the other entries apply");
+        Supported { value, warning: (!skipped.is_empty()).then(warning) }
     }
+
+    pub(super) fn logged(self) -> T {
+        if let Some(warning) = self.warning {
+            tracing::warn!("{warning}");
+        }
+        self.value
+    }
+}
+
+impl Options {
+    /// Parses `ssl.enabled.protocols`. Obsolete versions are skipped, and an empty list means the default.
+    pub fn parse_versions(text: &str) -> Checked<Supported<[bool; 2]>> {
+        const SUPPORTED: [&str; 2] = ["TLSv1.2", "TLSv1.3"];
+        const OBSOLETE: [&str; 4] = ["TLSv1.1", "TLSv1", "SSLv3", "SSLv2Hello"];
+        let given = text.split(',').map(str::trim).filter(|name| !name.is_empty());
+        let (enabled, skipped): (Vec<_>, Vec<_>) = given.partition(|name| SUPPORTED.contains(name));
+        if let Some(other) = skipped.iter().find(|name| enabled.is_empty() || !OBSOLETE.contains(name)) {
+            return Err(format!("{other} is not supported: use TLSv1.2, TLSv1.3 or both"));
+        }
+        let value = SUPPORTED.map(|name| enabled.is_empty() || enabled.contains(&name));
+        Ok(Supported::new("ssl.enabled.protocols", value, &skipped.join(", ")))
+    }
+}
+
+/// Parses `ssl.enabled.protocols` and logs what is skipped.
+pub fn versions(text: &str) -> Checked<[bool; 2]> {
+    Options::parse_versions(text).map(Supported::logged)
 }

@@ -36,8 +36,8 @@ fn options_that_do_not_go_together_are_refused_with_their_remedy() {
             "names PlainLoginModule, and sasl.mechanism=SCRAM-SHA-256 needs ScramLoginModule",
         ),
         (&[sasl, ("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "x required a=\"secret\"")], "`;` at its end"),
-        (&[("ssl.enabled.protocols", "TLSv1.1")], "TLSv1.2 and TLSv1.3 are spoken"),
-        (&[("ssl.cipher.suites", "TLS_RSA_WITH_RC4_128_SHA")], "is not spoken: choose from TLS_AES_256_GCM_SHA384"),
+        (&[("ssl.enabled.protocols", "TLSv1.1")], "use TLSv1.2, TLSv1.3 or both"),
+        (&[("ssl.cipher.suites", "TLS_RSA_WITH_RC4_128_SHA")], "is not supported: choose from TLS_AES_256_GCM_SHA384"),
         (&[("ssl.ca.location", "x")], "it is ssl.truststore.location, with ssl.truststore.type=PEM"),
         (&[("sasl.login.callback.handler.class", "x")], "Java classes cannot be loaded"),
         (&[sasl, ("sasl.mechanism", "OAUTHBEARER"), ("sasl.username", "a")], "sasl.username is of no use with this"),
@@ -346,7 +346,7 @@ async fn clients_show_a_certificate_which_may_change() {
     assert_eq!(meet(&wary, &config).await.ok(), Some(7), "the file is read anew");
     ours.write("client.pem", "half");
     let half = meet(&wary, &config).await.expect_err("the file is being written");
-    assert!(half.to_string().contains("client.pem: it is neither PEM nor PKCS #12"), "{half}");
+    assert!(half.to_string().contains("client.pem: it is not a JKS, PKCS #12 or PEM file"), "{half}");
 }
 
 /// An authority, and what it signed, by the commands of Kafka's guide: `openssl req -new -x509`, `keytool -certreq` and
@@ -363,14 +363,14 @@ const GUIDE_STORE: &str = include_str!("../../tests/guide/store.p12.base64");
 
 fn first(pem: &str) -> CertificateDer<'static> {
     let store = store::Store { certificates: Secret(pem.to_owned()), ..Default::default() };
-    store.read("it", &Secret::default()).expect("it is PEM").certificates.remove(0)
+    store.read("it", None).expect("it is PEM").certificates.remove(0)
 }
 
 #[tokio::test]
 async fn brokers_are_taken_as_kafkas_guide_makes_them() {
     let (folder, certificate) = (Authority::new("guide"), first(GUIDE_CERTIFICATE));
     let store = store::Store { key: Secret(GUIDE_KEY.to_owned()), ..Default::default() };
-    let key = store.read("it", &Secret::default()).expect("it is PEM").key.expect("it has one");
+    let key = store.read("it", Some(&Secret::default())).expect("it is PEM").keys.remove(0).key;
     let key = certificate::complete(&key, &certificate).expect("it is of a curve");
     let broker = showing(certificate, key);
     for versions in ["TLSv1.2", "TLSv1.3"] {

@@ -2,14 +2,13 @@
 //! protocol.
 
 use super::certificate::Certificate;
-use super::content::Identity;
 use super::store::{Checked, Options};
 pub use super::trust::suites;
 use super::trust::{Stamp, Trust};
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{Resumption, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::server::ParsedCertificate;
 use rustls::{AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, SignatureScheme};
 use std::fmt;
 use std::io::{Error, ErrorKind, Result};
@@ -67,29 +66,39 @@ impl Tls {
 impl Options {
     /// How TLS is spoken with brokers. Reads the stores.
     pub fn config(&self) -> Checked<ClientConfig> {
-        let provider = self.provider();
-        let builder = ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&self.spoken());
+        self.config_with(Arc::new(Trust::read(&self.truststore)?))
+    }
+
+    /// `config`, and a variant for handshakes in memory, which checks no host name and resumes no session.
+    pub fn config_and_probe(&self) -> Checked<[Arc<ClientConfig>; 2]> {
+        let trust = Arc::new(Trust::read(&self.truststore)?);
+        let config = self.config_with(trust.clone())?;
+        let mut probe = config.clone();
+        probe.dangerous().set_certificate_verifier(Arc::new(Verifier { trust, names_are_checked: false }));
+        probe.resumption = Resumption::disabled();
+        Ok([config, probe].map(Arc::new))
+    }
+
+    fn config_with(&self, trust: Arc<Trust>) -> Checked<ClientConfig> {
+        let builder = ClientConfig::builder_with_provider(self.provider()).with_protocol_versions(&self.spoken());
         let builder =
             builder.map_err(|error| format!("ssl.cipher.suites has none of ssl.enabled.protocols: {error}"))?;
-        let trust = Trust::read(&self.truststore, &provider)?;
-        let inner = WebPkiServerVerifier::builder_with_provider(trust.roots.clone(), provider).build();
-        let inner = inner.map_err(|error| format!("ssl.truststore: {error}"))?;
-        let verifier = Arc::new(Verifier { inner, trust, names_are_checked: self.names_are_checked });
+        let verifier = Arc::new(Verifier { trust, names_are_checked: self.names_are_checked });
         let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         if self.keystore.is_empty() {
             return Ok(builder.with_no_client_auth());
         }
-        let Identity { chain, signer, .. } = self.keystore.identity("ssl.keystore", &self.key_password)?;
-        let shown = SingleCertAndKey::from(CertifiedKey::new(chain, signer));
-        Ok(builder.with_client_cert_resolver(Arc::new(shown)))
+        let keys = self.key_selector()?;
+        for warning in &keys.warnings {
+            tracing::warn!("{warning}");
+        }
+        Ok(builder.with_client_cert_resolver(keys))
     }
 }
 
-/// Verifies as ever, and then what only Kafka's guide has made so. Need not care for the name.
 #[derive(Debug)]
 struct Verifier {
-    inner: Arc<WebPkiServerVerifier>,
-    trust: Trust,
+    trust: Arc<Trust>,
     names_are_checked: bool,
 }
 
@@ -99,20 +108,15 @@ impl ServerCertVerifier for Verifier {
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
+        _ocsp_response: &[u8],
         now: UnixTime,
     ) -> std::result::Result<ServerCertVerified, rustls::Error> {
-        let verified = self.inner.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now);
-        let Err(rustls::Error::InvalidCertificate(error)) = &verified else { return verified };
-        let Some(certificate) = Certificate::read(end_entity) else { return verified };
-        // The name is looked at once all else is found right.
-        let is_named =
-            matches!(error, CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. });
-        if !is_named {
-            self.trust.judge((end_entity, &certificate), error, now)?;
-        }
-        if self.names_are_checked && !certificate.is_for(server_name) {
-            return if is_named { verified } else { Err(CertificateError::NotValidForName.into()) };
+        self.trust.verify_server((end_entity, intermediates), now)?;
+        if self.names_are_checked && !Certificate::read(end_entity).is_some_and(|one| one.is_for(server_name)) {
+            // The error of rustls lists the names in the certificate.
+            let parsed = ParsedCertificate::try_from(end_entity).ok();
+            let detailed = parsed.and_then(|parsed| verify_server_name(&parsed, server_name).err());
+            return Err(detailed.unwrap_or(CertificateError::NotValidForName.into()));
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -123,8 +127,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> std::result::Result<HandshakeSignatureValid, rustls::Error> {
-        let verified = self.inner.verify_tls12_signature(message, certificate, signed);
-        self.trust.signed(verified, (message, certificate, signed), false)
+        self.trust.verify_signature((message, certificate, signed), false)
     }
 
     fn verify_tls13_signature(
@@ -133,12 +136,11 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> std::result::Result<HandshakeSignatureValid, rustls::Error> {
-        let verified = self.inner.verify_tls13_signature(message, certificate, signed);
-        self.trust.signed(verified, (message, certificate, signed), true)
+        self.trust.verify_signature((message, certificate, signed), true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.inner.supported_verify_schemes()
+        self.trust.schemes()
     }
 }
 
@@ -146,6 +148,13 @@ impl ServerCertVerifier for Verifier {
 pub fn explain(error: Error) -> Error {
     let Some(found) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) else { return error };
     let (kind, why) = match found {
+        rustls::Error::InvalidCertificate(CertificateError::Other(why)) => {
+            return Error::new(ErrorKind::PermissionDenied, format!("the broker's certificate is rejected: {why}"));
+        }
+        rustls::Error::AlertReceived(AlertDescription::CertificateUnknown) => (
+            ErrorKind::PermissionDenied,
+            "the broker rejected the certificate in ssl.keystore.location: the broker's log has the cause",
+        ),
         rustls::Error::InvalidCertificate(why) => (
             ErrorKind::PermissionDenied,
             match why {

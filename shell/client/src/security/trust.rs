@@ -1,81 +1,76 @@
-//! Whom somebody trusts: as TLS for the web has it, and then certificates that only Kafka's own guide makes so. Must never
-//! know a connection, nor which end of it asks.
+//! A trust store, which verifies the certificates and handshake signatures of peers, and the enabled cipher suites.
+
+pub mod algorithms;
+mod leaf;
+mod path;
 
 use super::certificate::Certificate;
-use super::store::{Checked, Options, Store};
+use super::store::{Checked, Options, Store, Supported};
+use leaf::Leaf;
+use path::{Chain, Role};
+use regex_lite::Regex;
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring};
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use rustls::version::{TLS12, TLS13};
-use rustls::{CertificateError, DigitallySignedStruct, RootCertStore, SupportedProtocolVersion};
+use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, SignatureScheme, SupportedProtocolVersion};
 use std::sync::Arc;
 use std::time::SystemTime;
 
 #[derive(Debug)]
 pub struct Trust {
-    /// For webpki.
-    pub roots: Arc<RootCertStore>,
-    /// The same, as they were read.
+    /// Each is accepted as a peer's own certificate.
     trusted: Vec<CertificateDer<'static>>,
+    /// Only the CAs among them: the owner of any other could otherwise issue certificates for every principal.
+    anchors: Vec<TrustAnchor<'static>>,
+    /// What a server names in its certificate request.
+    pub subjects: Vec<DistinguishedName>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-/// The parts of a handshake that its other end has signed: what was said, by whose certificate, and the signature.
+/// A handshake message, the peer's certificate and its signature.
 pub type Signed<'a> = (&'a [u8], &'a CertificateDer<'a>, &'a DigitallySignedStruct);
 
 impl Trust {
-    /// Reads `ssl.truststore.*`; without anything there, whom this system trusts.
-    pub fn read(store: &Store, provider: &CryptoProvider) -> Checked<Trust> {
-        let (trusted, mut roots) = (store.authorities("ssl.truststore")?, RootCertStore::empty());
-        if store.is_empty() {
-            // A system may have some that are of no use; in a store of one's own, each was meant.
-            roots.add_parsable_certificates(trusted.iter().cloned());
-        } else {
-            for certificate in &trusted {
-                roots.add(certificate.clone()).map_err(|error| format!("ssl.truststore: {error}"))?;
+    /// Reads `ssl.truststore.*`, or the CAs of the operating system if that is not set.
+    pub fn read(store: &Store) -> Checked<Trust> {
+        let (trusted, mut anchors, mut subjects) = (store.authorities("ssl.truststore")?, Vec::new(), Vec::new());
+        for der in &trusted {
+            let anchor = match webpki::anchor_from_trusted_cert(der) {
+                Ok(anchor) => anchor,
+                // The system's bundle may have unusable certificates; in a configured store each one is intended.
+                Err(_) if store.is_empty() => continue,
+                Err(error) => return Err(format!("ssl.truststore has a malformed certificate: {error}")),
+            };
+            subjects.push(DistinguishedName::in_sequence(&anchor.subject));
+            if Certificate::read(der).is_some_and(|certificate| certificate.may_sign()) {
+                anchors.push(anchor.to_owned());
             }
         }
-        Ok(Trust { roots: Arc::new(roots), trusted, algorithms: provider.signature_verification_algorithms })
+        Ok(Trust { trusted, anchors, subjects, algorithms: algorithms::verification() })
     }
 
-    /// Judges a certificate that webpki did not take for this reason, but for its name.
-    pub fn judge(
+    pub fn verify_client(&self, chain: Chain<'_>, now: UnixTime) -> Result<(), CertificateError> {
+        self.validate(chain, Role::Client, now)
+    }
+
+    /// Does not check the host name.
+    pub fn verify_server(&self, chain: Chain<'_>, now: UnixTime) -> Result<(), CertificateError> {
+        self.validate(chain, Role::Server, now)
+    }
+
+    pub fn verify_signature(
         &self,
-        (shown, certificate): (&CertificateDer<'_>, &Certificate<'_>),
-        refused: &CertificateError,
-        now: UnixTime,
-    ) -> Result<(), CertificateError> {
-        if self.has(shown, certificate) {
-            return certificate.check_time(now);
-        }
-        // Webpki says no more than that it does not look at such certificates.
-        let is_other = matches!(refused, CertificateError::Other(_));
-        let is_strange = is_other && (certificate.is_first_version() || certificate.signs_itself());
-        Err(if is_strange { CertificateError::UnknownIssuer } else { refused.clone() })
-    }
-
-    /// Whether a certificate is trusted that webpki does not take: it is in the truststore itself, or has no extensions and
-    /// is signed by one that is.
-    fn has(&self, shown: &CertificateDer<'_>, certificate: &Certificate<'_>) -> bool {
-        let mut authorities = self.trusted.iter().filter_map(Certificate::read);
-        self.trusted.contains(shown)
-            || certificate.is_first_version() && authorities.any(|one| certificate.is_signed_by(&one, &self.algorithms))
-    }
-
-    /// What webpki says of a signature in a handshake, unless it would not look at the certificate.
-    pub fn signed(
-        &self,
-        verified: Result<HandshakeSignatureValid, rustls::Error>,
-        (message, certificate, signed): Signed<'_>,
+        (message, der, signed): Signed<'_>,
         is_tls13: bool,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let first = Certificate::read(certificate).filter(|_| verified.is_err()).filter(Certificate::is_first_version);
-        match first {
-            Some(first) if first.has_signed(message, signed, &self.algorithms, is_tls13) => {
-                Ok(HandshakeSignatureValid::assertion())
-            }
-            _ => verified,
-        }
+        let leaf = Certificate::read(der).and_then(|one| Leaf::new(&one, None)).ok_or(CertificateError::BadEncoding)?;
+        let verify = if is_tls13 { verify_tls13_signature } else { verify_tls12_signature };
+        verify(message, &leaf.copy, signed, &self.algorithms)
+    }
+
+    pub fn schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
     }
 }
 
@@ -100,7 +95,20 @@ impl Options {
         Arc::new(provider)
     }
 
-    /// The versions that are spoken.
+    /// Parses `ssl.cipher.suites`. Standard suites that are not supported are skipped; a misspelled name is an error.
+    pub fn parse_suites(text: &str) -> Checked<Supported<Vec<String>>> {
+        let known: Vec<String> = ring::DEFAULT_CIPHER_SUITES.iter().map(|suite| name(*suite)).collect();
+        let given = text.split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
+        let (value, skipped): (Vec<_>, Vec<_>) = given.partition(|name| known.contains(name));
+        let standard = Regex::new(STANDARD_SUITE).expect("the pattern is valid");
+        // An empty list would enable all suites.
+        match skipped.iter().find(|name| value.is_empty() || !standard.is_match(name)) {
+            Some(other) => Err(format!("{other} is not supported: choose from {}", known.join(", "))),
+            None => Ok(Supported::new("ssl.cipher.suites", value, &skipped.join(", "))),
+        }
+    }
+
+    /// The enabled protocol versions.
     pub fn spoken(&self) -> Vec<&'static SupportedProtocolVersion> {
         let versions = [(&TLS12, self.versions[0]), (&TLS13, self.versions[1])];
         versions.into_iter().filter_map(|(version, is_on)| is_on.then_some(version)).collect()
@@ -112,13 +120,12 @@ fn name(suite: rustls::SupportedCipherSuite) -> String {
     suite.suite().as_str().unwrap_or_default().replacen("TLS13_", "TLS_", 1)
 }
 
-/// Checks `ssl.cipher.suites`.
+/// The form of Java's cipher suite names.
+const STANDARD_SUITE: &str = "^(TLS|SSL)_(EMPTY_RENEGOTIATION_INFO_SCSV|AES_128_CCM(_8)?_SHA256|\
+    ((EC)?DHE?_)?(RSA|DSS|ECDSA|anon)(_EXPORT)?_WITH_\
+    ((AES|CAMELLIA|ARIA)_(128|256)_(CBC|GCM)|CHACHA20_POLY1305|(3DES_EDE|DES|DES40)_CBC|RC4_(40|128)|NULL)_(MD5|SHA(256|384)?))$";
+
+/// Parses `ssl.cipher.suites` and logs what is skipped.
 pub fn suites(text: &str) -> Checked<Vec<String>> {
-    let known: Vec<String> = ring::DEFAULT_CIPHER_SUITES.iter().map(|suite| name(*suite)).collect();
-    let given: Vec<String> =
-        text.split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect();
-    match given.iter().find(|name| !known.contains(name)) {
-        Some(other) => Err(format!("{other} is not spoken: choose from {}", known.join(", "))),
-        None => Ok(given),
-    }
+    Options::parse_suites(text).map(Supported::logged)
 }

@@ -84,7 +84,7 @@ pub fn check_prefix(settings: &Settings, listeners: &[&Listener], setting: &str)
     let is_controller = settings.list("controller.listener.names").iter().any(|known| normal(known) == name);
     let is_https =
         name == "HTTP" && settings.text("vltava.http.listen").is_some_and(|address| address.starts_with(super::HTTPS));
-    if rest.starts_with("max.connection") {
+    if rest.starts_with("max.connections.per.ip") || is_https && rest.starts_with("max.connection") {
         return Ok(Some(format!("{setting} has no effect: set {rest} for the whole broker")));
     }
     if own.contains(&name.as_str()) || is_controller || is_https {

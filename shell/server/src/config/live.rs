@@ -2,7 +2,7 @@
 
 use super::security::{Door, OfListeners, Outward, secure};
 use super::{Listener, bytes, enforcement};
-use crate::limits::ConnectionLimits;
+use crate::limits::{ConnectionLimits, Endpoint};
 use crate::tls;
 use broker::config::{Overrides, Settings};
 use broker::{ListenerValidator, Side};
@@ -34,6 +34,24 @@ impl Secured {
     fn all(&self) -> Vec<&Listener> {
         self.listeners.iter().chain(&self.peer).collect()
     }
+
+    /// Kafka's checks of changed key and trust stores.
+    fn check_tls(&self, next: &Secured) -> Result<(), String> {
+        let clients = self.outward.link_tls.get(&Side::Brokers).zip(next.outward.link_tls.get(&Side::Brokers));
+        for (before, after) in self.all().into_iter().zip(next.all()) {
+            let (Some(old), Some(new)) = (&before.door.tls, &after.door.tls) else { continue };
+            let named = |why| format!("listener {}: {why}", before.name);
+            tls::check_names(old, new).map_err(named)?;
+            if let Some((old_client, new_client)) = clients.filter(|_| self.is_inter_broker(before)) {
+                tls::check_inter_broker((old_client, old), (new_client, new)).map_err(named)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_inter_broker(&self, listener: &Listener) -> bool {
+        self.outward.inter_broker.as_deref() == Some(&listener.name)
+    }
 }
 
 /// The overrides hold passwords.
@@ -64,6 +82,13 @@ impl Doors {
 
     pub fn at(&self, listener: usize) -> Door {
         self.current().all()[listener].door.clone()
+    }
+
+    pub fn endpoint(&self, number: usize) -> Endpoint {
+        let current = self.current();
+        let listener = current.all()[number];
+        let is_protected = number >= current.listeners.len() || current.is_inter_broker(listener);
+        Endpoint { name: listener.name.to_ascii_uppercase().into(), is_protected }
     }
 
     pub fn link_tls(&self, side: Side) -> Option<Arc<tls::Client>> {
@@ -116,8 +141,11 @@ impl ListenerValidator for Doors {
         if let Some(name) = settings.list("config.providers").iter().find(|name| !self.providers.declares(name)) {
             return Err(format!("config provider {name} must be declared in the broker's configuration file"));
         }
-        let Some(next) = self.rebuild(settings)? else { return Ok(()) };
         let current = self.current();
+        for name in settings.own_listener_limits() {
+            enforcement::check_prefix(settings, &current.all(), name)?;
+        }
+        let Some(next) = self.rebuild(settings)? else { return Ok(()) };
         let listeners = next.all();
         for name in next.overrides.keys().filter(|name| !current.overrides.contains_key(*name)) {
             enforcement::check_prefix(settings, &listeners, name)?.map_or(Ok(()), Err)?;
@@ -131,7 +159,7 @@ impl ListenerValidator for Doors {
                     .to_owned(),
             );
         }
-        Ok(())
+        current.check_tls(&next)
     }
 }
 
@@ -152,5 +180,7 @@ pub fn limits(settings: &Settings) -> Result<ConnectionLimits, String> {
         total: bytes(settings, "max.connections").unwrap_or(usize::MAX),
         per_ip: bytes(settings, "max.connections.per.ip").unwrap_or(usize::MAX),
         overrides,
+        per_listener: settings.listener_limits("max.connections").into_iter().collect(),
+        rates: settings.listener_limits("max.connection.creation.rate").into_iter().collect(),
     })
 }

@@ -115,7 +115,9 @@ fn own(rest: &str, value: &str) -> Result<Own, String> {
         });
     };
     definition.accept(value)?;
-    if mechanism.is_some() && !name.starts_with("sasl.") && name != "connections.max.reauth.ms" {
+    let is_shared =
+        [ENABLED, "sasl.mechanism.", "sasl.server.max.receive.size"].iter().any(|start| name.starts_with(start));
+    if mechanism.is_some() && (is_shared || !name.starts_with("sasl.") && name != "connections.max.reauth.ms") {
         return Err(format!("{name} does not depend on the SASL mechanism: set {PREFIX}{listener}.{name}"));
     }
     let is_of_one = ["ssl.", "sasl.", "principal.builder.class", "connections.max.reauth.ms", "max.connection"];
@@ -317,6 +319,8 @@ pub struct Door {
 /// As whom, and how, a node goes to others.
 #[derive(Clone, Debug, Default)]
 pub struct Outward {
+    /// The name of the inter-broker listener.
+    pub inter_broker: Option<Text>,
     pub security: Security,
     pub link_tls: BTreeMap<Side, Arc<tls::Client>>,
     pub link_kerberos: BTreeMap<Side, Arc<Initiator>>,
@@ -390,6 +394,7 @@ pub fn secure(
     let is_dedicated = super::quorum::is_controller_alone(settings) && between_brokers == controllers;
     let mut outward = Outward::default();
     outward.security.voters = voters;
+    outward.inter_broker = between_brokers.as_ref().map(|(name, _)| name.clone());
     for (side, way) in [(Side::Brokers, between_brokers), (Side::Controllers, controllers)] {
         let Some((name, protocol)) = way else { continue };
         let seen = Seen::new(settings, own, &name);

@@ -1,30 +1,33 @@
 //! TLS of listeners and of links to other nodes: what the settings say, made ready for connections. Must never know a request.
 
-mod guests;
+mod client_verifier;
 mod handshake;
 mod kept;
 mod keyed;
+mod reconfiguration;
 mod renewal;
+mod self_test;
 mod session;
-mod trial;
 mod words;
 
 pub use handshake::{Failure, Greeted, Handshakes, greeted_by};
+pub use reconfiguration::{check_inter_broker, check_names};
 pub use renewal::{Figures, Listeners, Named, certificates, ending, keep, tell};
+pub use self_test::try_certificate;
 pub use session::Session;
-pub use trial::try_certificate;
 
 use crate::platform;
 use broker::login::Names;
+use client_verifier::ClientVerifier;
 use kept::Kept;
 use rustls::crypto::CryptoProvider;
+use rustls::pki_types::CertificateDer;
 use rustls::server::ServerSessionMemoryCache;
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ServerConfig};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use vltava_client::stores::{Certificate, Identity, Kind, Options, Secret, Store, Trust, suites, versions};
+use vltava_client::stores::{Certificate, Kind, Options, Secret, Store, Trust};
 
 /// How a setting is looked up, by Kafka's name.
 pub type Look<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -50,6 +53,10 @@ pub struct Server {
     options: Options,
     asks: Asks,
     names: Names,
+    allows_dn_changes: bool,
+    allows_san_changes: bool,
+    /// About protocol versions and cipher suites that are configured and not enabled.
+    warnings: Vec<String>,
     shown: Kept<Shown>,
     made: AtomicU64,
     failed: AtomicU64,
@@ -60,6 +67,10 @@ struct Shown {
     config: Arc<ServerConfig>,
     /// When the first of its certificates ends, in seconds since 1970.
     ends: i64,
+    /// The certificate of each key.
+    leaves: Vec<CertificateDer<'static>>,
+    /// About the stores.
+    warnings: Vec<String>,
 }
 
 /// How this node speaks TLS with others.
@@ -67,7 +78,8 @@ pub struct Client {
     /// Nodes that speak none are reached without: they may not be secured yet.
     pub is_optional: bool,
     options: Options,
-    config: Kept<ClientConfig>,
+    /// For connections, and for handshakes in memory.
+    config: Kept<[Arc<ClientConfig>; 2]>,
 }
 
 impl fmt::Debug for Server {
@@ -114,10 +126,17 @@ impl Server {
             return Err(problems.join(". "));
         };
         let shown = Kept::new(options.stamps(), Shown::read(&options, asks)?);
-        let is_wanted = look(IN_KERNEL).is_some_and(|text| text.eq_ignore_ascii_case("true"));
-        let is_offered = is_wanted && platform::has_tls();
+        let text = |name| look(name).unwrap_or_default();
+        let is_true = |name| text(name).eq_ignore_ascii_case("true");
+        let warnings = [
+            Options::parse_versions(&text("ssl.enabled.protocols"))?.warning,
+            Options::parse_suites(&text("ssl.cipher.suites"))?.warning,
+        ];
         Ok(Arc::new(Server {
-            is_offered,
+            is_offered: is_true(IN_KERNEL) && platform::has_tls(),
+            allows_dn_changes: is_true(reconfiguration::ALLOW_DN_CHANGES),
+            allows_san_changes: is_true(reconfiguration::ALLOW_SAN_CHANGES),
+            warnings: warnings.into_iter().flatten().collect(),
             options,
             asks,
             names,
@@ -152,28 +171,33 @@ impl Server {
 
 impl Shown {
     fn read(options: &Options, asks: Asks) -> Result<Shown, String> {
-        let provider = provider(options);
-        let builder = ServerConfig::builder_with_provider(provider.clone()).with_protocol_versions(&options.spoken());
+        let builder = ServerConfig::builder_with_provider(provider(options)).with_protocol_versions(&options.spoken());
         let builder =
             builder.map_err(|error| format!("ssl.cipher.suites has none of ssl.enabled.protocols: {error}"))?;
         let builder = match asks {
             Asks::Nobody => builder.with_no_client_auth(),
             Asks::WhoWants | Asks::Everybody => {
-                let trust = Trust::read(&options.truststore, &provider)?;
-                builder.with_client_cert_verifier(guests::verifier(trust, provider, asks == Asks::Everybody)?)
+                let trust = Trust::read(&options.truststore)?;
+                builder
+                    .with_client_cert_verifier(Arc::new(ClientVerifier { trust, is_required: asks == Asks::Everybody }))
             }
         };
-        let Identity { chain, signer, .. } = options.keystore.identity("ssl.keystore", &options.key_password)?;
-        let ends = chain.iter().filter_map(Certificate::read).map(|certificate| certificate.ends()).min();
-        let shown = SingleCertAndKey::from(CertifiedKey::new(chain, signer));
-        let mut config = builder.with_cert_resolver(Arc::new(shown));
+        let keys = options.key_selector()?;
+        let ends = keys.chains().flatten().filter_map(|der| Some(Certificate::read(der)?.ends())).min();
+        let (leaves, mut warnings) = (keys.chains().filter_map(<[_]>::first).cloned().collect(), keys.warnings.clone());
+        if asks == Asks::Nobody && !options.truststore.is_empty() {
+            warnings.extend(
+                Trust::read(&options.truststore).err().map(|why| format!("{why} (unused with ssl.client.auth=none)")),
+            );
+        }
+        let mut config = builder.with_cert_resolver(keys);
         config.session_storage = ServerSessionMemoryCache::new(SESSIONS_MAX);
         config.send_tls13_tickets = 1;
         // Ours is the order of `provider`: clients rarely mean theirs, and it costs the broker more.
         config.ignore_client_order = true;
         // The system gets them where it seals what leaves.
         config.enable_secret_extraction = true;
-        Ok(Shown { config: Arc::new(config), ends: ends.unwrap_or(i64::MAX) })
+        Ok(Shown { config: Arc::new(config), ends: ends.unwrap_or(i64::MAX), leaves, warnings })
     }
 }
 
@@ -181,16 +205,20 @@ impl Client {
     /// Reads what the settings name.
     pub fn new(look: Look<'_>, is_optional: bool) -> Result<Arc<Client>, String> {
         let options = options(look)?;
-        let config = Kept::new(options.stamps(), options.config()?);
+        let config = Kept::new(options.stamps(), options.config_and_probe()?);
         Ok(Arc::new(Client { is_optional, options, config }))
     }
 
     fn config(&self) -> Arc<ClientConfig> {
-        self.config.now()
+        self.config.now()[0].clone()
+    }
+
+    fn probe(&self) -> Arc<ClientConfig> {
+        self.config.now()[1].clone()
     }
 
     fn renew(&self) -> Option<Result<(), String>> {
-        self.config.renew(self.options.stamps(), || self.options.config())
+        self.config.renew(self.options.stamps(), || self.options.config_and_probe())
     }
 }
 
@@ -208,14 +236,14 @@ pub fn options(look: Look<'_>) -> Result<Options, String> {
     let text = |name: &str| look(name).unwrap_or_default();
     let secret = |name: &str| Secret(text(name));
     let store = |store: &str, certificates: &str, key: &str| {
+        let location = text(&format!("{store}.location"));
         let kind = match text(&format!("{store}.type")).to_ascii_uppercase().as_str() {
             "PEM" => Some(Kind::Pem),
             "PKCS12" => Some(Kind::Pkcs12),
             // The file itself tells.
             "JKS" | "" => None,
-            other => return Err(format!("{store}.type={other} is not read: PEM and PKCS12 are")),
+            other => return Err(Store { location, ..Store::default() }.unsupported_type(store, other)),
         };
-        let location = text(&format!("{store}.location"));
         let password = secret(&format!("{store}.password"));
         let key = if key.is_empty() { Secret::default() } else { secret(key) };
         Ok(Store { kind, location, password, certificates: secret(certificates), key })
@@ -230,8 +258,12 @@ pub fn options(look: Look<'_>) -> Result<Options, String> {
         keystore: store("ssl.keystore", "ssl.keystore.certificate.chain", "ssl.keystore.key")?,
         key_password: secret("ssl.key.password"),
         names_are_checked,
-        versions: versions(&text("ssl.enabled.protocols")).map_err(|why| format!("ssl.enabled.protocols: {why}"))?,
-        suites: suites(&text("ssl.cipher.suites")).map_err(|why| format!("ssl.cipher.suites: {why}"))?,
+        versions: Options::parse_versions(&text("ssl.enabled.protocols"))
+            .map_err(|why| format!("ssl.enabled.protocols: {why}"))?
+            .value,
+        suites: Options::parse_suites(&text("ssl.cipher.suites"))
+            .map_err(|why| format!("ssl.cipher.suites: {why}"))?
+            .value,
     })
 }
 
@@ -241,5 +273,7 @@ fn names(rules: &str) -> Result<Names, String> {
 
 #[cfg(test)]
 mod keyed_tests;
+#[cfg(test)]
+mod store_tests;
 #[cfg(test)]
 mod tests;

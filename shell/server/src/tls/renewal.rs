@@ -61,8 +61,9 @@ pub async fn keep(listeners: Listeners, clients: impl Fn() -> Vec<Arc<Client>>) 
     if listeners().is_empty() && clients().is_empty() {
         return;
     }
-    let mut reminded = None;
+    let (mut reminded, mut logged) = (None, Vec::new());
     loop {
+        logged = log_warnings(&listeners(), &logged);
         if reminded.is_none_or(|at: Instant| at.elapsed() >= REMINDER) {
             reminded = Some(Instant::now());
             remind(&listeners());
@@ -75,6 +76,20 @@ pub async fn keep(listeners: Listeners, clients: impl Fn() -> Vec<Arc<Client>>) 
             reminded = None;
         }
     }
+}
+
+/// Logs the warnings that are new, and returns all current ones.
+pub(super) fn log_warnings(listeners: &[Named], logged: &[String]) -> Vec<String> {
+    let mut current = Vec::new();
+    for Named { listener, server } in listeners {
+        let shown = server.shown.now();
+        current
+            .extend(server.warnings.iter().chain(&shown.warnings).map(|text| format!("listener {listener}: {text}")));
+    }
+    for warning in current.iter().filter(|warning| !logged.contains(warning)) {
+        tracing::warn!("{warning}");
+    }
+    current
 }
 
 /// True where a listener shows something new.

@@ -30,8 +30,12 @@ pub fn of_client(error: &Error) -> String {
         InsufficientSecurity, ProtocolVersion, UnknownCA, UnsupportedCertificate,
     };
     let why = match error {
+        Error::InvalidCertificate(CertificateError::Other(why)) => {
+            return format!("its certificate is rejected: {why}");
+        }
         Error::NoCertificatesPresented => {
-            "it has shown no certificate, which ssl.client.auth=required asks for: the client needs ssl.keystore.location"
+            "it has shown no certificate, which ssl.client.auth=required asks for: the client needs ssl.keystore.location, \
+             with an RSA, ECDSA or Ed25519 key and a CA that this listener trusts"
         }
         Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
             "its certificate has expired"

@@ -4,6 +4,12 @@ use super::*;
 use vltava_client::{ConfigChange, ConfigSource, Resource};
 
 const TRUSTSTORE: &str = "listener.name.ssl.ssl.truststore.location";
+/// Brokers have their own listener, where withdrawing their CA would be refused.
+const MUTUAL: &[&str] = &[
+    "listeners=SSL://127.0.0.1:0,PLAINTEXT://127.0.0.1:0",
+    "security.inter.broker.protocol=PLAINTEXT",
+    "ssl.client.auth=required",
+];
 const PLAIN: &[&str] = &[
     "listeners=SASL_PLAINTEXT://127.0.0.1:0",
     "security.inter.broker.protocol=SASL_PLAINTEXT",
@@ -14,7 +20,7 @@ const PLAIN: &[&str] = &[
 
 #[test]
 fn a_dynamic_trust_store_withdraws_a_ca_also_after_a_restart() {
-    let mut broker = Broker::start(&["ssl.client.auth=required"]);
+    let mut broker = Broker::start(MUTUAL);
     let next = Authority::new();
     broker.authority.issue("old", &Kind::default());
     next.issue("new", &Kind::default());
@@ -41,20 +47,20 @@ fn a_dynamic_trust_store_withdraws_a_ca_also_after_a_restart() {
     });
     broker.server.take().expect("it runs").stop().expect("it stops");
     let authority = std::mem::replace(&mut broker.authority, Authority::new());
-    let mut broker = Broker::with(authority, &["ssl.client.auth=required"], None);
+    let mut broker = Broker::with(authority, MUTUAL, None);
     assert!(run(connect(&broker, "old")).is_err());
     assert!(run(connect(&broker, "new")).is_ok());
     broker.server.take().expect("it runs").stop().expect("it stops");
     drop(next);
     let authority = std::mem::replace(&mut broker.authority, Authority::new());
-    let broker = Broker::with(authority, &["ssl.client.auth=required", "vltava.security.ignore.dynamic=true"], None);
+    let broker = Broker::with(authority, &[MUTUAL, &["vltava.security.ignore.dynamic=true"]].concat(), None);
     let delete = vec![(TRUSTSTORE.into(), ConfigChange::Delete)];
     run(async { connect(&broker, "old").await?.alter_configs(Resource::Broker("1".into()), delete, false).await })
         .expect("a setting whose file is gone can be deleted");
 }
 
 /// Sends a request with a null client id. None if the broker closes the connection.
-fn exchange(stream: &mut TcpStream, (key, version): (u8, u8), body: &[u8]) -> Option<Vec<u8>> {
+pub fn exchange(stream: &mut (impl Read + Write), (key, version): (u8, u8), body: &[u8]) -> Option<Vec<u8>> {
     let frame = [&[0, key, 0, version, 0, 0, 0, 1, 255, 255], body].concat();
     stream.write_all(&[&u32::try_from(frame.len()).ok()?.to_be_bytes()[..], &frame].concat()).ok()?;
     let mut length = [0; 4];

@@ -67,7 +67,7 @@ impl Drop for File {
 }
 
 fn read(store: &Store, password: &str) -> Result<Content, String> {
-    store.read("ssl.keystore", &Secret(password.to_owned()))
+    store.read("ssl.keystore", Some(&Secret(password.to_owned())))
 }
 
 #[test]
@@ -76,12 +76,12 @@ fn pem_is_read_from_options_and_files_encrypted_or_on_one_line() {
     assert_eq!(plain.certificates.len(), 1);
     let line = |text: &str| text.replace('\n', " ");
     let encrypted = read(&inline(&line(CERTIFICATE), &line(ENCRYPTED)), "pencil").expect("it is right");
-    assert_eq!((&encrypted.certificates, &encrypted.key), (&plain.certificates, &plain.key));
+    assert_eq!((&encrypted.certificates, &encrypted.keys), (&plain.certificates, &plain.keys));
     let file = File::new("both.pem", format!("a comment\n{CERTIFICATE}{CERTIFICATE}{KEY}").as_bytes());
     let both = read(&file.0, "").expect("it is right");
-    assert_eq!((both.certificates.len(), &both.key), (2, &plain.key));
+    assert_eq!((both.certificates.len(), &both.keys), (2, &plain.keys));
     let wrong = read(&inline(CERTIFICATE, ENCRYPTED), "wrong").expect_err("it is the wrong password");
-    assert!(wrong.contains("is ssl.key.password right?"), "{wrong}");
+    assert!(wrong.contains("ssl.key.password is incorrect"), "{wrong}");
 }
 
 #[test]
@@ -91,10 +91,10 @@ fn pkcs12_of_java_is_read() {
     let mut file = File::new("java.p12", &bytes);
     file.0.password = Secret("pencil".to_owned());
     let content = read(&file.0, "").expect("it is right");
-    assert_eq!((content.certificates.len(), content.key.is_some()), (1, true));
+    assert_eq!((content.keys.len(), content.keys[0].chain.len()), (1, 1));
     file.0.password = Secret("wrong".to_owned());
     let wrong = read(&file.0, "").expect_err("it is the wrong password");
-    assert!(wrong.contains("ssl.keystore.password the right one?"), "{wrong}");
+    assert!(wrong.contains("ssl.keystore.password is incorrect"), "{wrong}");
     file.0.kind = Some(Kind::Pem);
     let wrong = read(&file.0, "").expect_err("it is no PEM");
     assert!(wrong.contains("set ssl.keystore.type=PKCS12"), "{wrong}");
@@ -102,11 +102,11 @@ fn pkcs12_of_java_is_read() {
 
 #[test]
 fn what_cannot_be_read_is_said_with_its_remedy() {
-    let jks = File::new("old.jks", &[0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2]);
-    let said = read(&jks.0, "").expect_err("it is JKS");
+    let jceks = File::new("old.jceks", &[0xce, 0xce, 0xce, 0xce, 0, 0, 0, 2]);
+    let said = read(&jceks.0, "").expect_err("it is JCEKS");
     assert!(said.contains("keytool -importkeystore -srckeystore"), "{said}");
     let noise = File::new("noise", b"noise");
-    assert!(read(&noise.0, "").is_err_and(|why| why.contains("neither PEM nor PKCS #12")));
+    assert!(read(&noise.0, "").is_err_and(|why| why.contains("not a JKS, PKCS #12 or PEM file")));
     let gone = Store { location: "/nowhere/at/all.pem".to_owned(), ..Store::default() };
     assert!(read(&gone, "").is_err_and(|why| why.starts_with("ssl.keystore.location=/nowhere/at/all.pem: ")));
     let both = Store { location: "a".to_owned(), ..inline(CERTIFICATE, "") };
@@ -116,6 +116,7 @@ fn what_cannot_be_read_is_said_with_its_remedy() {
     let old = KEY.replace("KEY-----\n", "KEY-----\nProc-Type: 4,ENCRYPTED\n");
     assert!(read(&inline(CERTIFICATE, &old), "").is_err_and(|why| why.contains("openssl pkcs8 -topk8")));
     for (cut, expected) in [
+        ("-----BEGIN PRIVATE KEY\nsecret\n-----END PRIVATE KEY-----", "a BEGIN is cut off"),
         ("-----BEGIN CERT", "a BEGIN is cut off"),
         ("-----BEGIN CERTIFICATE-----\nMIIB", "CERTIFICATE has no END"),
         ("-----BEGIN CERTIFICATE-----\n%%%\n-----END CERTIFICATE-----", "CERTIFICATE is not base64"),

@@ -219,7 +219,7 @@ mod tests {
             ("zookeeper.ssl.crl.enable=true", "whether a certificate was revoked"),
             ("zookeeper.ssl.ocsp.enable=true", "whether a certificate was revoked"),
             ("zookeeper.ssl.endpoint.identification.algorithm=ldaps", "is neither https nor empty"),
-            ("zookeeper.ssl.enabled.protocols=TLSv1.1,TLSv1.2", "TLSv1.2 and TLSv1.3 are spoken"),
+            ("zookeeper.ssl.enabled.protocols=TLSv1.1", "use TLSv1.2, TLSv1.3 or both"),
             ("zookeeper.ssl.keystore.type=BCFKS", "convert the store to PKCS12 or PEM"),
         ] {
             check(&format!("zookeeper.ssl.client.enable=true\n{line}"), expected);

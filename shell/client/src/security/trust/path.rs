@@ -1,0 +1,168 @@
+//! Validates a peer's certificate chain: webpki builds and checks the path, and Java's rules for key usage are added.
+
+use super::leaf::{Leaf, OverOriginal};
+use super::{Trust, algorithms};
+use crate::security::certificate::Certificate;
+use rustls::pki_types::{CertificateDer, DnsName, SignatureVerificationAlgorithm, UnixTime};
+use rustls::{CertificateError, OtherError};
+use std::sync::Arc;
+use webpki::{EndEntityCert, Error, ExtendedKeyUsageValidator, KeyPurposeId, KeyPurposeIdIter, VerifiedPath};
+use x509_parser::extensions::ParsedExtension;
+
+/// Java's limit, `jdk.tls.maxCertificateChainLength`.
+const CHAIN_MAX: usize = 10;
+const REISSUE: &str = "openssl x509 -in cert.pem -CA ca.pem -CAkey ca.key -sha256 -days 365 -out new.pem";
+
+/// Whose certificate is validated.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Role {
+    Server,
+    Client,
+}
+
+/// The peer's certificate and the intermediates that it sent.
+pub type Chain<'a> = (&'a CertificateDer<'a>, &'a [CertificateDer<'a>]);
+
+impl Trust {
+    /// Checks everything but the host name.
+    pub(super) fn validate(&self, (der, sent): Chain<'_>, role: Role, now: UnixTime) -> Result<(), CertificateError> {
+        if sent.len() >= CHAIN_MAX {
+            return Err(refusal(format!("its chain has more than {CHAIN_MAX} certificates")));
+        }
+        let certificate = Certificate::read(der).ok_or(CertificateError::BadEncoding)?;
+        certificate.check_time(now)?;
+        algorithms::check_key(&certificate).map_err(refusal)?;
+        // As in Java, the extensions of a certificate that is trusted itself do not matter.
+        if self.trusted.contains(der) {
+            return Ok(());
+        }
+        check_usage(&certificate, role)?;
+        let mut issuers: Vec<Certificate<'_>> = sent.iter().filter_map(Certificate::read).collect();
+        // Peers often send their root. If that is v1, webpki would report its version and not that it is unknown.
+        issuers.retain(|issuer| !(issuer.is_first_version() && issuer.signs_itself()));
+        let name = constrained_name(&certificate, &issuers, role);
+        let leaf = Leaf::new(&certificate, name).ok_or(CertificateError::BadEncoding)?;
+        let intermediates: Vec<_> = issuers.iter().map(|issuer| issuer.der.clone()).collect();
+        let wrapped: Vec<_> = self.algorithms.all.iter().map(|inner| OverOriginal(&leaf, *inner)).collect();
+        let wrapped: Vec<_> = wrapped.iter().map(|one| one as &dyn SignatureVerificationAlgorithm).collect();
+        let verified = EndEntityCert::try_from(&leaf.copy).and_then(|copy| {
+            copy.verify_for_usage(&wrapped, &self.anchors, &intermediates, now, role, None, Some(&check_issuers))
+                .map(drop)
+        });
+        issuers.push(certificate);
+        verified.map_err(|error| self.explain(&error, &issuers, role))
+    }
+
+    fn explain(&self, error: &Error, chain: &[Certificate<'_>], role: Role) -> CertificateError {
+        let not_a_ca = || {
+            refusal(format!(
+                "an issuer in its chain is not a CA: {}",
+                reissue("the issuer", "basicConstraints=CA:TRUE\\nkeyUsage=keyCertSign")
+            ))
+        };
+        let trusted: Vec<_> = self.trusted.iter().filter_map(Certificate::read).collect();
+        let mut issuers = trusted.iter().chain(chain).filter(|issuer| {
+            chain
+                .iter()
+                .any(|one| !one.signs_itself() && one.parsed.issuer().as_raw() == issuer.parsed.subject().as_raw())
+        });
+        if let Some(why) = issuers.clone().find_map(|issuer| algorithms::check_key(issuer).err()) {
+            return refusal(format!("the key of its CA cannot be used: {why}"));
+        }
+        match error {
+            Error::CertExpired { .. } => refusal("an intermediate CA has expired: renew it".to_owned()),
+            Error::CertNotValidYet { .. } => CertificateError::NotValidYet,
+            Error::EndEntityUsedAsCa | Error::UnsupportedCertVersion => not_a_ca(),
+            Error::UnknownIssuer if issuers.any(|issuer| !issuer.may_sign()) => not_a_ca(),
+            Error::UnknownIssuer => CertificateError::UnknownIssuer,
+            Error::InvalidSignatureForPublicKey | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
+                CertificateError::BadSignature
+            }
+            Error::UnsupportedSignatureAlgorithmContext(_) => refusal(format!(
+                "its chain has a signature with SHA-1, MD5 or another unsupported algorithm: reissue that certificate with `{REISSUE}`"
+            )),
+            Error::RequiredEkuNotFoundContext(_) => wrong_purpose("an intermediate CA", role),
+            Error::PathLenConstraintViolated => refusal(
+                "its chain exceeds the path length constraint of a CA: have that CA issue it directly".to_owned(),
+            ),
+            Error::NameConstraintViolation => refusal(
+                "it violates the name constraints of a CA, or those restrict directory names, which is not supported"
+                    .to_owned(),
+            ),
+            Error::UnsupportedCriticalExtension => refusal(
+                "its chain has an unsupported critical extension: reissue it with that extension non-critical"
+                    .to_owned(),
+            ),
+            other => refusal(format!("path validation failed: {other}")),
+        }
+    }
+}
+
+/// Without alternative names the common name serves as the host name, and must not escape name constraints. Java applies only
+/// those of intermediates, so a v3 client certificate is not held to those of its root.
+fn constrained_name<'a>(leaf: &'a Certificate<'_>, issuers: &[Certificate<'_>], role: Role) -> Option<&'a str> {
+    let constrains = |one: &Certificate<'_>| !one.signs_itself() && !matches!(one.parsed.name_constraints(), Ok(None));
+    let applies = role == Role::Server || leaf.is_first_version() || issuers.iter().any(constrains);
+    leaf.fallback_name().filter(|name| applies && DnsName::try_from(name.strip_prefix("*.").unwrap_or(name)).is_ok())
+}
+
+/// webpki does not check `keyCertSign`.
+fn check_issuers(path: &VerifiedPath<'_>) -> Result<(), Error> {
+    let may_sign = |one: &webpki::Cert<'_>| Certificate::read(&one.der()).is_some_and(|issuer| issuer.may_sign());
+    if path.intermediate_certificates().all(may_sign) { Ok(()) } else { Err(Error::EndEntityUsedAsCa) }
+}
+
+fn check_usage(certificate: &Certificate<'_>, role: Role) -> Result<(), CertificateError> {
+    let (parsed, is_client) = (&certificate.parsed, role == Role::Client);
+    let malformed = |_| CertificateError::BadEncoding;
+    if parsed.key_usage().map_err(malformed)?.is_some_and(|usage| !usage.value.digital_signature()) {
+        return Err(refusal(format!(
+            "its key usage lacks digitalSignature: {}",
+            reissue("it", "keyUsage=digitalSignature")
+        )));
+    }
+    let purposes = parsed.extended_key_usage().map_err(malformed)?.map(|extension| extension.value);
+    if !purposes.is_none_or(|allows| allows.any || if is_client { allows.client_auth } else { allows.server_auth }) {
+        return Err(wrong_purpose("the certificate", role));
+    }
+    for extension in parsed.extensions() {
+        if let ParsedExtension::NSCertType(kind) = extension.parsed_extension()
+            && !(if is_client { kind.ssl_client() } else { kind.ssl_server() })
+        {
+            return Err(refusal(format!(
+                "its nsCertType forbids this use: {}",
+                reissue("it", "nsCertType=client,server")
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Like webpki's own, but `anyExtendedKeyUsage` allows every purpose.
+impl ExtendedKeyUsageValidator for Role {
+    fn validate(&self, purposes: KeyPurposeIdIter<'_, '_>) -> Result<(), Error> {
+        let required = match self {
+            Role::Server => webpki::KeyUsage::server_auth(),
+            Role::Client => webpki::KeyUsage::client_auth(),
+        };
+        let any = KeyPurposeId::new(&[0x55, 0x1d, 37, 0]).to_decoded_oid();
+        match required.validate(purposes) {
+            Err(Error::RequiredEkuNotFoundContext(found)) if found.present.contains(&any) => Ok(()),
+            other => other,
+        }
+    }
+}
+
+fn wrong_purpose(holder: &str, role: Role) -> CertificateError {
+    let purpose = if role == Role::Client { "clientAuth" } else { "serverAuth" };
+    let fix = reissue("it", "extendedKeyUsage=serverAuth,clientAuth");
+    refusal(format!("the extended key usage of {holder} lacks {purpose}: {fix}"))
+}
+
+fn reissue(holder: &str, extensions: &str) -> String {
+    format!("reissue {holder} with `printf '{extensions}' | {REISSUE} -extfile /dev/stdin`")
+}
+
+fn refusal(why: String) -> CertificateError {
+    CertificateError::Other(OtherError(Arc::new(std::io::Error::other(why))))
+}

@@ -1,0 +1,109 @@
+#!/usr/bin/env bash
+# Writes the certificates and stores of cases.txt into the current directory, with openssl and keytool.
+set -euo pipefail
+here=$(dirname "$0")
+
+ec() { openssl genpkey -algorithm EC -pkeyopt "ec_paramgen_curve:${2:-P-256}" -out "$1.key"; }
+rsa() { openssl genpkey -quiet -algorithm RSA -pkeyopt "rsa_keygen_bits:$2" -out "$1.key"; }
+
+# issue NAME ISSUER EXTENSIONS [OPTION...] writes NAME.crt with the chain, and NAME.pem with the key and the chain.
+issue() {
+    local name=$1 issuer=$2 extensions=$3 options
+    shift 3
+    [ -e "$name.key" ] || ec "$name"
+    options=(-key "$name.key")
+    if [ "$issuer" != self ]; then
+        openssl pkey -in "$name.key" -pubout -out public
+        options=(-CA "$issuer.crt" -CAkey "$issuer.key" -force_pubkey public)
+    fi
+    tr ' ' '\n' <<<"$extensions" >extensions
+    [ -z "$extensions" ] || options+=(-extfile extensions)
+    openssl x509 -new -subj "/CN=$name" -days 30 "${options[@]}" "$@" -out "$name.crt"
+    [ "$issuer" = self ] || cat "$issuer.crt" >>"$name.crt"
+    cat "$name.key" "$name.crt" >"$name.pem"
+}
+
+ca=basicConstraints=critical,CA:TRUE
+leaf=basicConstraints=CA:FALSE
+issue ca self $ca
+issue other-ca self $ca
+issue forged-ca self $ca -subj /CN=ca
+issue sub ca $ca,pathlen:0
+issue deep-sub sub $ca
+issue expired-sub ca $ca -days -1
+issue nosign-sub ca "$ca keyUsage=digitalSignature"
+issue any-sub ca "$ca extendedKeyUsage=anyExtendedKeyUsage"
+issue email-sub ca "$ca extendedKeyUsage=emailProtection"
+issue constrained-sub ca "$ca nameConstraints=critical,permitted;DNS:example.test"
+issue pinned self $leaf
+ec p521-sub P-521
+issue p521-sub ca $ca
+rsa weak-sub 1024
+issue weak-sub ca $ca
+rsa rsa 2048
+rsa rsa1024 1024
+ec p521 P-521
+openssl genpkey -algorithm ED25519 -out ed25519.key
+openssl genpkey -algorithm ED448 -out ed448.key
+for name in good second rsa rsa1024 p521 ed25519 ed448; do issue $name ca $leaf; done
+issue v1 ca ''
+for issuer in sub other-ca forged-ca deep-sub expired-sub nosign-sub constrained-sub good v1; do issue v1-$issuer $issuer ''; done
+for issuer in other-ca pinned nosign-sub any-sub email-sub p521-sub weak-sub; do issue by-$issuer $issuer $leaf; done
+for issuer in sub forged-ca good; do issue ca-$issuer $issuer $ca; done
+issue a.example.test constrained-sub ''
+issue v1-expired sub '' -days -1
+issue ca-certsign ca "$ca keyUsage=keyCertSign"
+issue ca-critical ca "$ca 1.2.3.4=critical,DER:0500"
+issue ca-email ca "$ca extendedKeyUsage=emailProtection"
+issue any ca extendedKeyUsage=anyExtendedKeyUsage
+issue server-only ca extendedKeyUsage=serverAuth
+issue client-only ca extendedKeyUsage=clientAuth
+issue encipher ca keyUsage=keyEncipherment
+issue netscape ca nsCertType=email
+issue sha1 ca $leaf -sha1
+
+legacy=(-provider legacy -provider default)
+encrypt() { openssl pkcs8 -topk8 -in good.key -passout pass:keypass "${@:2}" | cat - good.crt >"$1.pem"; }
+encrypt 3des -v1 PBE-SHA1-3DES
+encrypt rc2 -v1 PBE-SHA1-RC2-40 "${legacy[@]}"
+encrypt md5 -v1 PBE-MD5-DES "${legacy[@]}"
+encrypt hmac-sha1 -v2 aes-256-cbc -v2prf hmacWithSHA1
+openssl pkey -in good.key -traditional -aes256 -passout pass:keypass | cat - good.crt >traditional.pem
+openssl x509 -in ca.crt -outform DER -out ca.der
+for name in good second rsa rsa1024 p521 ed25519 ed448 by-other-ca v1-sub; do
+    openssl pkcs12 -export -in $name.pem -name $name -passout pass:secret -out $name.p12
+done
+openssl pkcs12 -export -legacy -in good.pem -passout pass:secret -out legacy.p12
+openssl pkcs12 -export -nokeys -in ca.crt -passout pass:secret -out unmarked.p12
+
+# import STORE NAME ALIAS [KEY_PASSWORD [STORE_PASSWORD]]
+import() {
+    local type=${1#*.}
+    echo "-importkeystore -srckeystore $2.p12 -srcstorepass secret -srcalias $2 -destalias $3 -destkeystore $1" \
+        "-deststoretype ${type/p12/pkcs12} -destkeypass ${4:-secret} -deststorepass ${5:-secret}"
+}
+trust() { echo "-importcert -noprompt -keystore $1 -storetype $2 -storepass secret -alias $3 -file $3.crt"; }
+{
+    trust good.jks jks ca
+    for name in good rsa p521 v1-sub; do import $name.jks $name key; done
+    import keypass.jks good key keypass
+    import unicode.jks good key klíček řeřicha
+    import good.jceks good key
+    for type in jks p12; do
+        import issuers.$type by-other-ca a
+        import issuers.$type good b
+        import equals.$type good broker
+        import equals.$type second p
+    done
+    import types.jks good a
+    import types.jks rsa b
+    import unusable.jks rsa1024 a
+    import unusable.jks good b
+    import passwords.jks good a
+    import passwords.jks second b keypass
+    trust trust.jks jks other-ca
+    trust trust.jks jks ca
+    trust trust.p12 pkcs12 ca
+    echo "-genkeypair -keystore self.jks -storetype jks -storepass secret -keypass keypass -keyalg EC -groupname secp521r1 -dname CN=self"
+} | java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC --add-exports java.base/sun.security.tools.keytool=ALL-UNNAMED "$here/Keytool.java"
+head -c 200 good.jks >truncated.jks
