@@ -1,7 +1,6 @@
 //! Who signs certificates for a test, with a folder that goes with it.
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair, SanType};
-use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -19,11 +18,12 @@ pub struct Kind {
     pub name: &'static str,
     pub organization: &'static str,
     pub has_expired: bool,
+    pub address: [u8; 4],
 }
 
 impl Default for Kind {
     fn default() -> Kind {
-        Kind { name: "localhost", organization: "Vltava", has_expired: false }
+        Kind { name: "localhost", organization: "Vltava", has_expired: false, address: [127, 0, 0, 1] }
     }
 }
 
@@ -56,13 +56,13 @@ impl Authority {
         self.folder.join(file).display().to_string()
     }
 
-    /// Writes `FILE.pem` with a key and its certificate, for 127.0.0.1.
+    /// Writes `FILE.pem` with a key and its certificate.
     pub fn issue(&self, file: &str, kind: &Kind) {
         let (mut params, key) = (CertificateParams::default(), KeyPair::generate().expect("a key"));
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::OrganizationName, kind.organization);
         params.distinguished_name.push(DnType::CommonName, kind.name);
-        params.subject_alt_names.push(SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST)));
+        params.subject_alt_names.push(SanType::IpAddress(kind.address.into()));
         params.not_after = rcgen::date_time_ymd(if kind.has_expired { 2001 } else { 2100 }, 1, 1);
         params.not_before = rcgen::date_time_ymd(2000, 1, 1);
         let certificate = params.signed_by(&key, &self.issuer).expect("it is signed");

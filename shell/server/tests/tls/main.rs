@@ -1,6 +1,7 @@
 //! A broker whose listener speaks TLS, with clients that are welcome, those that are not, and those that want to do harm.
 
 mod authority;
+mod effects;
 mod enforcement;
 
 use authority::{Authority, Kind};
@@ -162,6 +163,9 @@ fn records_of_any_size_go_in_and_out() {
     assert_eq!(end, authority::END_S);
 }
 
+/// Held by tests that move the counter of `sealed_by_linux`.
+static KERNEL_COUNTER: std::sync::Mutex<()> = std::sync::Mutex::new(());
+
 /// How many connections Linux has sealed what leaves on, where it has TLS.
 fn sealed_by_linux() -> Option<u64> {
     let figures = std::fs::read_to_string("/proc/net/tls_stat").ok()?;
@@ -172,6 +176,7 @@ fn sealed_by_linux() -> Option<u64> {
 #[test]
 fn the_system_may_seal_what_is_read() {
     let broker = Broker::start(&["vltava.ssl.in.kernel=true"]);
+    let _alone = KERNEL_COUNTER.lock();
     let before = sealed_by_linux();
     let values: Vec<Vec<u8>> = (1..20).map(|size| noise(size * 50_000)).collect();
     let options = broker.options(&broker.authority, None);
@@ -279,6 +284,15 @@ fn who_speaks_no_tls_or_half_of_it_harms_nobody() {
     let begun = Instant::now();
     assert_eq!(halves[0].read(&mut [0; 100]).unwrap_or(0), 0, "it is closed");
     assert!(begun.elapsed() < PATIENCE);
+}
+
+#[test]
+fn a_malformed_record_gets_one_alert() {
+    let broker = Broker::start(&[]);
+    let (mut stream, mut response) = (broker.connect(), Vec::new());
+    stream.write_all(&[22, 3, 3, 255, 255]).expect("it is open");
+    stream.read_to_end(&mut response).expect("the broker closes it");
+    assert!(matches!(response[..], [21, 3, 3, 0, 2, 2, _]), "{response:?}");
 }
 
 #[test]
