@@ -11,7 +11,8 @@ use x509_parser::extensions::ParsedExtension;
 
 /// Java's limit, `jdk.tls.maxCertificateChainLength`.
 const CHAIN_MAX: usize = 10;
-const REISSUE: &str = "openssl x509 -in cert.pem -CA ca.pem -CAkey ca.key -sha256 -days 365 -out new.pem";
+const REISSUE: &str = "openssl x509 -x509toreq -in cert.pem -key cert.key -copy_extensions copy | \
+    openssl x509 -req -copy_extensions copy -CA ca.pem -CAkey ca.key -sha256 -days 365 -out new.pem";
 
 /// Whose certificate is validated.
 #[derive(Clone, Copy, PartialEq)]
@@ -160,7 +161,7 @@ fn wrong_purpose(holder: &str, role: Role) -> CertificateError {
 }
 
 fn reissue(holder: &str, extensions: &str) -> String {
-    format!("reissue {holder} with `printf '{extensions}' | {REISSUE} -extfile /dev/stdin`")
+    format!("reissue {holder} with `{REISSUE} -extfile <(printf '{extensions}')`")
 }
 
 fn refusal(why: String) -> CertificateError {
