@@ -149,7 +149,10 @@ fn a_failure_after_handshake_v0_is_delayed() {
     let mut site = Site::new("delay");
     site.kafka_opts.clear();
     let module = format!("sasl.jaas.config={PLAIN} required username=a password=b user_a=b;");
-    let _node = site.start("node", &format!("{NODE}{module}\nconnection.failed.authentication.delay.ms=1000"));
+    let _node = site.start(
+        "node",
+        &format!("{NODE}{module}\nlistener.name.inline.plain.{module}\nconnection.failed.authentication.delay.ms=1000"),
+    );
     assert_eq!(exchange(&mut handshake_v0(&site, "PLAIN"), b"\0a\0b"), Some(Vec::new()));
     let start = Instant::now();
     assert_eq!(exchange(&mut handshake_v0(&site, "PLAIN"), b"\0a\0wrong"), None);
