@@ -1,7 +1,7 @@
 //! Brokers come and go: registration, fencing, unregistration, and blocks of producer ids.
 
 use super::change::{Change, Rules, walk};
-use super::features::{OF_NEWER_GROUPS, SUPPORTED_FEATURES};
+use super::features::{self, OF_NEWER_GROUPS};
 use super::{LastStop, ProducerIds, Registration, after, finalize, internal_replication, minimum, users};
 use crate::Refused;
 use crate::config::Settings;
@@ -57,7 +57,7 @@ pub(super) fn register(
         return Ok((vec![broker_record(&same)], previous.epoch));
     }
     let initial_level = finalize::initial_level(image, settings, broker);
-    let mut records = first_features(image, initial_level.unwrap_or_else(|| image.finalized_level()));
+    let mut records = first_features(image, settings, initial_level.unwrap_or_else(|| image.finalized_level()));
     // The first level is never stored: the second release may still take the cluster past it, and would not update it.
     records.extend(initial_level.filter(|level| *level > upgrade::FIRST_RELEASE).map(upgrade::level_record));
     // Only once, so that a restart neither resets a changed password nor restores a deleted user.
@@ -114,12 +114,11 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
     Ok(())
 }
 
-fn first_features(image: &Image, level: i16) -> Vec<Record> {
+fn first_features(image: &Image, settings: &Settings, level: i16) -> Vec<Record> {
     if image.feature(METADATA_VERSION).is_some() {
         return Vec::new();
     }
-    let newest = SUPPORTED_FEATURES.iter().filter(|(name, _, high)| *high > 0 && *name != upgrade::FEATURE);
-    let records = newest.map(|(name, _, high)| feature_record(&Text::from_static(name), *high));
+    let records = features::initial(settings).map(|(name, level)| feature_record(&Text::from_static(name), level));
     records.filter(|record| upgrade::check_records(level, std::slice::from_ref(record)).is_ok()).collect()
 }
 

@@ -36,6 +36,21 @@ pub const SUPPORTED_FEATURES: &[(&str, i16, i16)] = &[
     (upgrade::FEATURE, 0, upgrade::LATEST),
 ];
 
+/// The features that a new cluster enables, with their levels.
+pub(super) fn initial(settings: &Settings) -> impl Iterator<Item = (&'static str, i16)> {
+    /// 4.0-IV1, whose partition records are the first to hold eligible leader replicas.
+    const ELIGIBLE_REPLICAS_SINCE: i16 = 23;
+    let configured = |name: &str| {
+        let mut entries = settings.list("vltava.initial.features").iter().rev();
+        entries.find_map(|entry| entry.strip_prefix(name)?.strip_prefix('=')?.parse::<i16>().ok())
+    };
+    let is_too_old = configured(METADATA_VERSION).is_some_and(|level| level < ELIGIBLE_REPLICAS_SINCE);
+    let levels = SUPPORTED_FEATURES.iter().map(move |(name, _, highest)| (*name, configured(name).unwrap_or(*highest)));
+    levels.filter(move |(name, level)| {
+        *level > 0 && *name != upgrade::FEATURE && !(is_too_old && *name == ELIGIBLE_REPLICAS)
+    })
+}
+
 /// All updates are made, or none.
 pub(super) fn update(image: &Image, settings: &Settings, updates: &[FeatureUpdate]) -> Result<Vec<Record>, Refused> {
     let mut named = BTreeSet::new();

@@ -116,9 +116,30 @@ pub const TABLE: &[Definition] = &[
         .doc("Where /metrics and /health are served, as host:port, https://host:port with the certificate of ssl.keystore, or none; where it is not set, on the host of the first listener at its port plus 10000."),
     password("vltava.http.password", NULL)
         .doc("Who asks for /metrics or /health has to give it, as the password of any user or as a bearer token."),
+    list("vltava.initial.features", "").valid(Valid::ListOf(INITIAL_FEATURES))
+        .doc("Feature levels that a new cluster starts with instead of the latest, as `kafka-storage format --release-version` stores them. Set it on every controller. It does not change an existing cluster."),
     password("vltava.initial.scram.users", NULL)
         .doc("SCRAM users that a new cluster starts with, separated by semicolons: `SCRAM-SHA-512=[name=alice,password=secret]`. Set it on every controller. It does not change an existing cluster."),
     string("vltava.log.format", "text").valid(Valid::OneOf(&["text", "json"])).doc("How the broker writes its log."),
     password("vltava.zookeeper.sasl.jaas.config", NULL)
         .doc("Who this broker is to a ZooKeeper that has the metadata: the line that Kafka has in the section Client of its JAAS file, with DigestLoginModule."),
+];
+
+/// A new cluster has `kraft.version` 1, which needs `metadata.version` 21.
+const INITIAL_FEATURES: &[&str] = &[
+    "metadata.version=21",
+    "metadata.version=22",
+    "metadata.version=23",
+    "metadata.version=24",
+    "metadata.version=25",
+    "metadata.version=26",
+    "metadata.version=27",
+    "metadata.version=28",
+    "metadata.version=29",
+    "metadata.version=30",
+    "transaction.version=0",
+    "transaction.version=1",
+    "transaction.version=2",
+    "eligible.leader.replicas.version=0",
+    "eligible.leader.replicas.version=1",
 ];
