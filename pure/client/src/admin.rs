@@ -1,6 +1,7 @@
 //! The administrator's engine: single requests to whoever can answer them, made again while that may help.
 
 mod acls;
+mod api_versions;
 mod brokers;
 mod configs;
 mod groups;
@@ -11,11 +12,13 @@ mod quorum;
 mod records;
 mod topics;
 mod transactions;
+mod variants;
 
 pub use acls::{
     Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, CreateAcls, DeleteAcls, DescribeAcls,
     PatternFilter,
 };
+pub use api_versions::{ApiSupport, DescribeApiVersions};
 pub use brokers::{
     DescribeCluster, DescribeFeatures, DescribeLogDirs, Feature, FeatureChange, Features, LogDir, Registered,
     ReplicaSize, Roster, UnregisterBroker, UpdateFeatures,
@@ -39,6 +42,7 @@ pub use transactions::{
     AbortTransaction, CLIENT_TAG, DescribeTransaction, FenceProducer, FindTransactionCoordinator, ListTransactions,
     ListedTransaction, TransactionState,
 };
+pub use variants::{CommittedEpochs, Variant};
 
 use crate::cluster::{Call, Cluster, Failure, Options, Target};
 use crate::{Event, Transmit};

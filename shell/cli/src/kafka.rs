@@ -1,59 +1,71 @@
-//! Kafka's own tools by their names: their options in, their output out, so that scripts go on working. Each runs as
-//! `vltava kafka-topics ..`, and so does this program under such a name, with or without `.sh`.
+//! Kafka's command-line tools, with their options and output, so that existing scripts keep working. Each runs as
+//! `vltava kafka-topics ..`, or through a link of that name, with or without `.sh`.
 
 mod acls;
 mod clients;
 pub mod cluster;
 mod configs;
-mod console;
+mod connection;
+mod console_consumer;
+mod console_producer;
+mod consumer_perf;
+mod coordinator_records;
+mod election;
+mod features;
+mod formatter;
 mod given;
+mod group_reset;
 mod groups;
-mod moves;
-mod perf;
+mod json_input;
+mod line_reader;
+mod log_dirs;
+mod offsets;
+mod output;
+mod producer_perf;
+mod quorum;
+mod reassign;
+mod releases;
+mod storage;
 mod topics;
 mod transactions;
 
 use crate::problem::{Problem, nearest};
-use crate::session::Connection;
-use given::Given;
+use crate::session::write_out;
+use given::{Given, Tool};
 
-/// Every tool has these.
-const SHARED: &str = "bootstrap-server= bootstrap-controller= command-config= help version";
-
-/// The tools, and their options: `name=` takes a value, `name?` may take one.
-const TOOLS: [(&str, &str); 17] = [
-    ("kafka-topics", topics::TOPICS),
-    ("kafka-get-offsets", topics::OFFSETS),
-    ("kafka-delete-records", topics::DELETE_RECORDS),
-    ("kafka-consumer-groups", groups::GROUPS),
-    ("kafka-configs", configs::CONFIGS),
-    ("kafka-console-producer", console::PRODUCER),
-    ("kafka-console-consumer", console::CONSUMER),
-    ("kafka-reassign-partitions", moves::REASSIGN),
-    ("kafka-leader-election", moves::ELECTION),
-    ("kafka-log-dirs", moves::LOG_DIRS),
-    ("kafka-transactions", transactions::TRANSACTIONS),
-    ("kafka-acls", acls::ACLS),
-    ("kafka-cluster", cluster::CLUSTER),
-    ("kafka-features", cluster::FEATURES),
-    ("kafka-metadata-quorum", cluster::QUORUM),
-    ("kafka-producer-perf-test", perf::PRODUCER),
-    ("kafka-consumer-perf-test", perf::CONSUMER),
+const TOOLS: [&Tool; 19] = [
+    &acls::TOOL,
+    &cluster::API_VERSIONS,
+    &cluster::TOOL,
+    &configs::TOOL,
+    &console_consumer::TOOL,
+    &console_producer::TOOL,
+    &consumer_perf::TOOL,
+    &election::TOOL,
+    &features::TOOL,
+    &groups::TOOL,
+    &log_dirs::TOOL,
+    &offsets::DELETE_RECORDS,
+    &offsets::GET_OFFSETS,
+    &producer_perf::TOOL,
+    &quorum::TOOL,
+    &reassign::TOOL,
+    &storage::TOOL,
+    &topics::TOOL,
+    &transactions::TOOL,
 ];
 
-/// Tools that are not here, and what does their work.
-const OTHERS: [(&str, &str); 8] = [
+/// Tools that are not provided, and what replaces them.
+const OTHERS: [(&str, &str); 6] = [
     ("kafka-server-start", "`vltava serve --config server.properties` starts a broker"),
     ("kafka-server-stop", "SIGTERM stops a broker cleanly"),
-    ("kafka-storage", "`vltava serve` makes its folder ready by itself"),
     ("kafka-groups", "`vltava group list` lists groups"),
-    ("kafka-broker-api-versions", "`vltava doctor` asks every broker what it speaks"),
     ("kafka-client-metrics", "`vltava config alter --client-metrics NAME` sets subscriptions"),
     ("kafka-run-class", "there are no classes to run"),
     ("kafka-dump-log", "the files are Kafka's: its own tool reads them"),
 ];
 
-/// Runs a tool where the program, or its first word, is named so.
+/// Runs a tool if the binary, or its first argument, is named after one.
 pub fn run(words: &[String]) -> Option<Result<(), Problem>> {
     let named = words.iter().take(2).enumerate().find_map(|(place, word)| {
         let name = word.rsplit('/').next()?;
@@ -61,8 +73,8 @@ pub fn run(words: &[String]) -> Option<Result<(), Problem>> {
         name.starts_with("kafka-").then_some((place, name))
     });
     let (place, name) = named?;
-    match TOOLS.iter().find(|(tool, _)| *tool == name) {
-        Some((tool, known)) => Some(tool_run(tool, known, &words[place + 1..])),
+    match TOOLS.iter().find(|tool| tool.name == name) {
+        Some(tool) => Some(run_tool(tool, &words[place + 1..])),
         None => Some(Err(unknown(name))),
     }
 }
@@ -70,7 +82,7 @@ pub fn run(words: &[String]) -> Option<Result<(), Problem>> {
 fn unknown(name: &str) -> Problem {
     let hint = match OTHERS.iter().find(|(other, _)| *other == name) {
         Some((_, instead)) => (*instead).to_owned(),
-        None => match nearest(name, TOOLS.iter().map(|(tool, _)| *tool)) {
+        None => match nearest(name, TOOLS.iter().map(|tool| tool.name)) {
             Some(meant) => format!("did you mean {meant}?"),
             None => "`vltava --help` lists those that are; Kafka's own work with this broker".to_owned(),
         },
@@ -78,34 +90,15 @@ fn unknown(name: &str) -> Problem {
     Problem::usage(format!("{name} is not among Kafka's tools here: {hint}"))
 }
 
-fn tool_run(tool: &'static str, known: &'static str, words: &[String]) -> Result<(), Problem> {
-    let given = Given::read(tool, &[known, SHARED], words)?;
-    if given.has("help") || given.has("version") {
-        let version = env!("CARGO_PKG_VERSION");
-        let text = if given.has("version") { format!("{version}\n") } else { given.help() };
-        return crate::session::write_out(text);
+fn run_tool(tool: &'static Tool, words: &[String]) -> Result<(), Problem> {
+    let words = if tool.name == storage::TOOL.name { &storage::expand_files(words)? } else { words };
+    let given = Given::read(tool, words)?;
+    if given.has("version") {
+        return write_out(concat!(env!("CARGO_PKG_VERSION"), "\n"));
     }
-    let connection = given.connection();
-    match tool {
-        "kafka-console-producer" => return console::producer(&given),
-        "kafka-console-consumer" => return console::consumer(&given),
-        "kafka-producer-perf-test" => return perf::producer(&given),
-        "kafka-consumer-perf-test" => return perf::consumer(&given),
-        _ => {}
+    if given.has("help") {
+        return write_out(tool.help());
     }
-    Connection::run(connection, async |session| match tool {
-        "kafka-topics" => topics::topics(&given, session).await,
-        "kafka-get-offsets" => topics::offsets(&given, session).await,
-        "kafka-delete-records" => topics::delete_records(&given, session).await,
-        "kafka-consumer-groups" => groups::groups(&given, session).await,
-        "kafka-configs" => configs::configs(&given, session).await,
-        "kafka-reassign-partitions" => moves::reassign(&given, session).await,
-        "kafka-leader-election" => moves::election(&given, session).await,
-        "kafka-transactions" => transactions::transactions(&given, session).await,
-        "kafka-acls" => acls::acls(&given, session).await,
-        "kafka-cluster" => cluster::cluster(&given, session).await,
-        "kafka-features" => cluster::features(&given, session).await,
-        "kafka-metadata-quorum" => cluster::quorum(&given, session).await,
-        _ => moves::log_dirs(&given, session).await,
-    })
+    given.check()?;
+    (tool.run)(&given)
 }

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use vltava_client::{ConfigChange, NodeId, Resource, Text};
 
-const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
-const LEADERS: &str = "leader.replication.throttled.replicas";
-const FOLLOWERS: &str = "follower.replication.throttled.replicas";
+pub const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
+pub const LEADERS: &str = "leader.replication.throttled.replicas";
+pub const FOLLOWERS: &str = "follower.replication.throttled.replicas";
 
 /// Bytes in a second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

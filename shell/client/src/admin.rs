@@ -2,6 +2,8 @@
 //!
 //! Must never know how an answer is laid out; questions that need several brokers are put together here.
 
+mod tools;
+
 use crate::clock::{Clock, seed};
 use crate::consumer::Consumer;
 use crate::dial::Dialer;

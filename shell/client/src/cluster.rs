@@ -5,8 +5,11 @@
 use crate::admin::Client;
 use crate::error::Error;
 use client::admin::*;
-use client::{ErrorCode, NodeId, PartitionIndex, Spot, Target, Text, Timestamp, Topic, Uuid};
+use client::{ErrorCode, NodeId, Spot, Target, Text, Timestamp, Topic, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The protocol's default limit on the partitions in one DescribeTopicPartitions response.
+const PAGE_PARTITIONS: i32 = 2000;
 
 impl Client {
     /// All brokers, the fenced ones too where the cluster can tell.
@@ -103,13 +106,7 @@ impl Client {
     /// # Errors
     /// [`Error::Unsupported`] where the cluster has no such replicas.
     pub async fn eligible(&self, topic: impl Into<Text>) -> Result<Vec<Eligible>, Error> {
-        let (topic, mut all, mut from) = (topic.into(), Vec::new(), Some(PartitionIndex(0)));
-        while let Some(begin) = from {
-            let (found, next) = self.ask(Target::Any, DescribeEligible { topic: topic.clone(), from: begin }).await?;
-            all.extend(found);
-            from = next;
-        }
-        Ok(all)
+        self.eligible_in_pages(topic.into(), PAGE_PARTITIONS).await
     }
 
     /// The cluster's features: their levels, and what a broker could do.

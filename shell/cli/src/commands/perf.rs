@@ -167,15 +167,15 @@ async fn measure(mut sent: mpsc::Receiver<(Sending, Instant)>, is_quiet: bool) -
 
 /// How long records took: counts by powers of two of microseconds and 32 steps between.
 #[derive(Debug, Default)]
-struct Latencies {
+pub struct Latencies {
     counts: std::collections::BTreeMap<u64, u64>,
-    count: u64,
+    pub count: u64,
     sum: Duration,
-    max: Duration,
+    pub max: Duration,
 }
 
 impl Latencies {
-    fn note(&mut self, taken: Duration) {
+    pub fn note(&mut self, taken: Duration) {
         let micros = u64::try_from(taken.as_micros()).unwrap_or(u64::MAX);
         let shift = (u64::BITS - micros.leading_zeros()).saturating_sub(6);
         *self.counts.entry(micros >> shift << shift).or_default() += 1;
@@ -184,12 +184,12 @@ impl Latencies {
         self.max = self.max.max(taken);
     }
 
-    fn average_ms(&self) -> f64 {
+    pub fn average_ms(&self) -> f64 {
         self.sum.as_secs_f64() * 1e3 / (self.count.max(1) as f64)
     }
 
     /// Milliseconds within which this share of all were done.
-    fn at(&self, share: f64) -> f64 {
+    pub fn at(&self, share: f64) -> f64 {
         let mut left = share * self.count as f64;
         let reached = self.counts.iter().find(|(_, count)| {
             left -= **count as f64;

@@ -223,10 +223,7 @@ impl Produce {
         }
         if account.records > 0 && source != Source::Keyboard {
             let words: Vec<String> = std::env::args().collect();
-            let again = match words.iter().any(|word| word.contains("kafka-console-producer")) {
-                true => format!("tail -n +{resume}"),
-                false => shell_words(&without_from_line(&words), &["--from-line", &resume.to_string()]),
-            };
+            let again = shell_words(&without_from_line(&words), &["--from-line", &resume.to_string()]);
             text.push_str(&format!("; to go on from there: {again}"));
         }
         text

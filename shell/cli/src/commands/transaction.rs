@@ -164,7 +164,8 @@ impl Describe {
                     (!known.partitions.is_empty()).then(|| ("partitions", places(&known.partitions).join(" "))),
                 );
                 let gap = if place > 0 { "\n" } else { "" };
-                let lines = lines.into_iter().map(|(title, value)| format!("{title:<13}{value}\n"));
+                let lines =
+                    lines.into_iter().map(|(title, value)| format!("{title:<13}{}\n", crate::table::printable(&value)));
                 format!("{gap}{}", lines.collect::<String>())
             };
             session.print(json, text)?;
@@ -268,7 +269,15 @@ pub async fn producers(session: &Session, spots: Vec<Spot>) -> Result<Vec<(Spot,
 
 /// Transactions in these partitions that are open for so long, and that no coordinator knows to be open there.
 pub async fn find_hanging(session: &Session, spots: Vec<Spot>, older_than_ms: i64) -> Result<Vec<Hanging>, Problem> {
-    let mut open = producers(session, spots).await?;
+    hanging_among(session, producers(session, spots).await?, older_than_ms).await
+}
+
+/// As `find_hanging`, given the partitions' producer states.
+pub async fn hanging_among(
+    session: &Session,
+    mut open: Vec<(Spot, ActiveProducer)>,
+    older_than_ms: i64,
+) -> Result<Vec<Hanging>, Problem> {
     open.retain(|(_, producer)| {
         producer.transaction_start.is_some() && age_ms(producer.last_timestamp) >= older_than_ms
     });

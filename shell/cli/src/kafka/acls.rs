@@ -1,23 +1,39 @@
 //! kafka-acls.
 
-use super::given::Given;
+use super::connection::admin;
+use super::given::{Given, Rule::*, Syntax, Tool};
+use super::output::{joined, say};
 use crate::commands::acl::operation;
 use crate::problem::Problem;
 use crate::session::{Session, write_out};
+use crate::table::printable;
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, PatternFilter, Text};
 
-pub const ACLS: &str = "add remove list allow-principal= deny-principal= allow-host= deny-host= principal= operation= \
-    topic= group= cluster transactional-id= delegation-token= user-principal= resource-pattern-type= producer consumer \
-    idempotent force";
+pub const TOOL: Tool = Tool {
+    name: "kafka-acls",
+    syntax: Syntax::Jopt,
+    actions: "add remove list",
+    options: "allow-principal+ deny-principal+ allow-host+ deny-host+ principal? operation+ topic+ group+ cluster \
+        transactional-id+ delegation-token+ user-principal+ resource-pattern-type= producer consumer idempotent force",
+    rules: &[
+        Excludes("list", "producer consumer allow-host allow-principal deny-host deny-principal"),
+        Excludes("producer consumer", "operation deny-principal deny-host"),
+        Needs("principal", "list"),
+        Needs("producer consumer", "topic"),
+        Needs("idempotent", "producer"),
+        Needs("consumer", "group"),
+    ],
+    run: |given| admin(given, run),
+};
 
 /// Some resources, as rules or filters name them.
 type Chosen = (AclResource, Text, PatternFilter);
 /// What a rule says beside that.
 type Entry = (Text, Text, AclOperation, AclPermission);
 
-pub async fn acls(given: &Given, session: &Session) -> Result<(), Problem> {
-    match given.action("add remove list")? {
+async fn run(given: &Given, session: &Session) -> Result<(), Problem> {
+    match given.action() {
         "add" => add(given, session).await,
         "remove" => remove(given, session).await,
         _ => list(given, session).await,
@@ -46,7 +62,7 @@ fn chosen(given: &Given) -> Result<Vec<Chosen>, Problem> {
     let named = |(option, resource)| given.all(option).map(move |name| (resource, Text::from(name.trim()), pattern));
     let mut chosen: Vec<Chosen> = options.into_iter().flat_map(named).collect();
     let literal = PatternFilter::Only(AclPattern::Literal);
-    if pattern == literal && (given.has("cluster") || given.has("idempotent")) {
+    if pattern == literal && given.has("cluster") || given.has("idempotent") {
         chosen.push((AclResource::Cluster, Text::from_static("kafka-cluster"), literal));
     }
     Ok(chosen)
@@ -88,8 +104,11 @@ fn meant(given: &Given) -> Result<Vec<(Chosen, BTreeSet<Entry>)>, Problem> {
         ));
     }
     let (producer, consumer) = (given.has("producer"), given.has("consumer"));
+    if consumer && !producer && (given.has("cluster") || given.has("transactional-id")) {
+        return Err(given.usage("--consumer cannot be used with --cluster or --transactional-id"));
+    }
     let mut operations: Vec<AclOperation> =
-        given.all("operation").map(operation).collect::<Result<_, _>>().map_err(Problem::usage)?;
+        given.all("operation").map(str::trim).map(operation).collect::<Result<_, _>>().map_err(Problem::usage)?;
     if operations.is_empty() {
         operations.push(All);
     }
@@ -112,6 +131,7 @@ fn meant(given: &Given) -> Result<Vec<(Chosen, BTreeSet<Entry>)>, Problem> {
             });
         }
         if !producer && !consumer {
+            check_operations(one.0, &operations)?;
             wanted.extend(&operations);
         }
         if !wanted.is_empty() {
@@ -119,6 +139,23 @@ fn meant(given: &Given) -> Result<Vec<(Chosen, BTreeSet<Entry>)>, Problem> {
         }
     }
     Ok(meant)
+}
+
+fn check_operations(resource: AclResource, operations: &[AclOperation]) -> Result<(), Problem> {
+    let supported = match resource {
+        AclResource::Topic => "ALL READ WRITE CREATE DESCRIBE DELETE ALTER DESCRIBE_CONFIGS ALTER_CONFIGS",
+        AclResource::Group => "ALL READ DESCRIBE DELETE DESCRIBE_CONFIGS ALTER_CONFIGS",
+        AclResource::Cluster => {
+            "ALL CREATE CLUSTER_ACTION DESCRIBE_CONFIGS ALTER_CONFIGS IDEMPOTENT_WRITE ALTER DESCRIBE"
+        }
+        AclResource::TransactionalId => "ALL DESCRIBE WRITE TWO_PHASE_COMMIT",
+        AclResource::DelegationToken => "ALL DESCRIBE",
+        AclResource::User => "ALL CREATE_TOKENS DESCRIBE_TOKENS",
+    };
+    if operations.iter().all(|operation| supported.split(' ').any(|name| name == operation.name())) {
+        return Ok(());
+    }
+    Err(Problem::usage(format!("ResourceType {} only supports operations {supported}", resource.name())))
 }
 
 fn rule((resource, name, _): &Chosen, pattern: AclPattern, (principal, host, operation, permission): &Entry) -> Acl {
@@ -133,29 +170,32 @@ fn rule((resource, name, _): &Chosen, pattern: AclPattern, (principal, host, ope
     }
 }
 
-/// Rules of each resource as Kafka's tool prints them.
-fn print(head: &str, rules: impl IntoIterator<Item = Acl>) -> Result<(), Problem> {
-    let mut resources: BTreeMap<(AclResource, Text, AclPattern), Vec<String>> = BTreeMap::new();
-    for rule in rules {
-        let line = format!(
-            "\t(principal={}, host={}, operation={}, permissionType={})",
-            rule.principal,
-            rule.host,
-            rule.operation.name(),
-            rule.permission.name()
-        );
-        resources.entry((rule.resource, rule.name, rule.pattern)).or_default().push(line);
+fn pattern_text(acl: &Acl) -> String {
+    let (resource, name, pattern) = (acl.resource.name(), printable(&acl.name), acl.pattern.name());
+    format!("ResourcePattern(resourceType={resource}, name={name}, patternType={pattern})")
+}
+
+fn entry_text(Acl { principal, host, operation, permission, .. }: &Acl) -> String {
+    let (operation, permission) = (operation.name(), permission.name());
+    printable(&format!("(principal={principal}, host={host}, operation={operation}, permissionType={permission})"))
+}
+
+/// Prints ACLs under a heading for each resource.
+fn print(heading: &str, acls: impl IntoIterator<Item = Acl>) -> Result<(), Problem> {
+    let mut resources: BTreeMap<_, Vec<Acl>> = BTreeMap::new();
+    for acl in acls {
+        resources.entry((acl.resource, acl.name.clone(), acl.pattern)).or_default().push(acl);
     }
-    let text = resources.iter().map(|((resource, name, pattern), lines)| {
-        let (resource, pattern) = (resource.name(), pattern.name());
-        let pattern = format!("ResourcePattern(resourceType={resource}, name={name}, patternType={pattern})");
-        format!("{head} `{pattern}`: \n {} \n\n", lines.join("\n"))
-    });
-    write_out(text.collect::<String>())
+    // Kafka pads the line break everywhere but in listings.
+    let gap = if heading.starts_with("Current") { "\n" } else { " \n " };
+    resources.values().try_for_each(|acls| {
+        let entries = joined(acls.iter().map(entry_text), "\n\t");
+        write_out(format!("{heading} `{}`:{gap}\t{entries}\n\n", pattern_text(&acls[0])))
+    })
 }
 
 async fn add(given: &Given, session: &Session) -> Result<(), Problem> {
-    let PatternFilter::Only(pattern) = pattern(given)? else {
+    let PatternFilter::Only(requested) = pattern(given)? else {
         return Err(Problem::usage("--resource-pattern-type must be literal or prefixed when adding acls"));
     };
     let mut rules = Vec::new();
@@ -165,16 +205,35 @@ async fn add(given: &Given, session: &Session) -> Result<(), Problem> {
                 "You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.",
             ));
         }
-        rules.extend(entries.iter().map(|entry| rule(&chosen, pattern, entry)));
+        let pattern = if chosen.0 == AclResource::Cluster { AclPattern::Literal } else { requested };
+        let existing = session.ask("listing ACLs", session.client.acls(filter(chosen.clone()))).await?;
+        for acl in entries.iter().map(|entry| rule(&chosen, pattern, entry)) {
+            if existing.contains(&acl) {
+                write_out(format!(
+                    "Acl (pattern={}, entry={}) already exists.\n",
+                    pattern_text(&acl),
+                    entry_text(&acl)
+                ))?;
+            } else {
+                rules.push(acl);
+            }
+        }
+    }
+    if rules.is_empty() {
+        return Ok(());
     }
     print("Adding ACLs for resource", rules.clone())?;
     session.ask("adding rules", session.client.create_acls(rules)).await
 }
 
+fn filter((resource, name, pattern): Chosen) -> AclFilter {
+    AclFilter { resource: Some(resource), name: Some(name), pattern, ..AclFilter::default() }
+}
+
 async fn remove(given: &Given, session: &Session) -> Result<(), Problem> {
     let mut filters = Vec::new();
-    for ((resource, name, pattern), entries) in meant(given)? {
-        let all = AclFilter { resource: Some(resource), name: Some(name), pattern, ..AclFilter::default() };
+    for (chosen, entries) in meant(given)? {
+        let all = filter(chosen);
         if entries.is_empty() {
             filters.push(all);
             continue;
@@ -195,7 +254,9 @@ async fn remove(given: &Given, session: &Session) -> Result<(), Problem> {
         print("Are you sure you want to remove ACLs from resource", found)?;
         write_out("(y/n)\n")?;
         let mut answer = String::new();
-        std::io::stdin().read_line(&mut answer)?;
+        if std::io::stdin().read_line(&mut answer)? == 0 {
+            return Err(given.usage("nothing was removed, because there was no answer: add --force"));
+        }
         if !answer.trim().eq_ignore_ascii_case("y") {
             return Ok(());
         }
@@ -205,12 +266,6 @@ async fn remove(given: &Given, session: &Session) -> Result<(), Problem> {
 
 async fn list(given: &Given, session: &Session) -> Result<(), Problem> {
     let chosen = chosen(given)?;
-    let filter = |(resource, name, pattern): Chosen| AclFilter {
-        resource: Some(resource),
-        name: Some(name),
-        pattern,
-        ..AclFilter::default()
-    };
     let mut filters: Vec<AclFilter> = chosen.into_iter().map(filter).collect();
     if filters.is_empty() {
         filters.push(AclFilter::default());
@@ -224,7 +279,7 @@ async fn list(given: &Given, session: &Session) -> Result<(), Problem> {
         return print("Current ACLs for resource", found);
     }
     for principal in wanted {
-        write_out(format!("ACLs for principal `{principal}`\n"))?;
+        say(format!("ACLs for principal `{principal}`"))?;
         print("Current ACLs for resource", found.iter().filter(|rule| rule.principal == principal).cloned())?;
     }
     Ok(())

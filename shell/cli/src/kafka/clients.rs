@@ -1,61 +1,31 @@
 //! kafka-configs for users, clients and addresses: their quotas, and users' passwords.
 
-use super::configs::changes;
+use super::configs::{Entity, changes};
 use super::given::Given;
+use super::output::{java_float, say};
 use crate::commands::quota::LIMITS;
 use crate::commands::user::MECHANISMS;
 use crate::problem::Problem;
-use crate::session::{Session, write_out};
+use crate::session::Session;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+
 use vltava_client::{ConfigChange, Text};
 
-/// Kafka's plural, the short option of one, the kind of a quota's entity, and what the tool calls it.
-const KINDS: [(&str, &str, &str, &str); 3] = [
-    ("users", "user", "user", "user-principal"),
-    ("clients", "client", "client-id", "client-id"),
-    ("ips", "ip", "ip", "ip"),
-];
+/// The entity type on the command line, in the protocol, and in the output.
+const KINDS: [(&str, &str, &str); 3] =
+    [("users", "user", "user-principal"), ("clients", "client-id", "client-id"), ("ips", "ip", "ip")];
 const ITERATIONS: u32 = 4096;
 
 /// Whom it is about: kinds by their places in `KINDS`, each with a name, none for the default, or nothing said.
 type About = BTreeMap<usize, Option<Option<Text>>>;
 
-/// Whom it is about, where that is clients of some kind.
-pub fn about(given: &Given) -> Result<Option<About>, Problem> {
-    let place = |word: &str| KINDS.iter().position(|(many, ..)| *many == word);
-    let mut about = About::new();
-    let types: Vec<&str> = given.all("entity-type").collect();
-    let mut names = names(given).into_iter();
-    for word in &types {
-        let Some(kind) = place(word) else { continue };
-        let name = names.next().map(|name| Some(name).filter(|name| !name.is_empty()).map(Text::from));
-        if about.insert(kind, name).is_some() {
-            return Err(Problem::usage(format!("kafka-configs: Duplicate entity type(s) specified: {word}")));
-        }
-    }
-    for (kind, (_, one, ..)) in KINDS.iter().enumerate() {
-        let default = given.has(&format!("{one}-defaults")).then_some(None);
-        if let Some(name) = given.one(one).map(|name| Some(Text::from(name))).or(default) {
-            about.insert(kind, Some(name));
-        }
-    }
-    let is_mixed = about.len() > 1 && about.contains_key(&2) || !about.is_empty() && about.len() < types.len();
-    if is_mixed {
-        return Err(Problem::usage("kafka-configs: only users and clients may be specified together"));
-    }
-    Ok(Some(about).filter(|about| !about.is_empty()))
-}
-
-/// The names in the order of the words, empty where a default is meant: which is whose follows from that alone.
-fn names(given: &Given) -> Vec<String> {
-    let mut named = given.all("entity-name").map(ToOwned::to_owned);
-    let words = std::env::args().filter_map(|word| match word.split('=').next() {
-        Some("--entity-name") => Some(true),
-        Some("--entity-default") => Some(false),
-        _ => None,
-    });
-    words.map(|is_named| if is_named { named.next().unwrap_or_default() } else { String::new() }).collect()
+/// `None` unless all entities are users, clients or addresses.
+pub fn about(entities: &[Entity<'_>]) -> Option<About> {
+    let part = |(many, name): &Entity<'_>| {
+        let name = name.map(|name| (!name.is_empty()).then(|| Text::from(name)));
+        Some((KINDS.iter().position(|kind| kind.0 == many)?, name))
+    };
+    entities.iter().map(part).collect()
 }
 
 fn entity(about: &About) -> Result<BTreeMap<Text, Option<Text>>, Problem> {
@@ -63,7 +33,7 @@ fn entity(about: &About) -> Result<BTreeMap<Text, Option<Text>>, Problem> {
         let name = name
             .clone()
             .ok_or_else(|| Problem::usage("kafka-configs: An entity name must be specified for every entity type"))?;
-        Ok((Text::from_static(KINDS[*kind].2), name))
+        Ok((Text::from_static(KINDS[*kind].1), name))
     };
     about.iter().map(part).collect()
 }
@@ -71,23 +41,22 @@ fn entity(about: &About) -> Result<BTreeMap<Text, Option<Text>>, Problem> {
 pub async fn describe(about: &About, session: &Session) -> Result<(), Problem> {
     let fits = |entity: &BTreeMap<Text, Option<Text>>| {
         let has = |(kind, wanted): (&usize, &Option<Option<Text>>)| {
-            let name = entity.get(KINDS[*kind].2);
+            let name = entity.get(KINDS[*kind].1);
             name.is_some_and(|name| wanted.as_ref().is_none_or(|wanted| wanted == name))
         };
         entity.len() == about.len() && about.iter().all(has)
     };
     let quotas = session.ask("asking for quotas", session.client.quotas()).await?;
-    let mut text = String::new();
     for (entity, limits) in quotas.iter().filter(|(entity, _)| fits(entity)) {
-        let part = |(_, _, kind, called): &(&str, &str, &str, &str)| {
+        let part = |(_, kind, called): &(&str, &str, &str)| {
             Some(match entity.get(*kind)? {
                 Some(name) => format!("{called} '{name}'"),
                 None => format!("the default {called}"),
             })
         };
         let whom: Vec<String> = KINDS.iter().filter_map(part).collect();
-        let limits: Vec<String> = limits.iter().map(|(name, value)| format!("{name}={}", double(*value))).collect();
-        text.push_str(&format!("Quota configs for {} are {}\n", whom.join(", "), limits.join(", ")));
+        let limits: Vec<String> = limits.iter().map(|(name, value)| format!("{name}={}", java_float(*value))).collect();
+        say(format!("Quota configs for {} are {}", whom.join(", "), limits.join(", ")))?;
     }
     // The default user has no password.
     if let Some(wanted) = about.get(&0).filter(|wanted| about.len() == 1 && **wanted != Some(None)) {
@@ -95,19 +64,10 @@ pub async fn describe(about: &About, session: &Session) -> Result<(), Problem> {
         let wanted = wanted.as_ref().and_then(Option::as_ref);
         for (user, known) in users.iter().filter(|(user, _)| wanted.is_none_or(|wanted| wanted == *user)) {
             let known: Vec<String> = known.iter().map(|(name, rounds)| format!("{name}=iterations={rounds}")).collect();
-            text.push_str(&format!("SCRAM credential configs for user-principal '{user}' are {}\n", known.join(", ")));
+            say(format!("SCRAM credential configs for user-principal '{user}' are {}", known.join(", ")))?;
         }
     }
-    write_out(text)
-}
-
-/// As Java writes a double.
-fn double(value: f64) -> String {
-    if (1e-3..1e7).contains(&value) {
-        return format!("{value:?}");
-    }
-    let text = format!("{value:E}");
-    if text.contains('.') { text } else { text.replacen('E', ".0E", 1) }
+    Ok(())
 }
 
 pub async fn alter(given: &Given, about: &About, session: &Session) -> Result<(), Problem> {
@@ -146,14 +106,7 @@ pub async fn alter(given: &Given, about: &About, session: &Session) -> Result<()
             ));
         }
     }
-    // The tool names whom it was told of first.
-    let first = given.all("entity-type").next().and_then(|word| KINDS.iter().position(|(many, ..)| *many == word));
-    let first = first.filter(|first| about.contains_key(first)).or(about.keys().next().copied()).unwrap_or_default();
-    let (many, one, kind, _) = KINDS[first];
-    write_out(match entity.get(kind) {
-        Some(Some(name)) => format!("Completed updating config for {one} {name}.\n"),
-        _ => format!("Completed updating default config for {many} in the cluster.\n"),
-    })
+    Ok(())
 }
 
 async fn alter_quotas(
@@ -161,12 +114,6 @@ async fn alter_quotas(
     changes: Vec<(Text, ConfigChange)>,
     session: &Session,
 ) -> Result<(), Problem> {
-    let address = entity.get("ip").and_then(Option::as_ref);
-    if let Some(ip) = address.filter(|ip| ip.parse::<IpAddr>().is_err()) {
-        return Err(Problem::usage(format!(
-            "kafka-configs: The entity name for ips must be a valid IP, but it is: {ip}"
-        )));
-    }
     let mut limits = BTreeMap::new();
     for (name, change) in changes {
         let value = match change {
@@ -223,12 +170,6 @@ fn credential(text: &str) -> Option<(&str, u32)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn doubles_are_written_as_java_does() {
-        let text = [1024.0, 0.5, 12.5, 1e7, 12_500_000.0, 1e-4].map(double);
-        assert_eq!(text, ["1024.0", "0.5", "12.5", "1.0E7", "1.25E7", "1.0E-4"]);
-    }
 
     #[test]
     fn a_credential_may_say_how_it_is_salted() {

@@ -1,15 +1,36 @@
 //! kafka-configs.
 
 use super::clients;
-use super::given::Given;
+use super::connection::admin;
+use super::given::{Given, Rule::*, Syntax, Tool};
+use super::output::say;
 use crate::commands::config::sources;
 use crate::problem::Problem;
-use crate::session::{Session, write_out};
-use vltava_client::{Config, ConfigChange, ConfigSource, Resource, Text};
+use crate::session::Session;
+use std::collections::BTreeSet;
+use vltava_client::{Config, ConfigChange, ConfigSource, Error, ErrorCode, Resource, Text};
 
-pub const CONFIGS: &str = "describe alter all entity-type= entity-name= entity-default add-config= add-config-file= \
-    delete-config= topic= broker= broker-defaults broker-logger= group= client-metrics= user= user-defaults client= \
-    client-defaults ip= ip-defaults";
+pub const TOOL: Tool = Tool {
+    name: "kafka-configs",
+    syntax: Syntax::Jopt,
+    actions: "describe alter",
+    options: "all entity-type+ entity-name+ entity-default add-config+ add-config-file= delete-config+ topic= broker= \
+        broker-defaults broker-logger= group= client-metrics= user= user-defaults client= client-defaults ip= ip-defaults",
+    rules: &[
+        Needs("alter", "add-config add-config-file delete-config"),
+        Needs("add-config add-config-file delete-config", "alter"),
+        AtMostOne("add-config add-config-file"),
+        Excludes("entity-type entity-name entity-default", SHORTHANDS),
+    ],
+    run: |given| admin(given, run),
+};
+
+/// Options that give an entity's type and name at once, in the order in which Kafka reads them.
+const SHORTHANDS: &str = "topic client user broker broker-logger ip client-metrics group client-defaults user-defaults \
+    broker-defaults ip-defaults";
+
+/// An entity type, and its name if one was given. The default entity's name is empty.
+pub type Entity<'a> = (String, Option<&'a str>);
 
 /// Kafka's plural of a kind of entity, what one of them is called, and the resource of a name.
 type Kind = (&'static str, &'static str, fn(Text) -> Resource);
@@ -22,67 +43,113 @@ const KINDS: [Kind; 5] = [
     ("client-metrics", "client-metric", Resource::ClientMetrics),
 ];
 
-pub async fn configs(given: &Given, session: &Session) -> Result<(), Problem> {
-    let action = given.action("describe alter")?;
-    if let Some(about) = clients::about(given)? {
-        return match action {
-            "alter" => clients::alter(given, &about, session).await,
-            _ => clients::describe(&about, session).await,
-        };
+fn entities(given: &Given) -> Result<Vec<Entity<'_>>, Problem> {
+    let named = given.options.iter().filter(|(option, _)| ["entity-name", "entity-default"].contains(option));
+    let mut names = named.map(|(_, name)| name.as_deref().unwrap_or(""));
+    let mut entities: Vec<Entity<'_>> = given.all("entity-type").map(|kind| (kind.to_owned(), names.next())).collect();
+    for option in given.among(SHORTHANDS) {
+        let kind = format!("{}s", option.trim_end_matches("-defaults").trim_end_matches('s'));
+        entities.push((kind, given.one(option).or(Some(""))));
     }
-    let short = KINDS.iter().find(|(many, one, _)| given.has(one) || (given.has(many) && *many == "client-metrics"));
-    let kind = match short {
-        Some(kind) => kind,
-        None if given.has("broker-defaults") => &KINDS[1],
-        None => {
-            let word = given.need("entity-type")?;
-            KINDS.iter().find(|(many, ..)| *many == word).ok_or_else(|| {
-                Problem::usage(format!("kafka-configs: --entity-type {word} is not known here: there are topics, brokers, broker-loggers, groups, client-metrics, users, clients and ips"))
-            })?
-        }
-    };
-    let (_, one, make) = kind;
-    let name = given.one("entity-name").or(given.one(one)).or(given.one(kind.0));
-    let is_default = given.has("entity-default") || given.has("broker-defaults");
-    let resources: Vec<Resource> = match name {
-        _ if is_default => vec![make(Text::default())],
-        Some(name) => vec![make(Text::from(name))],
-        None if action == "alter" => {
-            return Err(Problem::usage("kafka-configs: --alter wants --entity-name or --entity-default"));
-        }
-        None => {
-            let known = session.ask("listing what has settings", session.client.config_resources()).await?;
-            let of_kind =
-                |known: &Resource| std::mem::discriminant(known) == std::mem::discriminant(&make(Text::default()));
-            let all = known.into_iter().filter(of_kind);
-            // The tool shows the brokers' defaults last.
-            all.chain((kind.0 == "brokers").then(|| make(Text::default()))).collect()
-        }
-    };
-    let mut text = String::new();
-    for resource in resources {
-        let (_, name) = crate::commands::config::words(&resource);
-        let is_default = matches!(&resource, Resource::Broker(name) if name.is_empty());
-        let doing = session.while_doing(format!("asking for the settings of {one} `{name}`"));
-        if action == "alter" {
-            session.client.alter_configs(resource.clone(), changes(given)?, false).await.map_err(doing)?;
-            text.push_str(&match is_default {
-                true => "Completed updating default config for brokers in the cluster.\n".to_owned(),
-                false => format!("Completed updating config for {one} {name}.\n"),
-            });
-            continue;
-        }
-        let head = match (is_default, given.has("all")) {
-            (true, _) => "Default configs for brokers in the cluster are:".to_owned(),
-            (false, true) => format!("All configs for {one} {name} are:"),
-            (false, false) => format!("Dynamic configs for {one} {name} are:"),
-        };
-        text.push_str(&format!("{head}\n"));
-        let known = session.client.configs(resource.clone()).await.map_err(doing)?;
-        let is_own = |config: &&Config| given.has("all") || is_own(&resource, config.source);
-        known.iter().filter(is_own).for_each(|config| text.push_str(&line(config)));
+    let kinds: Vec<&str> = entities.iter().map(|(kind, _)| kind.as_str()).collect();
+    match kinds[..] {
+        [] => Err(given.usage("--entity-type is missing")),
+        _ if names.next().is_some() => Err(given.usage("there are more entity names than entity types")),
+        [_] | ["users", "clients"] | ["clients", "users"] => Ok(entities),
+        _ => Err(given.usage("only users and clients may be specified together")),
     }
-    write_out(text)
+}
+
+async fn run(given: &Given, session: &Session) -> Result<(), Problem> {
+    let entities = entities(given)?;
+    let (many, name) = &entities[0];
+    match (KINDS.iter().find(|kind| kind.0 == many), clients::about(&entities)) {
+        (Some(kind), _) => {
+            check_name(given, kind, *name)?;
+            if given.has("describe") {
+                return describe(given, session, kind, *name).await;
+            }
+            let name = name.ok_or_else(|| given.usage("--alter requires --entity-name or --entity-default"))?;
+            let request = session.client.alter_configs(kind.2(Text::from(name)), changes(given)?, false);
+            session.ask(format!("altering the configuration of {} `{name}`", kind.1), request).await?;
+        }
+        (None, Some(about)) if given.has("describe") => return clients::describe(&about, session).await,
+        (None, Some(about)) => clients::alter(given, &about, session).await?,
+        (None, None) => {
+            let known = "topics, brokers, broker-loggers, groups, client-metrics, users, clients, ips";
+            return Err(given.usage(format!("--entity-type must be one of {known}")));
+        }
+    }
+    say(match name.unwrap_or_default() {
+        "" => format!("Completed updating default config for {many} in the cluster."),
+        name => format!("Completed updating config for {} {name}.", many.trim_end_matches('s')),
+    })
+}
+
+fn check_name(given: &Given, (many, ..): &Kind, name: Option<&str>) -> Result<(), Problem> {
+    match (*many, name) {
+        ("brokers", Some("")) => Ok(()),
+        (_, Some("")) | ("broker-loggers", None) => Err(given.usage(format!("{many} need an entity name"))),
+        ("brokers" | "broker-loggers", Some(id)) if id.parse::<i32>().is_err() => {
+            Err(given.usage(format!("the entity name for {many} must be a broker id, not `{id}`")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The names of all entities of a type.
+async fn existing(session: &Session, many: &str) -> Result<Vec<String>, Error> {
+    if many == "topics" {
+        return Ok(session.client.overview().await?.topics.iter().map(|topic| topic.name.to_string()).collect());
+    }
+    if many.starts_with("broker") {
+        let brokers = session.client.overview().await?.brokers;
+        return Ok(brokers.iter().map(|broker| broker.node.to_string()).chain([String::new()]).collect());
+    }
+    let mut names = BTreeSet::new();
+    let mut configured = session.client.config_resources().await;
+    if many == "groups" {
+        names.extend(session.client.groups().await?.into_iter().map(|group| group.id));
+        let is_denied = |error: &Error| error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+        if configured.as_ref().is_err_and(|error| *error == Error::Unsupported || is_denied(error)) {
+            configured = Ok(Vec::new());
+        }
+    }
+    for resource in configured? {
+        if let ("groups", Resource::Group(name)) | ("client-metrics", Resource::ClientMetrics(name)) = (many, resource)
+        {
+            names.insert(name.to_string());
+        }
+    }
+    Ok(names.into_iter().collect())
+}
+
+async fn describe(
+    given: &Given,
+    session: &Session,
+    (many, one, make): &Kind,
+    name: Option<&str>,
+) -> Result<(), Problem> {
+    let mut names = Vec::from_iter(name.map(ToOwned::to_owned));
+    if name.is_none() || !given.has("all") {
+        names = session.ask(format!("listing {many}"), existing(session, many)).await?;
+        names.retain(|known| name.is_none_or(|name| name == known));
+    }
+    if let Some(name) = name.filter(|_| names.is_empty()) {
+        return say(format!("The {one} '{name}' doesn't exist and doesn't have dynamic config."));
+    }
+    for name in names {
+        let resource = make(Text::from(name.as_str()));
+        let doing = format!("describing the configuration of {one} `{name}`");
+        let configs = session.ask(doing, session.client.configs(resource.clone())).await?;
+        say(match name.as_str() {
+            "" => format!("Default configs for {many} in the cluster are:"),
+            _ => format!("{} configs for {one} {name} are:", if given.has("all") { "All" } else { "Dynamic" }),
+        })?;
+        let shown = configs.iter().filter(|config| given.has("all") || is_own(&resource, config.source));
+        shown.map(line).try_for_each(say)?;
+    }
+    Ok(())
 }
 
 fn is_own(resource: &Resource, source: ConfigSource) -> bool {
@@ -102,36 +169,35 @@ fn line(config: &Config) -> String {
         format!("{}:{name}={}", sources(*source).1, value(of))
     };
     let synonyms = config.synonyms.iter().map(synonym).collect::<Vec<_>>().join(", ");
-    format!("  {}={} sensitive={} synonyms={{{synonyms}}}\n", config.name, value(&config.value), config.sensitive)
+    format!("  {}={} sensitive={} synonyms={{{synonyms}}}", config.name, value(&config.value), config.sensitive)
 }
 
 /// What `--add-config a=1,b=[2,3]` and its companions say.
 pub fn changes(given: &Given) -> Result<Vec<(Text, ConfigChange)>, Problem> {
-    let mut pairs: Vec<String> = Vec::new();
-    let mut is_open = false;
-    for part in given.all("add-config").flat_map(|all| all.split(',')) {
-        match pairs.last_mut() {
-            Some(last) if is_open => last.push_str(&format!(",{part}")),
-            _ => pairs.push(part.trim().to_owned()),
+    let mut added = given.properties_file("add-config-file")?;
+    for list in given.all("add-config") {
+        let mut is_open = false;
+        let pairs = list.trim_end_matches(',').split(|letter| {
+            is_open = letter == '[' || is_open && letter != ']';
+            letter == ',' && !is_open
+        });
+        for pair in pairs {
+            // The text is not printed: it may be part of a password.
+            let invalid =
+                || given.usage("--add-config takes KEY=VALUE,..., with KEY=[A,B] for a value that has commas");
+            let (name, value) =
+                pair.split_once('=').map(|(name, value)| (name.trim(), value.trim())).ok_or_else(invalid)?;
+            let value = value.strip_prefix('[').and_then(|value| value.strip_suffix(']')).unwrap_or(value);
+            added.insert(name.to_owned(), value.trim().to_owned());
         }
-        is_open = pairs.last().is_some_and(|pair| pair.contains("=[") && !pair.ends_with(']'));
     }
-    if let Some(file) = given.one("add-config-file") {
-        let text = std::fs::read_to_string(file)
-            .map_err(|error| Problem::usage(format!("--add-config-file {file}: {error}")))?;
-        let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-        pairs.extend(lines.map(ToOwned::to_owned));
+    if !added
+        .keys()
+        .flat_map(|name| name.chars())
+        .all(|letter| letter.is_ascii_alphanumeric() || "$._-".contains(letter))
+    {
+        return Err(given.usage("a configuration key may contain only letters, digits and $._-"));
     }
-    let mut changes = Vec::new();
-    for pair in &pairs {
-        let (name, value) =
-            pair.split_once('=').ok_or_else(|| Problem::usage(format!("`{pair}` is not name=value")))?;
-        let value = value.strip_prefix('[').and_then(|value| value.strip_suffix(']')).unwrap_or(value).trim();
-        changes.push((Text::from(name.trim()), ConfigChange::Set(Text::from(value))));
-    }
-    changes.extend(given.list("delete-config").into_iter().map(|name| (Text::from(name), ConfigChange::Delete)));
-    match changes.is_empty() {
-        true => Err(Problem::usage("kafka-configs: --alter wants --add-config, --add-config-file or --delete-config")),
-        false => Ok(changes),
-    }
+    let deleted = given.list("delete-config").into_iter().map(|name| (Text::from(name), ConfigChange::Delete));
+    Ok(deleted.chain(added.into_iter().map(|(name, value)| (name.into(), ConfigChange::Set(value.into())))).collect())
 }

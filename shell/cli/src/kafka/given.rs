@@ -1,90 +1,215 @@
-//! What was given to one of Kafka's tools. Must never know what a tool does with it.
+//! The arguments of a Kafka tool, parsed and checked against its definition. Must never know what a tool does with them.
 
 use crate::problem::{Problem, nearest};
-use crate::session::Connection;
 use regex_lite::Regex;
-use serde_json::Value;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-/// Tools whose first word says what to do.
-const BARE: [&str; 4] = ["kafka-transactions", "kafka-cluster", "kafka-features", "kafka-metadata-quorum"];
-/// What may stand behind an option's name, and is no part of it.
-const MARKS: [char; 3] = ['=', '?', '*'];
+/// Every tool has these, unless it defines them itself or never connects.
+const SHARED: &str = "bootstrap-server= bootstrap-controller= command-config= help|h version";
+const MARKS: [char; 4] = ['=', '?', '*', '+'];
+
+pub type Properties = BTreeMap<String, String>;
+
+pub struct Tool {
+    pub name: &'static str,
+    pub syntax: Syntax,
+    /// Exactly one of these must be given. Here and below, names are separated by spaces.
+    pub actions: &'static str,
+    /// `name|alias`, followed by `=` for one value, `+` for one value each time it is repeated, `?` for an optional
+    /// value, or `*` for all values up to the next option.
+    pub options: &'static str,
+    pub rules: &'static [Rule],
+    pub run: fn(&Given) -> Result<(), Problem>,
+}
+
+/// Kafka's tools use two argument parsers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Syntax {
+    /// Actions are options, positional arguments are ignored, and a second value is an error.
+    Jopt,
+    /// Actions are subcommands, options may be abbreviated, and the last value wins.
+    Argparse,
+}
+
+pub enum Rule {
+    ExactlyOne(&'static str),
+    AtMostOne(&'static str),
+    /// Each of the first requires one of the second.
+    Needs(&'static str, &'static str),
+    /// None of the first goes with any of the second.
+    Excludes(&'static str, &'static str),
+}
+
+fn spellings(definition: &str) -> impl Iterator<Item = &str> {
+    definition.trim_end_matches(MARKS).split('|')
+}
+
+fn canonical(definition: &str) -> &str {
+    spellings(definition).next().unwrap_or_default()
+}
+
+impl Tool {
+    fn definitions(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let own = self.actions.split_whitespace().chain(self.options.split_whitespace());
+        let names: Vec<&str> = own.clone().map(canonical).collect();
+        let shared = SHARED.split(' ').filter(|shared| self.name != "kafka-storage" || !shared.ends_with('='));
+        own.chain(shared.filter(|shared| !names.contains(&canonical(shared))).collect::<Vec<_>>())
+    }
+
+    fn is_subcommand(&self, name: &str) -> bool {
+        self.syntax == Syntax::Argparse && self.actions.split_whitespace().any(|action| action == name)
+    }
+
+    fn find(&self, name: &str) -> Result<&'static str, Problem> {
+        if let Some(found) = self.definitions().find(|definition| spellings(definition).any(|known| known == name)) {
+            return Ok(found);
+        }
+        let mut longer = self.definitions().filter(|known| known.starts_with(name) && !self.is_subcommand(known));
+        if let (Syntax::Argparse, Some(found), None) = (self.syntax, longer.next(), longer.next()) {
+            return Ok(found);
+        }
+        let hint = match nearest(name, self.definitions().flat_map(spellings)) {
+            _ if name == "zookeeper" => "use --bootstrap-server with the address of a broker".to_owned(),
+            Some(meant) => format!("did you mean {}?", self.written(meant)),
+            None => "--help lists them".to_owned(),
+        };
+        Err(Problem::usage(format!("{} has no option --{name} here: {hint}", self.name)))
+    }
+
+    /// Names as they are typed.
+    fn written(&self, names: &str) -> String {
+        let one = |name| match canonical(name) {
+            name if self.is_subcommand(name) => name.to_owned(),
+            name if name.len() == 1 => format!("-{name}"),
+            name => format!("--{name}"),
+        };
+        names.split_whitespace().map(one).collect::<Vec<_>>().join(", ")
+    }
+
+    pub fn help(&self) -> String {
+        let mut text = format!("vltava {} takes these of Kafka's options:\n", self.name);
+        for definition in self.definitions() {
+            let value = match definition.chars().last() {
+                Some('=') => " VALUE",
+                Some('+') => " VALUE (may be repeated)",
+                Some('*') => " VALUE...",
+                Some('?') => " [VALUE]",
+                _ => "",
+            };
+            text.push_str(&format!("  {}{value}\n", self.written(&definition.replace('|', " "))));
+        }
+        text
+    }
+}
 
 pub struct Given {
-    tool: &'static str,
-    known: Vec<&'static str>,
-    options: BTreeMap<&'static str, Vec<String>>,
+    tool: &'static Tool,
+    /// By their canonical names, in the order of the command line.
+    pub options: Vec<(&'static str, Option<String>)>,
 }
 
 impl Given {
-    pub fn read(tool: &'static str, known: &[&'static str], words: &[String]) -> Result<Given, Problem> {
-        let known: Vec<&'static str> = known.iter().flat_map(|known| known.split_whitespace()).collect();
-        let mut given = Given { tool, known, options: BTreeMap::new() };
+    pub fn read(tool: &'static Tool, words: &[String]) -> Result<Given, Problem> {
+        let mut given = Given { tool, options: Vec::new() };
         let mut words = words.iter().peekable();
         while let Some(word) = words.next() {
-            let word = if word == "-h" { "--help" } else { word };
-            // Some tools have their actions without dashes.
-            let bare = given.known.iter().find(|known| **known == word && BARE.contains(&tool)).copied();
-            let Some(long) = word.strip_prefix("--").or(bare) else {
-                return Err(Problem::usage(format!("{tool}: `{word}` is no option: they begin with --")));
-            };
-            let (name, inline) =
-                long.split_once('=').map_or((long, None), |(name, value)| (name, Some(value.to_owned())));
-            let found = given.known.iter().find(|known| known.trim_end_matches(MARKS) == name).copied();
-            let Some(found) = found else {
-                let names = given.known.iter().map(|known| known.trim_end_matches(MARKS));
-                let hint = nearest(name, names)
-                    .map_or("--help lists them".to_owned(), |meant| format!("did you mean --{meant}?"));
-                return Err(Problem::usage(format!("{tool} has no option --{name} here: {hint}")));
-            };
-            let next = (inline.is_none() && found.ends_with(['=', '?']))
-                .then(|| words.next_if(|next| found.ends_with('=') || !next.starts_with("--")))
-                .flatten();
-            let mut values: Vec<String> = inline.or(next.cloned()).into_iter().collect();
-            if found.ends_with('*') {
-                values.extend(std::iter::from_fn(|| words.next_if(|next| !next.starts_with("--")).cloned()));
+            if !word.starts_with('-') && !tool.is_subcommand(word) {
+                given.skip_positional()?;
+                continue;
             }
-            if found.ends_with(['=', '*']) && values.is_empty() {
-                return Err(Problem::usage(format!("{tool}: --{name} wants a value")));
+            let word = word.trim_start_matches('-');
+            let (name, inline) = word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
+            let definition = tool.find(name)?;
+            let mut values = Vec::from_iter(inline.map(ToOwned::to_owned));
+            let is_value = |next: &&String| !next.starts_with('-');
+            match definition.chars().last() {
+                Some('*') => values.extend(std::iter::from_fn(|| words.next_if(is_value).cloned())),
+                Some('=' | '+') if inline.is_none() => values.extend(words.next().cloned()),
+                Some('?') if inline.is_none() => values.extend(words.next_if(is_value).cloned()),
+                _ => {}
             }
-            given.options.entry(found.trim_end_matches(MARKS)).or_default().extend(values);
+            given.add(definition, values)?;
         }
         Ok(given)
     }
 
-    pub fn help(&self) -> String {
-        let option = |known: &&'static str| match known.trim_end_matches(MARKS) {
-            name if known.ends_with('=') => format!("  --{name} VALUE\n"),
-            name if known.ends_with('*') => format!("  --{name} VALUE...\n"),
-            name if known.ends_with('?') => format!("  --{name} [VALUE]\n"),
-            name => format!("  --{name}\n"),
-        };
-        format!(
-            "vltava {} takes these of Kafka's options:\n{}",
-            self.tool,
-            self.known.iter().map(option).collect::<String>()
-        )
+    /// The argument is not printed: it may be part of a password that lost its quotes.
+    fn skip_positional(&self) -> Result<(), Problem> {
+        let after = self.options.last().map_or(self.tool.name.to_owned(), |(name, _)| self.tool.written(name));
+        if self.tool.syntax == Syntax::Argparse {
+            return Err(self.usage(format!("unexpected argument after {after}; --help lists commands and options")));
+        }
+        eprintln!("warning: ignoring an extra argument after {after}");
+        Ok(())
     }
 
-    pub fn connection(&self) -> Connection {
-        // Every listener serves what controllers do.
-        let given = self.one("bootstrap-server").or(self.one("bootstrap-controller")).map(ToOwned::to_owned);
-        let bootstrap = given.or_else(|| std::env::var("VLTAVA_BOOTSTRAP").ok()).unwrap_or_default();
-        let command_config = self.one("command-config").map(Into::into);
-        Connection { bootstrap, options: Vec::new(), command_config, timeout: None, json: false }
+    fn add(&mut self, definition: &'static str, values: Vec<String>) -> Result<(), Problem> {
+        let name = canonical(definition);
+        let Some(value) = values.first() else {
+            if definition.ends_with(['=', '+', '*']) {
+                return Err(self.usage(format!("--{name} needs a value")));
+            }
+            self.options.push((name, None));
+            return Ok(());
+        };
+        let is_single = self.tool.syntax == Syntax::Jopt && definition.ends_with('=');
+        if is_single && self.one(name).is_some_and(|earlier| earlier != value) {
+            return Err(self.usage(format!("--{name} may be given only once")));
+        }
+        self.options.extend(values.into_iter().map(|value| (name, Some(value))));
+        Ok(())
+    }
+
+    /// Checks the combination of options, before anything is connected to.
+    pub fn check(&self) -> Result<(), Problem> {
+        if !self.tool.actions.is_empty() {
+            self.check_rule(&Rule::ExactlyOne(self.tool.actions))?;
+        }
+        self.check_rule(&Rule::AtMostOne("bootstrap-server bootstrap-controller"))?;
+        self.tool.rules.iter().try_for_each(|rule| self.check_rule(rule))
+    }
+
+    fn check_rule(&self, rule: &Rule) -> Result<(), Problem> {
+        let count = |names| self.among(names).count();
+        let all = |names| self.tool.written(names);
+        let first = |names| all(self.among(names).next().unwrap_or_default());
+        Err(self.usage(match *rule {
+            Rule::ExactlyOne(name) if count(name) == 0 && !name.contains(' ') => format!("{} is missing", all(name)),
+            Rule::ExactlyOne(names) if count(names) != 1 => format!("give exactly one of {}", all(names)),
+            Rule::AtMostOne(names) if count(names) > 1 => format!("give at most one of {}", all(names)),
+            Rule::Needs(names, others) if count(names) > 0 && count(others) == 0 => {
+                format!("{} requires {}", first(names), all(others).replace(", ", " or "))
+            }
+            Rule::Excludes(names, others) if count(names) > 0 && count(others) > 0 => {
+                format!("{} cannot be used with {}", first(names), first(others))
+            }
+            Rule::ExactlyOne(_) | Rule::AtMostOne(_) | Rule::Needs(..) | Rule::Excludes(..) => return Ok(()),
+        }))
+    }
+
+    /// Those of the names that were given.
+    pub fn among(&self, names: &'static str) -> impl Iterator<Item = &'static str> {
+        names.split_whitespace().map(canonical).filter(|name| self.has(name))
+    }
+
+    pub fn action(&self) -> &'static str {
+        self.among(self.tool.actions).next().unwrap_or_default()
+    }
+
+    pub fn usage(&self, message: impl std::fmt::Display) -> Problem {
+        Problem::usage(format!("{}: {message}", self.tool.name))
     }
 
     pub fn has(&self, name: &str) -> bool {
-        self.options.contains_key(name)
+        self.options.iter().any(|(known, _)| *known == name)
     }
 
-    pub fn all(&self, name: &str) -> impl Iterator<Item = &str> {
-        self.options.get(name).into_iter().flatten().map(String::as_str)
+    pub fn all<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a str> {
+        self.options.iter().filter(move |(known, _)| *known == name).filter_map(|(_, value)| value.as_deref())
     }
 
-    /// All values, of which each may be several with commas between them.
+    /// All values, each split at commas.
     pub fn list(&self, name: &str) -> Vec<&str> {
         self.all(name).flat_map(|values| values.split(',')).map(str::trim).filter(|value| !value.is_empty()).collect()
     }
@@ -94,45 +219,68 @@ impl Given {
     }
 
     pub fn need(&self, name: &str) -> Result<&str, Problem> {
-        self.one(name).ok_or_else(|| Problem::usage(format!("{}: --{name} is missing", self.tool)))
+        self.one(name).ok_or_else(|| self.usage(format!("--{name} is missing")))
     }
 
-    pub fn read_one<T: FromStr>(&self, name: &str) -> Result<Option<T>, Problem> {
-        let wrong = |value: &str| Problem::usage(format!("{}: --{name} {value} is not understood", self.tool));
-        self.one(name).map(|value| value.parse().map_err(|_| wrong(value))).transpose()
+    pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Problem> {
+        self.one(name).map(|value| self.parse(name, value)).transpose()
     }
 
-    /// The one of these, which have blanks between them, that was given.
-    pub fn action(&self, names: &'static str) -> Result<&'static str, Problem> {
-        let mut found = names.split(' ').filter(|name| self.has(name));
-        match (found.next(), found.next()) {
-            (Some(name), None) => Ok(name),
-            _ => {
-                let dashes = if BARE.contains(&self.tool) { "" } else { "--" };
-                let names = names.replace(' ', &format!(", {dashes}"));
-                Err(Problem::usage(format!("{}: give exactly one of {dashes}{names}", self.tool)))
-            }
+    pub fn need_number<T: FromStr>(&self, name: &str) -> Result<T, Problem> {
+        self.parse(name, self.need(name)?)
+    }
+
+    pub fn numbers(&self, name: &str) -> Result<Vec<i32>, Problem> {
+        self.list(name).into_iter().map(|value| self.parse(name, value)).collect()
+    }
+
+    pub fn positive<T: FromStr + Default + PartialOrd>(&self, name: &str) -> Result<Option<T>, Problem> {
+        match self.number(name)? {
+            Some(number) if number <= T::default() => Err(self.usage(format!("--{name} must be greater than 0"))),
+            number => Ok(number),
         }
     }
 
-    /// What `--topic` and its like choose: a regular expression, or several with commas between them.
-    pub fn pattern(&self, name: &str) -> Result<Option<Regex>, Problem> {
-        let wrong = |value: &str| Problem::usage(format!("{}: --{name} {value} is no regular expression", self.tool));
-        let read = |value: &str| Regex::new(&format!("^(?:{})$", value.replace(',', "|"))).map_err(|_| wrong(value));
-        self.one(name).map(read).transpose()
+    fn parse<T: FromStr>(&self, name: &str, value: &str) -> Result<T, Problem> {
+        value.parse().map_err(|_| self.usage(format!("--{name}: `{value}` is not a number in the allowed range")))
     }
 
-    /// The JSON in the file that an option names.
-    pub fn file(&self, name: &str) -> Result<Value, Problem> {
-        let file = self.need(name)?;
-        let wrong = |why: String| Problem::usage(format!("--{name} {file}: {why}"));
-        let text = std::fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
-        serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))
+    /// The `name=value` pairs of a repeated option.
+    pub fn properties(&self, name: &str) -> Properties {
+        let pairs = self.all(name).map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+        pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
-    /// Properties as `name=value`, with commas or the option again between them.
-    pub fn properties(&self, names: &[&str]) -> BTreeMap<String, String> {
-        let all = names.iter().flat_map(|name| self.all(name));
-        all.filter_map(|pair| pair.split_once('=')).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    /// The properties in the file that an option names.
+    pub fn properties_file(&self, name: &str) -> Result<Properties, Problem> {
+        let read = self.one(name).map(vltava_client::read_properties).transpose();
+        Ok(read.map_err(|error| self.usage(format!("--{name} {error}")))?.into_iter().flatten().collect())
+    }
+}
+
+pub fn regex(pattern: &str) -> Result<Regex, Problem> {
+    Regex::new(pattern).map_err(|error| Problem::usage(format!("invalid regular expression `{pattern}`: {error}")))
+}
+
+/// A regular expression that must match a whole name.
+pub fn whole_match(pattern: &str) -> Result<Regex, Problem> {
+    regex(pattern)?;
+    regex(&format!("^(?:{pattern})$"))
+}
+
+/// Kafka's topic filter: commas separate alternatives, and spaces and enclosing quotes are dropped.
+pub fn topic_filter(pattern: &str) -> Result<Regex, Problem> {
+    whole_match(pattern.trim().replace(',', "|").replace(' ', "").trim_matches(['"', '\'']))
+}
+
+/// Removes a boolean property.
+pub fn take_flag(properties: &mut Properties, name: &str) -> Option<bool> {
+    properties.remove(name).map(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
+/// Kafka ignores reader and formatter properties that it does not know, and published commands often carry some.
+pub fn warn_unused(properties: &Properties) {
+    for name in properties.keys() {
+        eprintln!("warning: ignoring the unknown property {name}");
     }
 }

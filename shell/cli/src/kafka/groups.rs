@@ -1,204 +1,251 @@
 //! kafka-consumer-groups.
 
-use super::given::Given;
+use super::connection::Connector;
+use super::given::{Given, Rule::*, Syntax, Tool};
+use super::group_reset::{self, SCENARIOS};
+use super::output::{columns, joined, row, say};
 use crate::commands::group::progress::Progress;
-use crate::commands::group::reset::{Aim, check_group, execute, plan};
-use crate::commands::group::{group, groups as listed};
+use crate::commands::group::{group, groups};
 use crate::problem::Problem;
-use crate::scope::{Scope, moment, span, spots};
+use crate::scope::{Scope, spots};
 use crate::session::{Session, write_out};
-use vltava_client::GroupMember;
+use crate::table::printable;
+use std::collections::{BTreeMap, BTreeSet};
+use vltava_client::{ADMIN, Group, ListedGroup};
 
-pub const GROUPS: &str = "list describe delete reset-offsets delete-offsets group= all-groups state? type? members offsets \
-    verbose topic= all-topics to-earliest to-latest to-current to-offset= to-datetime= by-duration= shift-by= \
-    from-file= execute dry-run export";
+const STATES: &str = "PreparingRebalance, CompletingRebalance, Stable, Dead, Empty, Assigning, Reconciling";
 
-pub async fn groups(given: &Given, session: &Session) -> Result<(), Problem> {
-    let action = given.action("list describe delete reset-offsets delete-offsets")?;
-    if action == "list" {
-        return list(given, session).await;
+pub const TOOL: Tool = Tool {
+    name: "kafka-consumer-groups",
+    syntax: Syntax::Jopt,
+    actions: "list describe delete reset-offsets delete-offsets validate-regex=",
+    options: "group+ all-groups state? type? members offsets verbose topic+ all-topics to-earliest to-latest to-current \
+        to-offset= to-datetime= by-duration= shift-by= from-file= execute dry-run export timeout=",
+    rules: &[
+        Needs("describe delete reset-offsets", "group all-groups"),
+        Excludes("group", "all-groups list"),
+        Needs("members offsets verbose", "describe"),
+        Needs("state", "describe list"),
+        Needs("type", "list"),
+        AtMostOne("members offsets state"),
+        Needs("topic", "reset-offsets delete-offsets"),
+        Needs("delete-offsets", "group"),
+        Needs("delete-offsets", "topic"),
+        Excludes("dry-run", "execute delete delete-offsets"),
+        Needs("reset-offsets", SCENARIOS),
+        AtMostOne(SCENARIOS),
+        Needs("reset-offsets", "topic all-topics from-file"),
+        AtMostOne("topic all-topics"),
+    ],
+    run,
+};
+
+fn run(given: &Given) -> Result<(), Problem> {
+    if let Some(pattern) = given.one("validate-regex") {
+        let verdict =
+            regex_lite::Regex::new(pattern).map_or_else(|why| format!("invalid: {why}"), |_| "valid".to_owned());
+        return say(format!("The regular expression `{pattern}` is {verdict}."));
     }
-    let mut names: Vec<String> = given.all("group").map(ToOwned::to_owned).collect();
-    if given.has("all-groups") {
-        names = listed(session, &[], &[]).await?.into_iter().map(|group| group.id).collect();
-    }
-    if names.is_empty() {
-        given.need("group")?;
-    }
-    let mut deleted = Vec::new();
-    for name in &names {
-        match action {
-            "describe" => describe(given, session, name).await?,
-            "reset-offsets" => reset(given, session, name).await?,
-            "delete-offsets" => delete_offsets(given, session, name).await?,
-            _ => {
-                let what = "Error: Deletion of some consumer groups failed:";
-                let doing = format!("{what}\n* Group '{name}' could not be deleted");
-                session.ask(doing, session.client.delete_group(name.as_str())).await?;
-                deleted.push(format!("'{name}'"));
-            }
+    let mut connector = Connector::new(given, ADMIN)?;
+    connector.set_default("default.api.timeout.ms", "30000");
+    connector.map_options(given, &[("timeout", "default.api.timeout.ms")]);
+    connector.run(async |session| {
+        if given.has("list") {
+            return list(given, session).await;
         }
-    }
-    if deleted.is_empty() {
-        return Ok(());
-    }
-    let names = deleted.join(", ");
-    write_out(format!("Deletion of requested consumer groups ({names}) was successful.\n"))
+        let mut names: BTreeSet<String> = given.all("group").map(ToOwned::to_owned).collect();
+        if given.has("all-groups") {
+            names.extend(consumer_groups(session, &[], &[]).await?.into_iter().map(|group| group.id));
+        }
+        match given.action() {
+            "describe" => describe(given, session, &names).await,
+            "reset-offsets" => group_reset::run(given, session, &names).await,
+            "delete" => delete(session, &names).await,
+            _ if names.len() > 1 => Err(given.usage("--delete-offsets takes one --group")),
+            _ => delete_offsets(given, session, given.need("group")?).await,
+        }
+    })
+}
+
+/// Leaves out the groups of Kafka Connect, Schema Registry and other protocols.
+async fn consumer_groups(session: &Session, states: &[String], types: &[String]) -> Result<Vec<ListedGroup>, Problem> {
+    let mut listed = groups(session, states, types).await?;
+    listed.retain(|group| ["", "consumer"].contains(&group.protocol_type.as_str()));
+    Ok(listed)
 }
 
 async fn list(given: &Given, session: &Session) -> Result<(), Problem> {
-    let owned = |name: &str| given.list(name).into_iter().map(ToOwned::to_owned).collect::<Vec<_>>();
-    let groups = listed(session, &owned("state"), &owned("type")).await?;
-    let (has_state, has_type) = (given.has("state"), given.has("type"));
-    let mut rows = vec![["GROUP", "TYPE", "STATE"].map(ToOwned::to_owned)];
-    rows.extend(groups.into_iter().map(|group| [group.id, group.kind, group.state]));
-    let row = |[id, kind, state]: [String; 3]| match (has_type, has_state) {
-        (true, true) => vec![id, kind, state],
-        (true, false) => vec![id, kind],
-        (false, true) => vec![id, state],
-        (false, false) => vec![id],
+    let filter = |option: &str, valid: &str| -> Result<Vec<String>, Problem> {
+        let check =
+            |value: &str| valid.split(", ").find(|known| known.eq_ignore_ascii_case(value)).map(ToOwned::to_owned);
+        let values: Option<_> = given.list(option).into_iter().map(check).collect();
+        values.ok_or_else(|| given.usage(format!("--{option} takes a list of {valid}")))
     };
-    let mut rows: Vec<Vec<String>> = rows.into_iter().map(row).collect();
-    if !has_state && !has_type {
-        rows.remove(0);
-        return write_out(rows.iter().map(|row| format!("{}\n", row[0])).collect::<String>());
+    let listed = consumer_groups(session, &filter("state", STATES)?, &filter("type", "Classic, Consumer")?).await?;
+    if !given.has("state") && !given.has("type") {
+        return listed.iter().try_for_each(|group| say(&group.id));
     }
-    let width = rows.iter().map(|row| row[0].len()).chain([15]).max().unwrap_or(0) + 10;
-    write_out(columns(&[width, 20, 20][..rows[0].len()], &rows))
-}
-
-/// Lines of cells, each at least as wide as given and as its column, as Kafka's tool aligns them.
-fn columns(least: &[usize], rows: &[Vec<String>]) -> String {
-    let width =
-        |(place, least): (usize, &usize)| rows.iter().map(|row| row[place].len()).chain([*least]).max().unwrap_or(0);
-    let widths: Vec<usize> = least.iter().enumerate().map(width).collect();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
-        cells.collect::<Vec<_>>().join(" ") + "\n"
+    let width = listed.iter().map(|group| group.id.chars().count()).fold(15, usize::max) + 10;
+    let layout = [
+        ("GROUP", Some(width)),
+        ("TYPE", given.has("type").then_some(20)),
+        ("STATE", given.has("state").then_some(20)),
+    ];
+    let kind = |group: &ListedGroup| match group.kind.to_lowercase().as_str() {
+        "classic" => "Classic",
+        "consumer" => "Consumer",
+        _ => "Unknown",
     };
-    rows.iter().map(line).collect()
+    write_out(columns(&layout, listed.iter().map(|group| row([&group.id, &kind(group), &group.state])).collect()))
 }
 
-fn row<const N: usize>(cells: [&str; N]) -> Vec<String> {
-    cells.map(ToOwned::to_owned).to_vec()
-}
-
-async fn describe(given: &Given, session: &Session, name: &str) -> Result<(), Problem> {
-    let progress = Progress::of(session, group(session, name).await?).await?;
-    let known = &progress.group;
-    let text = if given.has("state") {
-        let node = progress.coordinator;
-        let overview = session.ask("asking where the coordinator is", session.client.overview()).await?;
-        let broker = overview.brokers.iter().find(|broker| broker.node == node);
-        let place = broker.map_or(String::new(), |broker| format!("{}:{}  ({node})", broker.host, broker.port));
-        let (assignor, count) = (known.assignor.as_str(), known.members.len().to_string());
-        let titles = row(["GROUP", "COORDINATOR (ID)", "ASSIGNMENT-STRATEGY", "STATE", "#MEMBERS"]);
-        columns(&[15, 25, 20, 20, 0], &[titles, row([name, &place, assignor, &known.state, &count])])
-    } else if given.has("members") {
-        members(given, name, &known.members)
-    } else {
-        let titles = "GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID";
-        let mut rows = vec![titles.split(' ').map(ToOwned::to_owned).collect()];
-        for ((topic, partition), numbers, reader) in progress.rows() {
-            let [committed, end, lag] =
-                numbers.map(|number| number.map_or("-".to_owned(), |number| number.to_string()));
-            let reader = reader.map_or(["-"; 3], |member| [&member.id, &member.host, &member.client_id]);
-            let partition = partition.to_string();
-            rows.push(row([name, topic, &partition, &committed, &end, &lag, reader[0], reader[1], reader[2]]));
+async fn describe(given: &Given, session: &Session, names: &BTreeSet<String>) -> Result<(), Problem> {
+    if given.one("state").is_some() {
+        return Err(given.usage("--state takes no value with --describe"));
+    }
+    for name in names {
+        let (group, is_verbose) = (group(session, name).await?, given.has("verbose"));
+        match group.state.as_str() {
+            "Stable" => {}
+            "Empty" => eprintln!("\nConsumer group '{}' has no active members.", printable(name)),
+            _ => eprintln!("\nWarning: Consumer group '{}' is rebalancing.", printable(name)),
         }
-        columns(&[15, 15, 10, 15, 15, 15, 15, 15, 0], &rows)
-    };
-    let idle = match (known.members.is_empty(), given.has("members")) {
-        (true, _) if !given.has("state") => format!("\nConsumer group '{name}' has no active members.\n"),
-        _ => String::new(),
-    };
-    let text = if known.members.is_empty() && given.has("members") { String::new() } else { format!("\n{text}") };
-    write_out(format!("{idle}{text}"))
+        write_out(match given.among("state members").next() {
+            Some("state") => state(session, &group, is_verbose).await?,
+            Some(_) => members(&group, is_verbose),
+            None => offsets(session, group, is_verbose).await?,
+        })?;
+    }
+    Ok(())
 }
 
-fn members(given: &Given, name: &str, members: &[GroupMember]) -> String {
-    let is_static = members.iter().any(|member| member.instance_id.is_some());
-    let titles = ["GROUP", "CONSUMER-ID", "GROUP-INSTANCE-ID", "HOST", "CLIENT-ID", "#PARTITIONS"];
-    let verbose = ["CURRENT-EPOCH", "CURRENT-ASSIGNMENT", "TARGET-EPOCH", "TARGET-ASSIGNMENT"];
-    let mut rows = vec![[row(titles), row(verbose)].concat()];
-    for member in members {
-        let mut topics: std::collections::BTreeMap<&str, Vec<String>> = std::collections::BTreeMap::new();
+fn or_dash(text: &str) -> &str {
+    if text.is_empty() { "-" } else { text }
+}
+
+async fn state(session: &Session, group: &Group, is_verbose: bool) -> Result<String, Problem> {
+    let node = session.ask("finding the coordinator", session.client.coordinator(group.id.as_str())).await?;
+    let brokers = session.ask("listing brokers", session.client.overview()).await?.brokers;
+    let broker = brokers.iter().find(|broker| broker.node == node);
+    let coordinator = broker.map_or(String::new(), |broker| format!("{}:{}  ({node})", broker.host, broker.port));
+    let layout = [
+        ("GROUP", Some(15)),
+        ("COORDINATOR (ID)", Some(25)),
+        ("ASSIGNMENT-STRATEGY", Some(20)),
+        ("STATE", Some(20)),
+        ("GROUP-EPOCH", is_verbose.then_some(15)),
+        ("TARGET-ASSIGNMENT-EPOCH", is_verbose.then_some(25)),
+        ("#MEMBERS", Some(0)),
+    ];
+    let cells =
+        row([&group.id, &coordinator, &or_dash(&group.assignor), &group.state, &"-", &"-", &group.members.len()]);
+    Ok(format!("\n{}", columns(&layout, vec![cells])))
+}
+
+async fn offsets(session: &Session, group: Group, is_verbose: bool) -> Result<String, Problem> {
+    let mut epochs = BTreeMap::new();
+    if is_verbose {
+        epochs = session.ask("fetching offsets", session.client.committed_epochs(group.id.as_str().into())).await?;
+    }
+    let progress = Progress::of(session, group).await?;
+    let mut partitions: Vec<_> = progress.rows().collect();
+    // By member, the busiest first, and unassigned partitions last.
+    partitions
+        .sort_by_key(|(_, _, member)| std::cmp::Reverse(member.map(|member| (member.assignment.len(), &member.id))));
+    let mut rows = Vec::new();
+    for (spot, [committed, end, _], member) in partitions {
+        let lag = end.zip(committed).map(|(end, committed)| end.saturating_sub(committed));
+        let numbers = [epochs.get(spot).map(|epoch| i64::from(epoch.0)), committed, end, lag];
+        let [epoch, committed, end, lag] =
+            numbers.map(|number| number.map_or("-".to_owned(), |number| number.to_string()));
+        let [id, host, client] = member.map_or(["-"; 3], |member| [&member.id, &member.host, &member.client_id]);
+        rows.push(row([&progress.group.id, &spot.0, &spot.1, &epoch, &committed, &end, &lag, &id, &host, &client]));
+    }
+    let layout = [
+        ("GROUP", Some(15)),
+        ("TOPIC", Some(15)),
+        ("PARTITION", Some(10)),
+        ("LEADER-EPOCH", is_verbose.then_some(15)),
+        ("CURRENT-OFFSET", Some(15)),
+        ("LOG-END-OFFSET", Some(15)),
+        ("LAG", Some(15)),
+        ("CONSUMER-ID", Some(15)),
+        ("HOST", Some(15)),
+        ("CLIENT-ID", Some(0)),
+    ];
+    Ok(if rows.is_empty() { String::new() } else { format!("\n{}", columns(&layout, rows)) })
+}
+
+fn members(group: &Group, is_verbose: bool) -> String {
+    let mut rows = Vec::new();
+    for member in &group.members {
+        let mut topics: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
         for (topic, partition) in &member.assignment {
-            topics.entry(topic).or_default().push(partition.to_string());
+            topics.entry(topic).or_default().insert(partition.0);
         }
-        let topics = topics.into_iter().map(|(topic, numbers)| format!("{topic}:{}", numbers.join(",")));
-        let (count, assignment) = (member.assignment.len().to_string(), topics.collect::<Vec<_>>().join(";"));
-        let instance = member.instance_id.as_deref().unwrap_or("");
-        let bare = row([name, &member.id, instance, &member.host, &member.client_id, &count]);
-        rows.push([bare, row(["-", &assignment, "-", "-"])].concat());
+        let assignment = joined(topics.iter().map(|(topic, numbers)| format!("{topic}:{}", joined(numbers, ","))), ";");
+        let (instance, count) = (member.instance_id.as_deref().unwrap_or(""), member.assignment.len());
+        let identity = row([&group.id, &member.id, &instance, &member.host, &member.client_id]);
+        rows.push([identity, row([&count, &"-", &or_dash(&assignment), &"-", &"-"])].concat());
     }
-    let mut least = vec![15, 15, 17, 15, 15, 15, 15, 20, 15, 20];
-    for (places, is_left_out) in [(6..10, !given.has("verbose")), (2..3, !is_static)] {
-        if is_left_out {
-            least.drain(places.clone());
-            rows.iter_mut().for_each(|row| drop(row.drain(places.clone())));
-        }
-    }
-    columns(&least, &rows)
+    let layout = [
+        ("GROUP", Some(15)),
+        ("CONSUMER-ID", Some(15)),
+        ("GROUP-INSTANCE-ID", group.members.iter().any(|member| member.instance_id.is_some()).then_some(17)),
+        ("HOST", Some(15)),
+        ("CLIENT-ID", Some(15)),
+        ("#PARTITIONS", Some(15)),
+        ("CURRENT-EPOCH", is_verbose.then_some(15)),
+        ("CURRENT-ASSIGNMENT", is_verbose.then_some(20)),
+        ("TARGET-EPOCH", is_verbose.then_some(15)),
+        ("TARGET-ASSIGNMENT", is_verbose.then_some(20)),
+    ];
+    format!("\n{}", columns(&layout, rows))
 }
 
-/// What `--topic` names, as the tool has it: `rivers`, `rivers:0,1`.
-fn scopes(given: &Given) -> Result<Vec<Scope>, Problem> {
-    given.all("topic").map(str::parse).collect::<Result<_, String>>().map_err(Problem::usage)
+async fn delete(session: &Session, names: &BTreeSet<String>) -> Result<(), Problem> {
+    let (mut deleted, mut failures) = (Vec::new(), Vec::new());
+    for name in names {
+        match session
+            .ask(format!("* Group '{name}' could not be deleted"), session.client.delete_group(name.as_str()))
+            .await
+        {
+            Ok(()) => deleted.push(format!("'{name}'")),
+            Err(problem) => failures.push(problem.message),
+        }
+    }
+    if failures.is_empty() {
+        return say(format!("Deletion of requested consumer groups ({}) was successful.", deleted.join(", ")));
+    }
+    if !deleted.is_empty() {
+        say(format!("These consumer groups were deleted successfully: {}", deleted.join(", ")))?;
+    }
+    Err(Problem::failed(format!("Error: Deletion of some consumer groups failed:\n{}", failures.join("\n"))))
 }
 
-async fn reset(given: &Given, session: &Session, name: &str) -> Result<(), Problem> {
-    let usage = |option: &str, why: String| Problem::usage(format!("--{option}: {why}"));
-    let aim = Aim {
-        to_earliest: given.has("to-earliest"),
-        to_latest: given.has("to-latest"),
-        to_current: given.has("to-current"),
-        to_offset: given.read_one("to-offset")?,
-        to_datetime: given.one("to-datetime").map(moment).transpose().map_err(|why| usage("to-datetime", why))?,
-        by_duration: given.one("by-duration").map(span).transpose().map_err(|why| usage("by-duration", why))?,
-        shift_by: given.read_one("shift-by")?,
-        from_file: given.one("from-file").map(Into::into),
-        to: Vec::new(),
-    };
-    given.action("to-earliest to-latest to-current to-offset to-datetime by-duration shift-by from-file")?;
-    if aim.from_file.is_none() {
-        given.action("topic all-topics")?;
-    }
-    check_group(session, name, &mut Vec::new()).await?;
-    let plan = plan(session, name, &scopes(given)?, &aim).await?;
-    if given.has("execute") && !given.has("dry-run") {
-        execute(session, name, &plan).await?;
-    } else if !given.has("dry-run") {
-        eprintln!("WARN: No action will be performed as the --execute option is missing.");
-    }
-    if given.has("export") {
-        let group = if given.all("group").count() == 1 { String::new() } else { format!("{name},") };
-        let lines =
-            plan.iter().map(|((topic, partition), change)| format!("{group}{topic},{partition},{}\n", change.to));
-        return write_out(lines.collect::<String>() + "\n");
-    }
-    let mut rows = vec![row(["GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"])];
-    for ((topic, partition), change) in &plan {
-        rows.push(row([name, topic, &partition.to_string(), &change.to.to_string()]));
-    }
-    write_out(format!("\n{}", columns(&[15, 15, 10, 0], &rows)))
+/// What `--topic` names: `rivers` or `rivers:0,1`.
+pub fn scopes(given: &Given) -> Result<Vec<Scope>, Problem> {
+    given
+        .all("topic")
+        .map(str::parse)
+        .collect::<Result<_, String>>()
+        .map_err(|why| given.usage(format!("--topic: {why}")))
 }
 
 async fn delete_offsets(given: &Given, session: &Session, name: &str) -> Result<(), Problem> {
-    given.need("topic")?;
     let spots = spots(session, &scopes(given)?).await?;
-    let each =
+    let results =
         session.ask(format!("deleting offsets of group `{name}`"), session.client.delete_offsets(name, spots)).await?;
-    let failed = each.iter().filter(|(_, result)| result.is_err()).count();
-    let head = match failed {
-        0 => format!("Request succeeded for deleting offsets from group {name}."),
-        _ => "Encountered some partition-level error, see the follow-up details:".to_owned(),
-    };
-    let mut rows = vec![row(["TOPIC", "PARTITION", "STATUS"])];
-    for ((topic, partition), result) in &each {
-        let status = result.as_ref().map_or_else(|why| format!("Error: {why}"), |()| "Successful".to_owned());
-        rows.push(row([topic, &partition.to_string(), &status]));
+    let failed = results.iter().filter(|(_, result)| result.is_err()).count();
+    match failed {
+        0 => say(format!("Request succeeded for deleting offsets from group {name}."))?,
+        _ => write_out("\nError: Encountered some partition-level error, see the follow-up details.\n")?,
     }
-    write_out(format!("{head}\n\n{}", columns(&[15, 10, 15], &rows)))?;
+    let mut rows = Vec::new();
+    for ((topic, partition), result) in &results {
+        let status = result.as_ref().map_or_else(|why| format!("Error: {why}"), |()| "Successful".to_owned());
+        rows.push(row([topic, partition, &status]));
+    }
+    write_out(format!("\n{}", columns(&[("TOPIC", Some(15)), ("PARTITION", Some(10)), ("STATUS", Some(15))], rows)))?;
     if failed == 0 { Ok(()) } else { Err(Problem::failed(format!("{failed} offsets were not deleted"))) }
 }

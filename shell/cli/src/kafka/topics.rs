@@ -1,186 +1,202 @@
-//! kafka-topics, kafka-get-offsets and kafka-delete-records.
+//! kafka-topics.
 
-use super::given::Given;
-use crate::commands::topic::{assignment, offset_at, replication_factor, texts};
-use crate::problem::{Problem, all_done};
-use crate::scope::{Scope, spots};
+use super::connection::admin;
+use super::given::{Given, Rule::*, Syntax, Tool, topic_filter};
+use super::output::{joined, say};
+use crate::commands::topic::assignment;
+use crate::problem::Problem;
 use crate::session::{Session, write_out};
-use std::fmt::Write;
+use crate::table::printable;
+use std::collections::BTreeMap;
 use vltava_client::{
-    ConfigSource, ErrorCode, NewTopic, NodeId, Offset, OffsetAt, Partition, PartitionIndex, Resource, Spot, Text, Topic,
+    ConfigSource, ErrorCode, NewTopic, NodeId, Partition, Reassignment, Resource, Spot, Text, Topic, Uuid,
 };
 
-pub const TOPICS: &str = "create list describe delete alter topic= topic-id= partitions= replication-factor= \
-    replica-assignment= config= if-exists if-not-exists exclude-internal under-replicated-partitions \
-    unavailable-partitions under-min-isr-partitions at-min-isr-partitions topics-with-overrides";
-pub const OFFSETS: &str = "topic= partitions= topic-partitions= time= exclude-internal-topics";
-pub const DELETE_RECORDS: &str = "offset-json-file=";
+const FILTERS: &str =
+    "under-replicated-partitions unavailable-partitions under-min-isr-partitions at-min-isr-partitions";
+const FAILED: &str = "Error while executing topic command ";
+const PAGE_PARTITIONS: i32 = 2000;
 
-pub async fn topics(given: &Given, session: &Session) -> Result<(), Problem> {
-    let action = given.action("create list describe delete alter")?;
+pub const TOOL: Tool = Tool {
+    name: "kafka-topics",
+    syntax: Syntax::Jopt,
+    actions: "create list describe delete alter",
+    options: "topic= topic-id= partitions= replication-factor= replica-assignment= config+ delete-config+ if-exists \
+        if-not-exists exclude-internal under-replicated-partitions unavailable-partitions under-min-isr-partitions \
+        at-min-isr-partitions topics-with-overrides partition-size-limit-per-response=",
+    rules: &[
+        Needs("create alter delete", "topic"),
+        Needs("config replication-factor if-not-exists", "create"),
+        Needs("alter", "partitions"),
+        Needs("partitions replica-assignment", "create alter"),
+        Needs(FILTERS, "describe"),
+        Needs("topics-with-overrides", "describe"),
+        Excludes("topics-with-overrides", FILTERS),
+        Needs("if-exists", "alter delete describe"),
+        Needs("if-exists", "topic topic-id"),
+        Needs("exclude-internal", "list describe"),
+    ],
+    run: |given| admin(given, run),
+};
+
+async fn run(given: &Given, session: &Session) -> Result<(), Problem> {
+    if given.has("delete-config") {
+        eprintln!("warning: --delete-config has no effect since Kafka 4.0: use kafka-configs --alter --delete-config");
+    }
+    let action = given.action();
     if action == "create" {
         return create(given, session).await;
     }
-    let pattern = given.pattern("topic")?;
-    let overview = session.ask("listing topics", session.client.overview()).await?;
-    let is_wanted = |topic: &&Topic| {
-        let is_named = pattern.as_ref().is_none_or(|pattern| pattern.is_match(&topic.name));
-        let has_id = given.one("topic-id").is_none_or(|id| topic.id.to_string() == id);
-        is_named && has_id && topic.error.is_ok() && !(topic.is_internal && given.has("exclude-internal"))
-    };
-    let topics: Vec<&Topic> = overview.topics.iter().filter(is_wanted).collect();
-    if let (true, Some(name)) = (topics.is_empty() && !given.has("if-exists"), given.one("topic"))
-        && action != "list"
-    {
-        return Err(Problem::missing(format!(
-            "Error while executing topic command : Topic '{name}' does not exist as expected"
-        )));
+    let topics = select(given, session).await?;
+    if action == "list" {
+        return write_out(joined(topics.iter().map(|topic| &topic.name), "\n") + "\n");
     }
-    let mut text = String::new();
-    for topic in topics {
-        match action {
-            "list" => text.push_str(&format!("{}\n", topic.name)),
-            "describe" => text.push_str(&describe(given, session, topic).await?),
-            "delete" => {
-                given.need("topic")?;
-                let doing = format!("deleting topic `{}`", topic.name);
-                session.ask(doing, session.client.delete_topic(topic.name.clone())).await?;
-            }
-            _ => {
-                given.need("topic")?;
-                let total = given.read_one("partitions")?;
-                let total = total.ok_or_else(|| Problem::usage("kafka-topics: --alter wants --partitions"))?;
-                let asked = session.client.create_partitions(topic.name.clone(), total, false);
-                session.ask("Error while executing topic command ", asked).await?;
-            }
+    if action == "describe" {
+        // Listing them takes a controller and a permission that describing does not.
+        let moving = session.soon(session.client.reassignments()).await.unwrap_or_default();
+        for topic in &topics {
+            write_out(describe(given, session, topic, &moving).await?)?;
         }
+        return Ok(());
     }
-    write_out(text)
+    // One topic's failure does not spare the others, as in Kafka's single request.
+    let mut result = Ok(());
+    for topic in &topics {
+        result = result.and(match action {
+            "delete" => session.ask(FAILED, session.client.delete_topic(topic.name.clone())).await,
+            _ => grow(given, session, topic).await,
+        });
+    }
+    result
+}
+
+async fn select(given: &Given, session: &Session) -> Result<Vec<Topic>, Problem> {
+    let id = given.one("topic-id").filter(|id| *id != Uuid::ZERO.to_string());
+    let name = given.one("topic").filter(|_| id.is_none() || !given.has("describe"));
+    let filter = topic_filter(name.unwrap_or(".*"))?;
+    let mut topics = session.ask("listing topics", session.client.overview()).await?.topics;
+    topics.retain(|topic| {
+        let is_named = filter.is_match(&topic.name) && id.is_none_or(|id| topic.id.to_string() == id);
+        is_named && topic.error.is_ok() && !(topic.is_internal && given.has("exclude-internal"))
+    });
+    match id.map(|id| ("TopicId", id)).or(name.map(|name| ("Topic", name))) {
+        Some((kind, name))
+            if topics.is_empty() && !name.is_empty() && !given.has("if-exists") && !given.has("list") =>
+        {
+            Err(Problem::missing(format!("{FAILED}: {kind} '{name}' does not exist as expected")))
+        }
+        _ => Ok(topics),
+    }
+}
+
+fn replica_assignment(given: &Given) -> Result<Vec<Vec<NodeId>>, Problem> {
+    let Some(text) = given.one("replica-assignment").filter(|text| !text.is_empty()) else { return Ok(Vec::new()) };
+    let replicas = assignment(text.trim_end_matches(','));
+    Ok(replicas.map_err(|why| given.usage(format!("--replica-assignment: {why}")))?.to_vec())
 }
 
 async fn create(given: &Given, session: &Session) -> Result<(), Problem> {
     let name = given.need("topic")?;
-    let nodes = given.one("replica-assignment").map(assignment).transpose().map_err(Problem::usage)?;
-    let configs: Vec<_> = given.properties(&["config"]).into_iter().collect();
+    if given.has("replica-assignment") && (given.has("partitions") || given.has("replication-factor")) {
+        return Err(given.usage("--replica-assignment cannot be used with --partitions or --replication-factor"));
+    }
+    let mut configs = BTreeMap::new();
+    for pair in given.all("config") {
+        let (key, value) =
+            pair.split_once('=').ok_or_else(|| given.usage(format!("--config {pair} is not KEY=VALUE")))?;
+        configs.insert(Text::from(key.trim()), Text::from(value.trim()));
+    }
     let topic = NewTopic {
         name: Text::from(name),
-        partitions: given.read_one("partitions")?,
-        replication_factor: given.read_one("replication-factor")?,
-        configs: texts(&configs),
-        assignment: nodes.map_or(vec![], |nodes| nodes.to_vec()),
+        partitions: given.positive("partitions")?,
+        replication_factor: given.positive("replication-factor")?,
+        configs: configs.into_iter().collect(),
+        assignment: replica_assignment(given)?,
     };
     if name.contains(['.', '_']) {
-        write_out(
-            b"WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') could collide. \
-              To avoid issues it is best to use either, but not both.\n",
+        say(
+            "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') could collide. \
+             To avoid issues it is best to use either, but not both.",
         )?;
     }
     match session.client.create_topic(topic).await {
         Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) && given.has("if-not-exists") => Ok(()),
-        done => {
-            done.map_err(session.while_doing("Error while executing topic command "))?;
-            write_out(format!("Created topic {name}.\n"))
-        }
+        Err(error) => Err(session.while_doing(FAILED)(error)),
+        Ok(()) => say(format!("Created topic {name}.")),
     }
 }
 
-async fn describe(given: &Given, session: &Session, topic: &Topic) -> Result<String, Problem> {
-    let asked = session.client.configs(Resource::Topic(topic.name.clone()));
-    let configs = session.ask(format!("describing topic `{}`", topic.name), asked).await?;
+async fn grow(given: &Given, session: &Session, topic: &Topic) -> Result<(), Problem> {
+    let (name, total, replicas) = (topic.name.clone(), given.need_number("partitions")?, replica_assignment(given)?);
+    if replicas.is_empty() {
+        return session.ask(FAILED, session.client.create_partitions(name, total, false)).await;
+    }
+    // The list covers the existing partitions too, which stay where they are.
+    let added = replicas.get(topic.partitions.len()..).unwrap_or_default();
+    session.ask(FAILED, session.client.create_partitions_on(name, total, added)).await
+}
+
+async fn describe(
+    given: &Given,
+    session: &Session,
+    topic: &Topic,
+    moving: &BTreeMap<Spot, Reassignment>,
+) -> Result<String, Problem> {
+    let name = &topic.name;
+    let configs = session.client.configs(Resource::Topic(name.clone()));
+    let mut configs = session.ask(format!("describing topic `{name}`"), configs).await?;
     let min_isr = configs.iter().find(|config| config.name == "min.insync.replicas");
     let min_isr = min_isr.and_then(|config| config.value.as_ref()?.parse().ok()).unwrap_or(1);
-    let own = configs.iter().filter(|config| config.source == ConfigSource::Topic);
-    let own: Vec<String> =
-        own.map(|config| format!("{}={}", config.name, config.value.as_deref().unwrap_or(""))).collect();
-    let eligible = session.client.eligible(topic.name.clone()).await.unwrap_or_default();
-    let conditions = [
-        (
-            "under-replicated-partitions",
-            (|known, _| known.isr.len() < known.replicas.len()) as fn(&Partition, usize) -> bool,
-        ),
-        ("unavailable-partitions", |known, _| known.leader.is_none()),
-        ("under-min-isr-partitions", |known, min| known.isr.len() < min),
-        ("at-min-isr-partitions", |known, min| known.isr.len() == min),
-    ];
-    let asked: Vec<_> = conditions.iter().filter(|(name, _)| given.has(name)).collect();
+    configs.retain(|config| config.source != ConfigSource::Default);
+    let reassignment = |partition: &Partition| moving.get(&(name.clone(), partition.index));
+    let factor = |partition: &Partition| match reassignment(partition) {
+        Some(moving) => moving.replicas.len().saturating_sub(moving.adding.len()),
+        None => partition.replicas.len(),
+    };
+    let matches = |partition: &Partition, filter| match filter {
+        "under-replicated-partitions" => partition.isr.len() < factor(partition),
+        "unavailable-partitions" => partition.leader.is_none(),
+        "under-min-isr-partitions" => partition.leader.is_none() || partition.isr.len() < min_isr,
+        _ => partition.isr.len() == min_isr,
+    };
+    let (is_filtered, is_summary) = (given.among(FILTERS).count() > 0, given.has("topics-with-overrides"));
     let mut text = String::new();
-    let name = &topic.name;
-    if asked.is_empty() && !(given.has("topics-with-overrides") && own.is_empty()) {
-        let (id, count, replicas) = (topic.id, topic.partitions.len(), replication_factor(topic));
-        let configs = own.join(",");
+    if !(is_filtered || is_summary && configs.is_empty()) {
+        let pairs =
+            configs.iter().map(|config| format!("{}={}", config.name, config.value.as_deref().unwrap_or("null")));
         text = format!(
-            "Topic: {name}\tTopicId: {id}\tPartitionCount: {count}\tReplicationFactor: {replicas}\tConfigs: {configs}\n"
+            "Topic: {name}\tTopicId: {}\tPartitionCount: {}\tReplicationFactor: {}\tConfigs: {}\n",
+            topic.id,
+            topic.partitions.len(),
+            topic.partitions.first().map_or(0, factor),
+            printable(&joined(pairs, ","))
         );
     }
-    let shown = topic.partitions.iter().filter(|_| !given.has("topics-with-overrides"));
-    for known in shown.filter(|known| asked.is_empty() || asked.iter().any(|(_, is_so)| is_so(known, min_isr))) {
-        let leader = known.leader.map_or("none".to_owned(), |node| node.to_string());
-        let elr = eligible.iter().find(|(index, ..)| *index == known.index);
-        let (elr, last) = elr.map_or(("N/A".to_owned(), "N/A".to_owned()), |(_, elr, last)| (ids(elr), ids(last)));
-        let (replicas, isr) = (ids(&known.replicas), ids(&known.isr));
-        // Writing to a string cannot fail.
-        let _ = writeln!(
-            text,
-            "\tTopic: {name}\tPartition: {}\tLeader: {leader}\tReplicas: {replicas}\tIsr: {isr}\tElr: {elr}\tLastKnownElr: {last}",
-            known.index
-        );
+    if is_summary {
+        return Ok(text);
+    }
+    let page = given.positive("partition-size-limit-per-response")?.unwrap_or(PAGE_PARTITIONS);
+    let eligible = session.client.eligible_in_pages(name.clone(), page).await.unwrap_or_default();
+    for partition in &topic.partitions {
+        if !is_filtered || given.among(FILTERS).any(|filter| matches(partition, filter)) {
+            let elr = eligible.iter().find(|(index, ..)| *index == partition.index);
+            let (elr, last) = elr.map_or(("N/A".to_owned(), "N/A".to_owned()), |(_, elr, last)| (ids(elr), ids(last)));
+            let state = partition_state(partition, reassignment(partition));
+            text.push_str(&format!("\tTopic: {name}\t{state}\tElr: {elr}\tLastKnownElr: {last}\n"));
+        }
     }
     Ok(text)
 }
 
+fn partition_state(partition: &Partition, moving: Option<&Reassignment>) -> String {
+    let leader = partition.leader.map_or("none".to_owned(), |node| node.to_string());
+    let (replicas, isr) = (ids(&partition.replicas), ids(&partition.isr));
+    let moving = moving.map_or(String::new(), |moving| {
+        format!("\tAdding Replicas: {}\tRemoving Replicas: {}", ids(&moving.adding), ids(&moving.removing))
+    });
+    format!("Partition: {}\tLeader: {leader}\tReplicas: {replicas}\tIsr: {isr}{moving}", partition.index)
+}
+
 pub fn ids(nodes: &[NodeId]) -> String {
-    nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(",")
-}
-
-pub async fn offsets(given: &Given, session: &Session) -> Result<(), Problem> {
-    let at = given.one("time").map_or(Ok(OffsetAt::Latest), offset_at).map_err(Problem::usage)?;
-    let mut found: Vec<Spot> = Vec::new();
-    if given.has("topic-partitions") {
-        let scopes: Result<Vec<Scope>, String> = given.list("topic-partitions").into_iter().map(str::parse).collect();
-        found = spots(session, &scopes.map_err(Problem::usage)?).await?;
-    } else {
-        let pattern = given.pattern("topic")?;
-        let numbers = given.list("partitions");
-        let overview = session.ask("listing topics", session.client.overview()).await?;
-        let named =
-            overview.topics.iter().filter(|topic| pattern.as_ref().is_none_or(|pattern| pattern.is_match(&topic.name)));
-        for topic in named.filter(|topic| !(topic.is_internal && given.has("exclude-internal-topics"))) {
-            let indexes = topic.partitions.iter().map(|known| known.index);
-            let asked = indexes.filter(|index| numbers.is_empty() || numbers.contains(&index.to_string().as_str()));
-            found.extend(asked.map(|index| (topic.name.clone(), index)));
-        }
-    }
-    if found.is_empty() {
-        return Err(Problem::missing("Could not match any topic-partitions with the specified filters"));
-    }
-    let offsets = session.ask("asking for offsets", session.client.list_offsets(found, at)).await?;
-    let line = |((topic, index), offset): (&Spot, &Option<Offset>)| Some(format!("{topic}:{index}:{}\n", (*offset)?));
-    write_out(offsets.iter().filter_map(line).collect::<String>())
-}
-
-pub async fn delete_records(given: &Given, session: &Session) -> Result<(), Problem> {
-    let file = given.file("offset-json-file")?;
-    let wrong = || Problem::usage("--offset-json-file: each of its partitions has topic, partition and offset");
-    let mut before = std::collections::BTreeMap::new();
-    for known in file["partitions"].as_array().ok_or_else(wrong)? {
-        let spot = spot(known).ok_or_else(wrong)?;
-        let offset = known["offset"].as_i64().ok_or_else(wrong)?;
-        before.insert(spot, Some(Offset(offset)).filter(|offset| offset.0 >= 0));
-    }
-    write_out(b"Executing records delete operation\n")?;
-    let each = session.ask("deleting records", session.client.delete_records(before)).await?;
-    let mut text = "Records delete operation completed:\n".to_owned();
-    for (spot, result) in &each {
-        let became =
-            result.as_ref().map_or_else(|why| format!("error: {why}"), |start| format!("low_watermark: {start}"));
-        text.push_str(&format!("partition: {}\t{became}\n", crate::survey::name(spot)));
-    }
-    write_out(text)?;
-    all_done("these records were not deleted", each).map(drop)
-}
-
-/// A partition as Kafka's files of JSON name it.
-pub fn spot(known: &serde_json::Value) -> Option<Spot> {
-    let index = i32::try_from(known["partition"].as_i64()?).ok()?;
-    Some((Text::from(known["topic"].as_str()?), PartitionIndex(index)))
+    joined(nodes, ",")
 }

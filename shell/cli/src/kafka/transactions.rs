@@ -1,20 +1,36 @@
 //! kafka-transactions. Its actions are words without dashes, as in Kafka's tool.
 
-use super::given::Given;
-use crate::commands::transaction::{Hanging, age_ms, find_hanging, producers};
-use crate::problem::Problem;
+use super::connection::admin;
+use super::given::{Given, Rule::*, Syntax, Tool, whole_match};
+use super::output::tabbed;
+use crate::commands::transaction::{Hanging, age_ms, hanging_among, producers};
+use crate::problem::{Problem, all_done};
 use crate::session::{Session, write_out};
-use vltava_client::{ErrorCode, NodeId, PartitionIndex, Spot, Text};
+use vltava_client::{ActiveProducer, ErrorCode, NodeId, PartitionIndex, Spot, Text};
 
-pub const TRANSACTIONS: &str = "list describe describe-producers abort find-hanging forceTerminateTransaction \
-    duration-filter= transactional-id-pattern= transactional-id= transactionalId= broker-id= topic= partition= \
-    start-offset= producer-id= producer-epoch= coordinator-epoch= max-transaction-timeout=";
+pub const TOOL: Tool = Tool {
+    name: "kafka-transactions",
+    syntax: Syntax::Argparse,
+    actions: "list describe describe-producers abort find-hanging forceTerminateTransaction",
+    options: "duration-filter= transactional-id-pattern= transactional-id= transactionalId= broker-id= topic= partition= \
+        start-offset= producer-id= producer-epoch= coordinator-epoch= max-transaction-timeout= version|v",
+    rules: &[
+        Needs("duration-filter transactional-id-pattern", "list"),
+        Needs("transactional-id", "describe"),
+        Needs("transactionalId", "forceTerminateTransaction"),
+        Needs("broker-id", "describe-producers find-hanging"),
+        Needs("topic", "describe-producers find-hanging abort"),
+        Needs("partition", "topic"),
+        Needs("start-offset producer-id producer-epoch coordinator-epoch", "abort"),
+        Needs("abort", "start-offset producer-id"),
+        Needs("max-transaction-timeout", "find-hanging"),
+        Needs("find-hanging", "broker-id topic"),
+    ],
+    run: |given| admin(given, run),
+};
 
-/// What Kafka adds to the longest time-out before it calls a transaction hanging, in minutes.
-const GRACE_MINUTES: i64 = 5;
-
-pub async fn transactions(given: &Given, session: &Session) -> Result<(), Problem> {
-    match given.action("list describe describe-producers abort find-hanging forceTerminateTransaction")? {
+async fn run(given: &Given, session: &Session) -> Result<(), Problem> {
+    match given.action() {
         "list" => list(given, session).await,
         "describe" => describe(given, session).await,
         "describe-producers" => describe_producers(given, session).await,
@@ -27,26 +43,14 @@ pub async fn transactions(given: &Given, session: &Session) -> Result<(), Proble
     }
 }
 
-/// Columns as Kafka's tools for people have them: each ends with a tab.
-fn table(titles: &str, rows: Vec<Vec<String>>) -> String {
-    let titles: Vec<String> = titles.split(' ').map(ToOwned::to_owned).collect();
-    let widths: Vec<usize> = (0..titles.len())
-        .map(|at| rows.iter().chain([&titles]).map(|row| row[at].chars().count()).max().unwrap_or(0))
-        .collect();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}\t"));
-        cells.collect::<String>() + "\n"
-    };
-    [&titles].into_iter().chain(&rows).map(line).collect()
-}
-
 async fn coordinator(session: &Session, id: &str) -> Result<NodeId, Problem> {
     session.ask(format!("asking who coordinates `{id}`"), session.client.transaction_coordinator(id)).await
 }
 
 async fn list(given: &Given, session: &Session) -> Result<(), Problem> {
-    let longer_than_ms = given.read_one::<i64>("duration-filter")?.filter(|ms| *ms >= 0);
-    let pattern = given.pattern("transactional-id-pattern")?;
+    let longer_than_ms = given.number::<i64>("duration-filter")?.filter(|ms| *ms >= 0);
+    let pattern =
+        given.one("transactional-id-pattern").filter(|pattern| !pattern.is_empty()).map(whole_match).transpose()?;
     let mut listed =
         session.ask("listing transactions", session.client.transactions(Vec::new(), longer_than_ms)).await?;
     listed.retain(|one| pattern.as_ref().is_none_or(|pattern| pattern.is_match(&one.id)));
@@ -55,7 +59,7 @@ async fn list(given: &Given, session: &Session) -> Result<(), Problem> {
         let node = coordinator(session, &one.id).await?;
         rows.push(vec![one.id, node.to_string(), one.producer_id.to_string(), one.state]);
     }
-    write_out(table("TransactionalId Coordinator ProducerId TransactionState", rows))
+    write_out(tabbed("TransactionalId Coordinator ProducerId TransactionState", rows))
 }
 
 async fn describe(given: &Given, session: &Session) -> Result<(), Problem> {
@@ -83,18 +87,31 @@ async fn describe(given: &Given, session: &Session) -> Result<(), Problem> {
     ];
     let titles = "CoordinatorId TransactionalId ProducerId ProducerEpoch TransactionState TransactionTimeoutMs \
                   CurrentTransactionStartTimeMs TransactionDurationMs TopicPartitions";
-    write_out(table(titles, vec![row]))
+    write_out(tabbed(titles, vec![row]))
 }
 
 fn spot(given: &Given) -> Result<Spot, Problem> {
-    let partition = given.read_one::<i32>("partition")?;
-    let partition = partition.ok_or_else(|| Problem::usage("kafka-transactions: --partition is missing".to_owned()))?;
-    Ok((Text::from(given.need("topic")?), PartitionIndex(partition)))
+    Ok((Text::from(given.need("topic")?), PartitionIndex(given.need_number("partition")?)))
+}
+
+/// Producer state on the replicas of `--broker-id`, or else on the leaders.
+async fn producer_states(
+    given: &Given,
+    session: &Session,
+    spots: Vec<Spot>,
+) -> Result<Vec<(Spot, ActiveProducer)>, Problem> {
+    let Some(id) = given.number("broker-id")? else { return producers(session, spots).await };
+    let doing = format!("describing producers on broker {id}");
+    let results = all_done(&doing, session.ask(&doing, session.client.producers_on(NodeId(id), spots)).await?)?;
+    Ok(results
+        .into_iter()
+        .flat_map(|(spot, states)| states.into_iter().map(move |state| (spot.clone(), state)))
+        .collect())
 }
 
 async fn describe_producers(given: &Given, session: &Session) -> Result<(), Problem> {
-    let found = producers(session, vec![spot(given)?]).await?;
-    let row = |(_, producer): (Spot, vltava_client::ActiveProducer)| {
+    let found = producer_states(given, session, vec![spot(given)?]).await?;
+    let row = |(_, producer): (Spot, ActiveProducer)| {
         vec![
             producer.id.to_string(),
             producer.epoch.to_string(),
@@ -106,19 +123,14 @@ async fn describe_producers(given: &Given, session: &Session) -> Result<(), Prob
     };
     let titles =
         "ProducerId ProducerEpoch LatestCoordinatorEpoch LastSequence LastTimestamp CurrentTransactionStartOffset";
-    write_out(table(titles, found.into_iter().map(row).collect()))
+    write_out(tabbed(titles, found.into_iter().map(row).collect()))
 }
 
 /// Names the transaction by where it begins, or by its producer.
 async fn abort(given: &Given, session: &Session) -> Result<(), Problem> {
     let spot = spot(given)?;
-    let (start, id) = (given.read_one::<i64>("start-offset")?, given.read_one::<i64>("producer-id")?);
-    if start.is_none() && id.is_none() {
-        return Err(Problem::usage(
-            "kafka-transactions: give --start-offset, or --producer-id and its epochs".to_owned(),
-        ));
-    }
-    let is_meant = |producer: &vltava_client::ActiveProducer| {
+    let (start, id) = (given.number::<i64>("start-offset")?, given.number::<i64>("producer-id")?);
+    let is_meant = |producer: &ActiveProducer| {
         producer.transaction_start.is_some_and(|at| start.is_none_or(|start| at.0 == start))
             && id.is_none_or(|id| producer.id == id)
     };
@@ -129,27 +141,30 @@ async fn abort(given: &Given, session: &Session) -> Result<(), Problem> {
             "Could not find any open transactions of that kind on partition {place}"
         )));
     };
-    producer.epoch = given.read_one("producer-epoch")?.unwrap_or(producer.epoch);
-    producer.coordinator_epoch = given.read_one("coordinator-epoch")?.unwrap_or(producer.coordinator_epoch);
+    producer.epoch = given.number("producer-epoch")?.unwrap_or(producer.epoch);
+    producer.coordinator_epoch = given.number("coordinator-epoch")?.unwrap_or(producer.coordinator_epoch);
     session.ask("aborting the transaction", session.client.abort_transaction(spot, &producer)).await
 }
 
 async fn find(given: &Given, session: &Session) -> Result<(), Problem> {
-    let broker = given.read_one::<i32>("broker-id")?.map(NodeId);
-    let (topic, partition) = (given.one("topic"), given.read_one::<i32>("partition")?);
-    if broker.is_none() && topic.is_none() {
-        return Err(Problem::usage("kafka-transactions: find-hanging wants --broker-id or --topic".to_owned()));
-    }
-    let overview = session.ask("asking which topics there are", session.client.overview()).await?;
+    let broker = given.number::<i32>("broker-id")?.map(NodeId);
+    let topic = given.one("topic");
+    let topics = match topic {
+        Some(name) => vec![session.topic(name).await?],
+        None => session.ask("listing topics", session.client.overview()).await?.topics,
+    };
     let mut spots = Vec::new();
-    for known in overview.topics.iter().filter(|known| topic.is_none_or(|topic| *known.name == *topic)) {
-        let all = known.partitions.iter();
-        let asked = all.filter(|one| partition.is_none_or(|index| one.index.0 == index));
-        let led = asked.filter(|one| one.leader.is_some() && (broker.is_none() || one.leader == broker));
-        spots.extend(led.map(|one| (known.name.clone(), one.index)));
+    for known in &topics {
+        let held =
+            known.partitions.iter().filter(|one| broker.map_or(one.leader.is_some(), |id| one.replicas.contains(&id)));
+        spots.extend(held.map(|one| (known.name.clone(), one.index)));
     }
-    let minutes = given.read_one::<i64>("max-transaction-timeout")?.unwrap_or(15);
-    let hanging = find_hanging(session, spots, (minutes + GRACE_MINUTES).saturating_mul(60_000)).await?;
+    if given.has("partition") {
+        spots = vec![spot(given)?];
+    }
+    let minutes = given.number::<i64>("max-transaction-timeout")?.unwrap_or(15);
+    let states = producer_states(given, session, spots).await?;
+    let hanging = hanging_among(session, states, minutes.saturating_mul(60_000)).await?;
     let row = |Hanging { spot, producer }: Hanging| {
         vec![
             spot.0.to_string(),
@@ -163,5 +178,5 @@ async fn find(given: &Given, session: &Session) -> Result<(), Problem> {
         ]
     };
     let titles = "Topic Partition ProducerId ProducerEpoch CoordinatorEpoch StartOffset LastTimestamp Duration(min)";
-    write_out(table(titles, hanging.into_iter().map(row).collect()))
+    write_out(tabbed(titles, hanging.into_iter().map(row).collect()))
 }

@@ -3,7 +3,7 @@
 use super::committed;
 use crate::problem::Problem;
 use crate::session::Session;
-use crate::table::Table;
+use crate::table::{Table, printable};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{Group as Known, GroupMember, NodeId, Offset, OffsetAt, Spot};
@@ -76,12 +76,13 @@ impl Progress {
 
     pub fn text(&self) -> String {
         let Progress { group, coordinator, .. } = self;
-        let assignor = if group.assignor.is_empty() { "-" } else { &group.assignor };
+        let assignor = printable(if group.assignor.is_empty() { "-" } else { &group.assignor });
         let (members, lag) = (group.members.len(), self.lag());
         let mut text = format!(
             "group        {}\nstate        {}\nassignor     {assignor}\ncoordinator  {coordinator}\nmembers      {members}\n\
              lag          {lag}\n",
-            group.id, group.state,
+            printable(&group.id),
+            group.state,
         );
         for table in [self.partitions(), self.members()].iter().filter(|table| !table.is_empty()) {
             text.push_str(&format!("\n{table}"));

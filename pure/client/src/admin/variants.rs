@@ -1,0 +1,91 @@
+//! Variants of other admin requests that set or read one more field.
+
+use super::question::{Question, Refused};
+use super::{CommittedOffsets, CreatePartitions, DescribeEligible, ListOffsets};
+use crate::{Spot, consumer};
+use std::collections::BTreeMap;
+use types::{LeaderEpoch, NodeId};
+use wire::create_partitions_request::CreatePartitionsAssignment;
+use wire::{Request, Response};
+
+/// A request with one field changed, whose response is read as that of the original.
+#[derive(Clone, Debug)]
+pub struct Variant<Q> {
+    original: Q,
+    request: Request,
+}
+
+impl<Q: Question> Question for Variant<Q> {
+    type Answer = Q::Answer;
+
+    fn request(&self) -> Request {
+        self.request.clone()
+    }
+
+    fn read(&self, response: Response) -> Result<Q::Answer, Refused> {
+        self.original.read(response)
+    }
+}
+
+impl CreatePartitions {
+    /// With the replicas of each new partition.
+    #[must_use]
+    pub fn assigned(self, replicas: &[Vec<NodeId>]) -> Variant<Self> {
+        let assignment = |nodes: &Vec<NodeId>| CreatePartitionsAssignment {
+            broker_ids: nodes.iter().map(|node| node.0).collect(),
+            ..Default::default()
+        };
+        let mut request = self.request();
+        if let Request::CreatePartitions(request) = &mut request {
+            for topic in &mut request.topics {
+                topic.assignments = Some(replicas.iter().map(assignment).collect());
+            }
+        }
+        Variant { original: self, request }
+    }
+}
+
+impl ListOffsets {
+    /// With the protocol's timestamp, whose negative values select special offsets.
+    #[must_use]
+    pub fn at_timestamp(self, timestamp: i64) -> Variant<Self> {
+        let mut request = self.request();
+        if let Request::ListOffsets(request) = &mut request {
+            for partition in request.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+                partition.timestamp = timestamp;
+            }
+        }
+        Variant { original: self, request }
+    }
+}
+
+impl DescribeEligible {
+    /// With a limit on the partitions in one response.
+    #[must_use]
+    pub fn limited(self, partitions_max: i32) -> Variant<Self> {
+        let mut request = self.request();
+        if let Request::DescribeTopicPartitions(request) = &mut request {
+            request.response_partition_limit = partitions_max;
+        }
+        Variant { original: self, request }
+    }
+}
+
+/// The leader epochs that a group committed with its offsets.
+#[derive(Clone, Debug)]
+pub struct CommittedEpochs(pub CommittedOffsets);
+
+impl Question for CommittedEpochs {
+    type Answer = BTreeMap<Spot, LeaderEpoch>;
+
+    fn request(&self) -> Request {
+        self.0.request()
+    }
+
+    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
+        let Response::OffsetFetch(fetched) = &response else { return Err(Refused::foreign()) };
+        let (found, _) = consumer::committed(fetched, |id| self.0.topics.get(&id).cloned());
+        self.0.read(response)?;
+        Ok(found.into_iter().map(|(spot, at)| (spot, at.epoch)).filter(|(_, epoch)| epoch.0 >= 0).collect())
+    }
+}

@@ -1,0 +1,122 @@
+//! How a Kafka tool connects: its client properties, and waiting for a broker that is still starting.
+
+use super::given::{Given, Properties};
+use crate::problem::{Kind, Problem};
+use crate::session::{Connection, Session};
+use std::time::{Duration, Instant};
+use vltava_client::{ADMIN, definitions};
+
+/// Kafka's defaults.
+const API_TIMEOUT_MS: u64 = 60_000;
+const REQUEST_TIMEOUT_MS: u64 = 30_000;
+const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
+
+/// Security settings of brokers, which appear when `server.properties` doubles as a client configuration.
+const OF_BROKERS: [&str; 9] = [
+    "sasl.enabled.mechanisms",
+    "sasl.kerberos.principal.to.local.rules",
+    "sasl.mechanism.",
+    "sasl.oauthbearer.expected.",
+    "sasl.oauthbearer.jwks.",
+    "sasl.server.",
+    "security.inter.broker.protocol",
+    "ssl.client.auth",
+    "ssl.principal.mapping.rules",
+];
+
+pub struct Connector {
+    bootstrap: String,
+    clients: u8,
+    pub properties: Properties,
+    /// How long to wait for a first broker, if not `default.api.timeout.ms`.
+    pub wait: Option<Duration>,
+}
+
+/// Runs a command with an admin client.
+pub fn admin(given: &Given, command: impl AsyncFn(&Given, &Session) -> Result<(), Problem>) -> Result<(), Problem> {
+    Connector::new(given, ADMIN)?.run(async |session| command(given, session).await)
+}
+
+impl Connector {
+    pub fn new(given: &Given, clients: u8) -> Result<Connector, Problem> {
+        let mut properties = given.properties_file("command-config")?;
+        let unused: Vec<String> = properties.keys().filter(|name| !applies(name, clients)).cloned().collect();
+        properties.retain(|name, _| !unused.contains(name));
+        if !unused.is_empty() {
+            // A broken line of a secret can look like a name.
+            let is_name = |name: &&str| name.contains('.') && !name.contains(|letter: char| letter.is_uppercase());
+            let names: Vec<&str> = unused.iter().map(String::as_str).filter(is_name).collect();
+            eprintln!(
+                "warning: {} of the file's properties do not apply to this tool: {}",
+                unused.len(),
+                names.join(", ")
+            );
+        }
+        properties.extend(given.properties("command-property"));
+        // Kafka's tools replace these with the classes for byte arrays.
+        properties.retain(|name, _| !name.ends_with("serializer"));
+        let named = given.one("bootstrap-server").or(given.one("bootstrap-controller")).map(ToOwned::to_owned);
+        let bootstrap = named.or_else(|| std::env::var("VLTAVA_BOOTSTRAP").ok()).unwrap_or_default();
+        Ok(Connector { bootstrap, clients, properties, wait: None })
+    }
+
+    /// Sets each property whose option was given.
+    pub fn map_options(&mut self, given: &Given, pairs: &[(&str, &str)]) {
+        for (option, property) in pairs {
+            if let Some(value) = given.one(option) {
+                self.set(property, value);
+            }
+        }
+    }
+
+    pub fn set(&mut self, name: &str, value: &str) {
+        self.properties.insert(name.to_owned(), value.to_owned());
+    }
+
+    pub fn set_default(&mut self, name: &str, value: &str) {
+        self.properties.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+    }
+
+    pub fn duration(&self, name: &str) -> Option<Duration> {
+        self.properties.get(name)?.trim().parse().ok().map(Duration::from_millis)
+    }
+
+    /// Connects and runs the command once. Init scripts rely on the tools to block until the broker is up.
+    pub fn run(mut self, command: impl AsyncFnOnce(&Session) -> Result<(), Problem>) -> Result<(), Problem> {
+        self.set_default("default.api.timeout.ms", &API_TIMEOUT_MS.to_string());
+        self.set_default("request.timeout.ms", &REQUEST_TIMEOUT_MS.to_string());
+        let wait = self.wait.or(self.duration("default.api.timeout.ms")).unwrap_or_default();
+        let options = self.properties.into_iter().collect();
+        let mut connection = Connection { bootstrap: self.bootstrap, options, ..Connection::default() };
+        connection.gather()?;
+        connection.bootstrap = without_listener_names(&connection.bootstrap);
+        let (started, mut command, mut has_warned) = (Instant::now(), Some(command), false);
+        loop {
+            let result = connection.clone().run_as(self.clients, async |session| {
+                command.take().expect("the loop ends once the command has run")(session).await
+            });
+            let is_unreachable = result.as_ref().is_err_and(|problem| problem.kind == Kind::Unreachable);
+            if !is_unreachable || command.is_none() || started.elapsed() >= wait {
+                return result;
+            }
+            if !std::mem::replace(&mut has_warned, true) {
+                eprintln!("waiting up to {wait:?} for a broker at {}", connection.bootstrap);
+            }
+            std::thread::sleep(RECONNECT_PAUSE);
+        }
+    }
+}
+
+/// Whether a property of a shared file is passed to the client. An unknown security property is, so that it is refused.
+fn applies(name: &str, clients: u8) -> bool {
+    let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+    definitions(clients | ADMIN).any(|known| known.name == name)
+        || begins(&["config.providers", "sasl.", "security.", "ssl."]) && !begins(&OF_BROKERS)
+}
+
+/// Kafka's clients accept `PLAINTEXT://host:9092` and empty entries.
+fn without_listener_names(bootstrap: &str) -> String {
+    let entries =
+        bootstrap.split(',').map(|entry| entry.split_once("://").map_or(entry, |(_, address)| address).trim());
+    entries.filter(|entry| !entry.is_empty()).collect::<Vec<_>>().join(",")
+}

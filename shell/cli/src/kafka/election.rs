@@ -1,0 +1,48 @@
+//! kafka-leader-election.
+
+use super::connection::admin;
+use super::given::{Given, Rule::*, Syntax, Tool};
+use super::json_input::partitions;
+use super::output::say;
+use crate::problem::{Problem, all_done};
+use crate::session::Session;
+use crate::survey::name;
+use vltava_client::{ErrorCode, PartitionIndex, Text};
+
+pub const TOOL: Tool = Tool {
+    name: "kafka-leader-election",
+    syntax: Syntax::Jopt,
+    actions: "topic= all-topic-partitions path-to-json-file=",
+    options: "election-type= partition= command-config|admin.config=",
+    rules: &[Needs("partition", "topic")],
+    run: |given| admin(given, run),
+};
+
+async fn run(given: &Given, session: &Session) -> Result<(), Problem> {
+    let kind = given.need("election-type")?.to_uppercase();
+    if kind != "PREFERRED" && kind != "UNCLEAN" {
+        return Err(given.usage("--election-type must be preferred or unclean"));
+    }
+    let spots = match given.action() {
+        "all-topic-partitions" => None,
+        "topic" => Some(vec![(Text::from(given.need("topic")?), PartitionIndex(given.need_number("partition")?))]),
+        option => Some(partitions(given, option, |_| Ok(()))?.into_keys().collect()),
+    };
+    let (mut elected, mut needless, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+    for (spot, result) in
+        session.ask("electing leaders", session.client.elect_leaders(kind == "UNCLEAN", spots)).await?
+    {
+        match &result {
+            Ok(()) => elected.push(name(&spot)),
+            Err(why) if why.code == ErrorCode::ELECTION_NOT_NEEDED => needless.push(name(&spot)),
+            Err(_) => failed.push((spot, result)),
+        }
+    }
+    if !elected.is_empty() {
+        say(format!("Successfully completed leader election ({kind}) for partitions {}", elected.join(", ")))?;
+    }
+    if !needless.is_empty() {
+        say(format!("Valid replica already elected for partitions {}", needless.join(", ")))?;
+    }
+    all_done("Error completing leader election", failed).map(drop)
+}

@@ -1,0 +1,101 @@
+//! kafka-consumer-groups --reset-offsets, with the CSV files that it exports and imports.
+
+use super::given::Given;
+use super::groups::scopes;
+use super::output::{columns, row};
+use crate::commands::group::reset::{Aim, check_group, execute, plan};
+use crate::problem::Problem;
+use crate::scope::{moment, span};
+use crate::session::{Session, write_out};
+use crate::table::printable;
+use std::collections::{BTreeMap, BTreeSet};
+use vltava_client::{Offset, PartitionIndex, Spot, Text};
+
+pub const SCENARIOS: &str = "to-earliest to-latest to-current to-offset to-datetime by-duration shift-by from-file";
+
+type Offsets = Vec<(Spot, Offset)>;
+
+pub async fn run(given: &Given, session: &Session, groups: &BTreeSet<String>) -> Result<(), Problem> {
+    let invalid = |option: &str, why: String| given.usage(format!("--{option}: {why}"));
+    let aim = Aim {
+        to_earliest: given.has("to-earliest"),
+        // With --to-current, the end stands in where nothing is committed.
+        to_latest: given.has("to-latest") || given.has("to-current"),
+        to_offset: given.number("to-offset")?,
+        to_datetime: given.one("to-datetime").map(moment).transpose().map_err(|why| invalid("to-datetime", why))?,
+        by_duration: given.one("by-duration").map(span).transpose().map_err(|why| invalid("by-duration", why))?,
+        shift_by: given.number("shift-by")?,
+        ..Aim::default()
+    };
+    let only_group = given.one("group").filter(|_| groups.len() == 1);
+    let file = given.one("from-file").map(|path| read_csv(path, only_group)).transpose();
+    let mut file = file.map_err(|why| invalid("from-file", why))?.unwrap_or_default();
+    if !given.has("execute") && !given.has("dry-run") {
+        eprintln!("WARN: No action will be performed as the --execute option is missing.");
+    }
+    let (mut rows, mut problems) = (Vec::new(), Vec::new());
+    for group in groups {
+        let aim = Aim { to: file.remove(&printable(group)).unwrap_or_default(), ..aim.clone() };
+        match reset(given, session, group, &aim).await {
+            Ok(offsets) => {
+                rows.extend(offsets.iter().map(|((topic, index), offset)| row([group, topic, index, offset])))
+            }
+            Err(problem) => problems.push(problem),
+        }
+    }
+    if given.has("export") {
+        let group = |name: &str| if only_group.is_some() { String::new() } else { quoted(name) + "," };
+        write_out(rows.iter().map(|cells| group(&cells[0]) + &cells[1..].join(",") + "\n").collect::<String>() + "\n")?;
+    } else if problems.len() < groups.len() {
+        let layout = [("GROUP", Some(15)), ("TOPIC", Some(15)), ("PARTITION", Some(10)), ("NEW-OFFSET", Some(0))];
+        write_out(format!("\n{}", columns(&layout, rows)))?;
+    }
+    problems
+        .into_iter()
+        .reduce(|one, next| Problem::failed(format!("{}\n{}", one.message, next.message)))
+        .map_or(Ok(()), Err)
+}
+
+async fn reset(given: &Given, session: &Session, group: &str, aim: &Aim) -> Result<Offsets, Problem> {
+    if given.has("from-file") && aim.to.is_empty() {
+        return Err(Problem::failed(format!("No reset plan for group {} found", printable(group))));
+    }
+    check_group(session, group, &mut Vec::new()).await?;
+    let mut plan = plan(session, group, &scopes(given)?, aim).await?;
+    if given.has("to-current") {
+        plan.values_mut().for_each(|change| change.to = change.from.unwrap_or(change.to));
+    }
+    if given.has("execute") {
+        execute(session, group, &plan).await?;
+    }
+    Ok(plan.into_iter().map(|(spot, change)| (spot, change.to)).collect())
+}
+
+fn quoted(group: &str) -> String {
+    let group = printable(group);
+    if group.contains(|letter| letter <= ',') { format!("\"{}\"", group.replace('"', "\"\"")) } else { group }
+}
+
+/// Offsets by escaped group name. Lines may leave the group out if only one is being reset.
+fn read_csv(path: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Offsets>, String> {
+    let text = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
+    let mut groups: BTreeMap<String, Offsets> = BTreeMap::new();
+    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
+        let (group, entry) = csv_line(line, only_group).ok_or_else(|| {
+            format!("{path}: line {number} is not GROUP,TOPIC,PARTITION,OFFSET (without GROUP for a single --group)")
+        })?;
+        groups.entry(printable(&group)).or_default().push(entry);
+    }
+    Ok(groups)
+}
+
+/// Read from the right, since only the group can contain commas and quotes.
+fn csv_line(line: &str, only_group: Option<&str>) -> Option<(String, (Spot, Offset))> {
+    let mut fields = line.rsplitn(4, ',').map(str::trim).map(|field| {
+        let inner = field.strip_prefix('"').and_then(|field| field.strip_suffix('"'));
+        inner.map_or(field.to_owned(), |inner| inner.replace("\"\"", "\""))
+    });
+    let offset = Offset(fields.next()?.parse().ok().filter(|offset| *offset >= 0)?);
+    let (partition, topic) = (PartitionIndex(fields.next()?.parse().ok()?), Text::from(fields.next()?));
+    Some((fields.next().or(only_group.map(ToOwned::to_owned))?, ((topic, partition), offset)))
+}

@@ -1,0 +1,99 @@
+//! The `log_dirs` of a reassignment: moves between the log directories of one broker.
+
+use crate::kafka::output::{joined, say};
+use crate::problem::Problem;
+use crate::session::Session;
+use crate::survey::{Survey, name};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+use vltava_client::{ErrorCode, NodeId, Spot};
+
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// The log directory of each replica.
+pub type Placement = BTreeMap<(NodeId, Spot), String>;
+
+#[derive(Default)]
+pub struct Directories {
+    pub current: Placement,
+    future: Placement,
+}
+
+impl Directories {
+    /// Of those of the brokers that are live.
+    pub async fn describe(
+        session: &Session,
+        survey: &Survey,
+        brokers: impl Iterator<Item = &NodeId>,
+    ) -> Result<Directories, Problem> {
+        let mut found = Directories::default();
+        for node in &brokers.copied().collect::<BTreeSet<_>>() & &survey.living() {
+            let doing = format!("describing the log directories of broker {node}");
+            for directory in session.ask(doing, session.client.log_dirs(node, None)).await? {
+                for replica in directory.replicas {
+                    let placement = if replica.is_future { &mut found.future } else { &mut found.current };
+                    placement.insert((node, replica.spot), directory.path.clone());
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// The moves that cancel those of the targets that are running.
+    pub fn undo(&self, targets: &Placement) -> Placement {
+        let running = targets.keys().filter(|replica| self.future.contains_key(replica));
+        running.filter_map(|replica| Some((replica.clone(), self.current.get(replica)?.clone()))).collect()
+    }
+
+    pub fn status(&self, targets: &Placement) -> String {
+        let lines = targets.iter().map(|(replica, target)| {
+            let (node, name) = (replica.0, name(&replica.1));
+            let partition = format!("Partition {name} on broker {node}");
+            match (self.current.get(replica), self.future.get(replica)) {
+                (None, _) => format!(
+                    "Partition {name} is not found in any live log dir on broker {node}. There is likely an offline log \
+                     directory on the broker."
+                ),
+                (_, Some(to)) if to == target => format!("Reassignment of replica {name}-{node} is still in progress."),
+                (_, Some(to)) => format!("{partition} is being moved to log dir {to} instead of {target}."),
+                (Some(at), None) if at == target => format!("Reassignment of replica {name}-{node} completed successfully."),
+                (Some(at), None) => format!("{partition} is not being moved from log dir {at} to {target}."),
+            }
+        });
+        joined(lines, "\n")
+    }
+}
+
+/// Retries while a broker has not created a replica yet.
+pub async fn start_moves(session: &Session, mut pending: Placement, timeout: Duration) -> Result<(), Problem> {
+    let started = Instant::now();
+    loop {
+        for node in pending.keys().map(|(node, _)| *node).collect::<BTreeSet<_>>() {
+            let own = pending.iter().filter(|((holder, _), _)| *holder == node);
+            let request = session
+                .client
+                .alter_log_dirs(node, own.map(|((_, spot), path)| (spot.clone(), path.clone())).collect());
+            for (spot, result) in session.ask(format!("moving replicas on broker {node}"), request).await? {
+                let name = name(&spot);
+                match result {
+                    Err(why) if why.code == ErrorCode::REPLICA_NOT_AVAILABLE => {}
+                    Err(why) => return Err(Problem::failed(format!("Failed to alter dir for {name}-{node}: {why}"))),
+                    Ok(()) => {
+                        let path = pending.remove(&(node, spot)).unwrap_or_default();
+                        say(format!(
+                            "Successfully started moving log directory to {path} for replica {name} with broker {node} "
+                        ))?;
+                    }
+                }
+            }
+        }
+        if pending.is_empty() {
+            return Ok(());
+        }
+        if started.elapsed() >= timeout {
+            let names = joined(pending.keys().map(|(node, spot)| format!("{}-{node}", name(spot))), ",");
+            return Err(Problem::failed(format!("Timed out before log directory moves could be started for: {names}")));
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}

@@ -1,0 +1,78 @@
+//! --generate: proposes what `vltava cluster balance` would do with some topics on some brokers. Kafka's proposal is
+//! random; this one keeps replicas in place where it can.
+
+use super::Plan;
+use crate::kafka::given::Given;
+use crate::kafka::json_input::{each_entry, field};
+use crate::plan::{Cluster, balance};
+use crate::problem::Problem;
+use crate::session::{Session, write_out};
+use crate::survey::{Survey, name};
+use std::collections::BTreeSet;
+use vltava_client::{NodeId, PartitionIndex, Text};
+
+pub async fn run(given: &Given, session: &Session, survey: &Survey) -> Result<(), Problem> {
+    let mut topics = BTreeSet::new();
+    each_entry(given, ("topics-to-move-json-file", "topics"), |entry| {
+        topics.replace(field::<String>(entry, "topic")?).map_or(Ok(()), |topic| Err(format!("{topic} is listed twice")))
+    })?;
+    for topic in &topics {
+        session.topic(topic).await?;
+    }
+    for spot in survey.leaderless().iter().filter(|spot| topics.contains(spot.0.as_str())) {
+        eprintln!("warning: {} has no leader to copy from and is left out", name(spot));
+    }
+    let mut cluster = survey.plannable();
+    cluster.partitions.retain(|partition| topics.contains(&partition.topic));
+    select_brokers(given, &mut cluster)?;
+    place(&mut cluster)?;
+    let moves = balance(&cluster).into_iter().map(|one| (one.topic, one.index, one.to));
+    let mut proposed = Plan::default();
+    for (topic, index, ids) in
+        cluster.partitions.into_iter().map(|one| (one.topic, one.index, one.replicas)).chain(moves)
+    {
+        proposed.replicas.insert((Text::from(topic), PartitionIndex(index)), ids.into_iter().map(NodeId).collect());
+    }
+    let current = Plan::current(session, survey, |spot| topics.contains(spot.0.as_str())).await?;
+    write_out(format!("Current partition replica assignment\n{}\n\n", current.to_json()))?;
+    write_out(format!("Proposed partition reassignment configuration\n{}\n", proposed.to_json()))
+}
+
+fn select_brokers(given: &Given, cluster: &mut Cluster) -> Result<(), Problem> {
+    let brokers = given.numbers("broker-list")?;
+    if BTreeSet::from_iter(&brokers).len() < brokers.len() {
+        return Err(given.usage("--broker-list repeats a broker"));
+    }
+    cluster.brokers.retain(|id, _| brokers.contains(id));
+    if given.has("disable-rack-aware") {
+        cluster.brokers.values_mut().for_each(|rack| *rack = None);
+    }
+    if cluster.brokers.values().any(Option::is_some) && cluster.brokers.values().any(Option::is_none) {
+        return Err(Problem::failed(
+            "only some of the brokers have a rack: set broker.rack on all, or add --disable-rack-aware",
+        ));
+    }
+    Ok(())
+}
+
+/// Puts every replica on a selected broker, in the rack that has the fewest of its partition.
+fn place(Cluster { brokers, partitions }: &mut Cluster) -> Result<(), Problem> {
+    for (turn, partition) in partitions.iter_mut().enumerate() {
+        let (factor, count) = (partition.replicas.len(), brokers.len());
+        if factor > count {
+            let topic = &partition.topic;
+            return Err(Problem::failed(format!(
+                "{topic} has {factor} replicas, but --broker-list names {count} live brokers"
+            )));
+        }
+        let mut placed: Vec<i32> = Vec::new();
+        for _ in 0..factor {
+            let candidates = partition.replicas.iter().chain(brokers.keys().cycle().skip(turn % count).take(count));
+            let free = candidates.filter(|id| brokers.contains_key(id) && !placed.contains(id));
+            let best = free.min_by_key(|id| placed.iter().filter(|other| brokers[*other] == brokers[*id]).count());
+            placed.extend(best);
+        }
+        partition.replicas = placed;
+    }
+    Ok(())
+}

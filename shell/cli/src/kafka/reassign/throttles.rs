@@ -1,0 +1,98 @@
+//! The throttles that --execute sets and --verify removes. A throttle that cannot be set stops the reassignment.
+
+use super::{Assignment, Plan, plural};
+use crate::kafka::given::Given;
+use crate::kafka::output::{joined, say};
+use crate::problem::Problem;
+use crate::session::Session;
+use crate::survey::Survey;
+use crate::throttle::{FOLLOWERS, LEADERS, RATES, rate};
+use std::collections::{BTreeMap, BTreeSet};
+use vltava_client::{ConfigChange, NodeId, Resource, Spot, Text};
+
+const LOG_DIR_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
+
+/// The source and the destination brokers of each partition.
+pub type Copies = BTreeMap<Spot, [Vec<NodeId>; 2]>;
+
+/// Of the plan and of the running reassignments, which must stay throttled.
+pub fn copies(survey: &Survey, plan: &Plan, current: &Assignment) -> Copies {
+    let without = |all: &[NodeId], some: &[NodeId]| all.iter().copied().filter(|node| !some.contains(node)).collect();
+    let mut copies = Copies::new();
+    for (spot, moving) in &survey.moving {
+        copies.insert(spot.clone(), [without(&moving.replicas, &moving.adding), moving.adding.clone()]);
+    }
+    for (spot, target) in &plan.replicas {
+        let [sources, destinations] = copies.entry(spot.clone()).or_insert_with(|| [current[spot].clone(), Vec::new()]);
+        *destinations = without(target, sources);
+    }
+    copies
+}
+
+/// A negative rate means no throttle.
+fn limit(given: &Given, option: &str) -> Result<Option<String>, Problem> {
+    let Some(text) = given.one(option) else { return Ok(None) };
+    match text.parse::<i64>() {
+        Ok(number) => Ok((number >= 0).then(|| number.to_string())),
+        Err(_) => Ok(Some(rate(text).map_err(|why| given.usage(format!("--{option}: {why}")))?.0.to_string())),
+    }
+}
+
+pub async fn set(given: &Given, session: &Session, copies: Copies, plan: &Plan) -> Result<(), Problem> {
+    let (between, within) = (limit(given, "throttle")?, limit(given, "replica-alter-log-dirs-throttle")?);
+    if between.is_some() || within.is_some() {
+        say(
+            "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.",
+        )?;
+    }
+    if let Some(limit) = between {
+        let mut lists: BTreeMap<(&Text, &str), BTreeSet<String>> = BTreeMap::new();
+        for ((topic, index), sides) in &copies {
+            for (setting, nodes) in [LEADERS, FOLLOWERS].into_iter().zip(sides) {
+                lists.entry((topic, setting)).or_default().extend(nodes.iter().map(|node| format!("{index}:{node}")));
+            }
+        }
+        for ((topic, setting), replicas) in lists {
+            alter(session, Resource::Topic(topic.clone()), &[setting], Some(&joined(replicas, ","))).await?;
+        }
+        // A source may be down: that is often the reason for the reassignment.
+        let involved: BTreeSet<&NodeId> = copies.values().flatten().flatten().collect();
+        let live = session.ask("listing brokers", session.client.overview()).await?.brokers;
+        for known in live.iter().filter(|known| involved.contains(&known.node)) {
+            alter(session, broker(known.node), &RATES, Some(&limit)).await?;
+        }
+        say(format!("The inter-broker throttle limit was set to {limit} B/s"))?;
+    }
+    if let Some(limit) = within {
+        for node in plan.directories.keys().map(|(node, _)| *node).collect::<BTreeSet<_>>() {
+            alter(session, broker(node), &[LOG_DIR_RATE], Some(&limit)).await?;
+        }
+        say(format!("The replica-alter-dir throttle limit was set to {limit} B/s"))?;
+    }
+    Ok(())
+}
+
+pub async fn clear(session: &Session, survey: &Survey, plan: &Plan) -> Result<(), Problem> {
+    let brokers = survey.living();
+    say(format!("Clearing broker-level throttles on broker{} {}", plural(brokers.len()), joined(&brokers, ",")))?;
+    for node in brokers {
+        alter(session, broker(node), &[RATES[0], RATES[1], LOG_DIR_RATE], None).await?;
+    }
+    let topics: BTreeSet<&Text> = plan.replicas.keys().map(|(topic, _)| topic).collect();
+    say(format!("Clearing topic-level throttles on topic{} {}", plural(topics.len()), joined(&topics, ",")))?;
+    let mut result = Ok(());
+    for topic in topics {
+        result = result.and(alter(session, Resource::Topic(topic.clone()), &[LEADERS, FOLLOWERS], None).await);
+    }
+    result
+}
+
+fn broker(node: NodeId) -> Resource {
+    Resource::Broker(Text::from(node.to_string()))
+}
+
+async fn alter(session: &Session, resource: Resource, names: &[&str], value: Option<&str>) -> Result<(), Problem> {
+    let change = || value.map_or(ConfigChange::Delete, |value| ConfigChange::Set(Text::from(value)));
+    let changes = names.iter().map(|name| (Text::from(*name), change())).collect();
+    session.ask("changing throttles", session.client.alter_configs(resource, changes, false)).await
+}

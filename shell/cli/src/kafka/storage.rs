@@ -1,0 +1,306 @@
+//! kafka-storage. `format` stores what a new cluster starts with. The node writes `meta.properties` on its first start,
+//! after the checks that keep a replaced disk from voting with an empty log.
+
+use super::given::{Given, Properties, Rule::*, Syntax, Tool};
+use super::output::{joined, say};
+use super::releases::{self, LATEST, METADATA_VERSION, default_levels, feature_level, metadata_version, release_level};
+
+use crate::problem::Problem;
+use crate::session::write_out;
+use server::config::{BOOTSTRAP_FILE, Config, Options, hash_scram_users};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use vltava_client::{Uuid, addresses, read_properties};
+
+const QUORUM_OPTIONS: &str = "standalone no-initial-controllers initial-controllers";
+const CLUSTER_ID: &str = "vltava.cluster.id";
+const VOTERS: &str = "controller.quorum.voters";
+/// 3.9-IV0, the first release with `kraft.version` 1, which every new cluster has.
+const OLDEST_RELEASE: i16 = 21;
+
+pub const TOOL: Tool = Tool {
+    name: "kafka-storage",
+    syntax: Syntax::Argparse,
+    actions: "info format version-mapping feature-dependencies random-uuid",
+    options: "config|c= cluster-id|t= add-scram|S+ ignore-formatted|g release-version|r= feature|f+ standalone|s \
+        no-initial-controllers|N initial-controllers|I=",
+    rules: &[
+        Needs("cluster-id add-scram ignore-formatted", "format"),
+        Needs(QUORUM_OPTIONS, "format"),
+        AtMostOne(QUORUM_OPTIONS),
+        Needs("config", "format info"),
+        Needs("release-version", "format version-mapping"),
+        Needs("feature", "format feature-dependencies"),
+        Needs("feature-dependencies", "feature"),
+    ],
+    run: |given| match given.action() {
+        "random-uuid" => say(random_uuid()?.to_string()),
+        "version-mapping" => releases::version_mapping(given),
+        "feature-dependencies" => releases::feature_dependencies(given),
+        action => {
+            let config = read_config(given.need("config")?)?;
+            if action == "info" { info(&config) } else { format(given, &config) }
+        }
+    },
+};
+
+fn read_config(path: &str) -> Result<Config, Problem> {
+    let mut environment = vltava_client::sources::environment();
+    // Kafka's tool does not read the variables of a container image.
+    environment.retain(|(name, _)| name != "VLTAVA_KAFKA_ENV");
+    let options = Options { config: Some(path.into()), ..Options::default() };
+    Config::read(&options, &environment).map_err(|problems| Problem::failed(problems.join("\n")))
+}
+
+/// Replaces each `@FILE` with the file's lines, which keeps passwords out of the process list.
+pub fn expand_files(words: &[String]) -> Result<Vec<String>, Problem> {
+    let mut expanded = Vec::new();
+    for word in words {
+        match word.strip_prefix('@').map(fs::read_to_string) {
+            None => expanded.push(word.clone()),
+            Some(Ok(text)) => expanded.extend(text.lines().map(ToOwned::to_owned)),
+            Some(Err(error)) => return Err(Problem::usage(format!("cannot read the arguments in {word}: {error}"))),
+        }
+    }
+    Ok(expanded)
+}
+
+/// A version 4 UUID whose text does not look like an option.
+pub fn random_uuid() -> Result<Uuid, Problem> {
+    loop {
+        let mut bytes = [0; 16];
+        getrandom::fill(&mut bytes).map_err(|error| Problem::failed(format!("cannot get random bytes: {error}")))?;
+        (bytes[6], bytes[8]) = ((bytes[6] & 0x0f) | 0x40, (bytes[8] & 0x3f) | 0x80);
+        if !Uuid(bytes).to_string().starts_with('-') {
+            return Ok(Uuid(bytes));
+        }
+    }
+}
+
+pub fn meta_properties(directory: &Path) -> Result<Option<Properties>, String> {
+    read_if_present(&directory.join("meta.properties"))
+}
+
+fn read_if_present(path: &Path) -> Result<Option<Properties>, String> {
+    if !path.try_exists().map_err(|error| format!("{}: {error}", path.display()))? {
+        return Ok(None);
+    }
+    Ok(Some(read_properties(path).map_err(|error| error.to_string())?.into_iter().collect()))
+}
+
+/// What `meta.properties` says, or will say after the first start. `None` if the directory is not formatted.
+fn identity(directory: &Path, config: &Config) -> Result<Option<Properties>, String> {
+    if let Some(meta) = meta_properties(directory)? {
+        return Ok(Some(meta));
+    }
+    let cluster_id = read_if_present(&directory.join(BOOTSTRAP_FILE))?.and_then(|mut stored| stored.remove(CLUSTER_ID));
+    let fields =
+        |id| [("cluster.id", id), ("node.id", config.settings.node_id().to_string()), ("version", "1".to_owned())];
+    Ok(cluster_id.map(|id| fields(id).map(|(name, value)| (name.to_owned(), value)).into()))
+}
+
+fn info(config: &Config) -> Result<(), Problem> {
+    let (mut found, mut problems, mut first) = (Vec::new(), Vec::new(), None::<Properties>);
+    for directory in BTreeSet::from_iter(&config.data_dirs) {
+        let path = directory.display();
+        if !directory.is_dir() {
+            problems
+                .push(format!("{path} {}", if directory.exists() { "is not a directory" } else { "does not exist" }));
+            continue;
+        }
+        found.push(path.to_string());
+        match (identity(directory, config), &first) {
+            (Err(why), _) => problems.push(format!("Error loading {why}")),
+            (Ok(None), _) => problems.push(format!("{path} is not formatted.")),
+            (Ok(meta), None) => first = meta,
+            (Ok(Some(meta)), Some(first)) => {
+                let differs = |kind: &&str| meta.get(&format!("{kind}.id")) != first.get(&format!("{kind}.id"));
+                let kind = ["cluster", "node"].into_iter().find(differs);
+                problems.extend(kind.map(|kind| format!("Mismatched {kind} IDs between storage directories.")));
+            }
+        }
+    }
+    let section = |[one, many]: [&str; 2], lines: &[String]| match lines.len() {
+        0 => Ok(()),
+        count => write_out(format!("Found {}:\n  {}\n\n", if count == 1 { one } else { many }, lines.join("\n  "))),
+    };
+    section(["log directory", "log directories"], &found)?;
+    if let Some(meta) = first {
+        let fields = joined(meta.iter().map(|(name, value)| format!("{name}={value}")), ", ");
+        write_out(format!("Found metadata: {{{fields}}}\n\n"))?;
+    }
+    section(["problem", "problems"], &problems)?;
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        Err(Problem::failed("not all log directories are formatted for this node"))
+    }
+}
+
+fn format(given: &Given, config: &Config) -> Result<(), Problem> {
+    let cluster_id = given.need("cluster-id")?;
+    if cluster_id.is_empty() || cluster_id.len() > 255 || !cluster_id.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(
+            given.usage("--cluster-id must be 1 to 255 printable characters; `kafka-storage random-uuid` makes one")
+        );
+    }
+    let voters = initial_voters(given, config)?;
+    let users = hash_scram_users(&joined(given.all("add-scram").map(str::trim), ";"));
+    let users = users.map_err(|why| given.usage(format!("--add-scram: {why}")))?;
+    let empty = unformatted(given, config, cluster_id)?;
+    if empty.is_empty() {
+        return say("All of the log directories are already formatted.");
+    }
+    let levels = feature_levels(given)?;
+    let mut settings = vec![(CLUSTER_ID, cluster_id.to_owned()), ("vltava.initial.scram.users", users)];
+    if given.has("release-version") || given.has("feature") {
+        settings.push((
+            "vltava.initial.features",
+            joined(levels.iter().map(|(name, level)| format!("{name}={level}")), ","),
+        ));
+    }
+    settings.push((VOTERS, joined(voters.iter().map(|(id, address)| format!("{id}@{address}")), ",")));
+    settings.retain(|(_, value)| !value.is_empty());
+    for directory in empty {
+        let kind = match config.data_dirs.first().is_some_and(|first| first == directory) {
+            false => "data",
+            true if voters.is_empty() => "metadata",
+            true if voters.contains_key(&config.settings.node_id().0) => "dynamic metadata voter",
+            true => "dynamic metadata",
+        };
+        let (path, release) = (directory.display(), metadata_version(levels[METADATA_VERSION]));
+        store(directory, &settings).map_err(|error| Problem::failed(format!("cannot format {path}: {error}")))?;
+        say(format!("Formatting {kind} directory {path} with {METADATA_VERSION} {release}."))?;
+    }
+    Ok(())
+}
+
+fn unformatted<'a>(given: &Given, config: &'a Config, cluster_id: &str) -> Result<Vec<&'a Path>, Problem> {
+    let mut empty = Vec::new();
+    for directory in &config.data_dirs {
+        // Scripts that look for meta.properties format again if the first start has failed.
+        let meta = if given.has("ignore-formatted") { identity(directory, config) } else { meta_properties(directory) };
+        let Some(meta) = meta.map_err(Problem::failed)? else {
+            empty.push(directory.as_path());
+            continue;
+        };
+        let path = directory.display();
+        for (name, expected) in [("cluster.id", cluster_id), ("node.id", &config.settings.node_id().to_string())] {
+            if let Some(found) = meta.get(name).filter(|found| *found != expected) {
+                return Err(Problem::failed(format!(
+                    "Invalid {name} in: {path}. Expected {expected}, but read {found}"
+                )));
+            }
+        }
+        if !given.has("ignore-formatted") {
+            return Err(Problem::failed(format!(
+                "Log directory {path} is already formatted. Use --ignore-formatted to ignore this directory and format the others."
+            )));
+        }
+    }
+    Ok(empty)
+}
+
+/// The addresses of a dynamic quorum's first voters, by id.
+fn initial_voters(given: &Given, config: &Config) -> Result<BTreeMap<i32, String>, Problem> {
+    // From the file, because `config` includes what an earlier `format` has stored.
+    let is_static = given.properties_file("config")?.get(VOTERS).is_some_and(|voters| !voters.trim().is_empty());
+    let is_controller = config.settings.list("process.roles").iter().any(|role| *role == "controller");
+    match given.among(QUORUM_OPTIONS).next() {
+        None if is_controller && !is_static => Err(given
+            .usage(format!("without {VOTERS}, give --standalone, --initial-controllers or --no-initial-controllers"))),
+        None | Some("no-initial-controllers") => Ok(BTreeMap::new()),
+        Some(option) if is_static => {
+            Err(given.usage(format!("--{option} cannot be used with {VOTERS}: remove one of them")))
+        }
+        Some("standalone") => {
+            let address = controller_address(config).filter(|_| is_controller);
+            let address =
+                address.ok_or_else(|| given.usage("--standalone needs a controller with a controller listener"))?;
+            Ok(BTreeMap::from([(config.settings.node_id().0, address)]))
+        }
+        Some(option) => {
+            let entries = given.list(option);
+            let voters: BTreeMap<i32, String> = entries.iter().copied().filter_map(dynamic_voter).collect();
+            if voters.len() < entries.len().max(1) {
+                return Err(given.usage("--initial-controllers must list ID@HOST:PORT:DIRECTORY_ID, each id once"));
+            }
+            eprintln!("note: each controller generates its own directory id on its first start");
+            Ok(voters)
+        }
+    }
+}
+
+fn dynamic_voter(entry: &str) -> Option<(i32, String)> {
+    let (id, rest) = entry.split_once('@')?;
+    let (address, directory) = rest.rsplit_once(':')?;
+    Uuid::parse(directory).and(addresses(address).ok())?;
+    Some((id.parse().ok().filter(|id| *id >= 0)?, address.to_owned()))
+}
+
+fn controller_address(config: &Config) -> Option<String> {
+    let name = config.settings.list("controller.listener.names").first()?;
+    let entries = ["advertised.listeners", "listeners"].into_iter().flat_map(|setting| config.settings.list(setting));
+    let (_, address) =
+        entries.filter_map(|entry| entry.split_once("://")).find(|(known, _)| known.eq_ignore_ascii_case(name))?;
+    let (host, port) = address.rsplit_once(':')?;
+    Some(format!("{}:{port}", if ["", "0.0.0.0", "[::]"].contains(&host) { "localhost" } else { host }))
+}
+
+/// The levels of the features that a new cluster can choose.
+fn feature_levels(given: &Given) -> Result<BTreeMap<&str, i16>, Problem> {
+    let mut named: BTreeMap<&str, i16> = given.all("feature").map(feature_level).collect::<Result<_, _>>()?;
+    let release = match (given.one("release-version"), named.remove(METADATA_VERSION)) {
+        (Some(_), Some(_)) => {
+            return Err(given.usage("--release-version cannot be used with --feature metadata.version"));
+        }
+        (Some(release), None) => release_level(release)?,
+        (None, level) => level.unwrap_or(LATEST),
+    };
+    if !(OLDEST_RELEASE..=LATEST).contains(&release) {
+        let [oldest, latest] = [OLDEST_RELEASE, LATEST].map(metadata_version);
+        return Err(
+            given.usage(format!("a new cluster has a dynamic quorum and needs a release from {oldest} to {latest}"))
+        );
+    }
+    let mut levels = BTreeMap::from([(METADATA_VERSION, release)]);
+    for (name, default) in default_levels(release) {
+        let (lowest, highest) = match name {
+            "kraft.version" => (1, 1),
+            "transaction.version" => (0, 2),
+            releases::ELIGIBLE_REPLICAS => (0, i16::from(release >= releases::ELIGIBLE_REPLICAS_SINCE)),
+            _ => (0, 0),
+        };
+        let level = named.remove(name).unwrap_or(default.min(highest));
+        if !(lowest..=highest).contains(&level) {
+            return Err(given.usage(format!(
+                "--feature {name}={level}: a new cluster at this release supports only level {}",
+                joined(lowest..=highest, " or ")
+            )));
+        }
+        if highest > lowest || name == releases::ELIGIBLE_REPLICAS {
+            levels.insert(name, level);
+        }
+    }
+    named.keys().next().map_or(Ok(levels), |name| Err(given.usage(format!("unknown feature {name}"))))
+}
+
+/// Writes the file atomically and for its owner only: it holds SCRAM keys.
+fn store(directory: &Path, settings: &[(&str, String)]) -> std::io::Result<()> {
+    let escape = |unit: u16| match u8::try_from(unit) {
+        Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    fs::create_dir_all(directory)?;
+    let temporary = directory.join(format!("{BOOTSTRAP_FILE}.tmp"));
+    let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
+    for (name, value) in settings {
+        writeln!(file, "{name}={}", value.encode_utf16().map(escape).collect::<String>())?;
+    }
+    file.sync_all()?;
+    fs::rename(temporary, directory.join(BOOTSTRAP_FILE))?;
+    File::open(directory)?.sync_all()
+}
