@@ -48,16 +48,8 @@ fn is_broker_alone(settings: &Settings) -> bool {
 pub fn voters(settings: &Settings) -> Result<Vec<(i32, Address)>, Vec<String>> {
     let mut problems = Vec::new();
     let mut voters: Vec<(i32, Address)> = Vec::new();
-    let entries = settings.list("controller.quorum.voters");
-    // A single node never connects to itself, so Kafka accepts `1@:9093` and `1@0.0.0.0:9093`.
-    let with_host = |(id, mut address): (i32, Address)| {
-        if entries.len() == 1 && id == settings.node_id().0 && ["", "0.0.0.0"].contains(&address.host.as_str()) {
-            address.host = "localhost".to_owned();
-        }
-        (id, address)
-    };
-    for entry in entries {
-        match address::parse_voter(entry).map(with_host).and_then(|voter| reachable(&voter.1, entry).map(|()| voter)) {
+    for entry in settings.list("controller.quorum.voters") {
+        match address::parse_voter(entry).and_then(|voter| reachable(&voter.1, entry).map(|()| voter)) {
             Ok((id, _)) if id < 0 => problems.push(format!("{VOTERS}: a node's number is not negative, but `{entry}`")),
             Ok((id, _)) if voters.iter().any(|(known, _)| *known == id) => {
                 problems.push(format!("{VOTERS} names node {id} twice; give each node a number of its own"));
