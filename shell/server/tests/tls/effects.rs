@@ -30,6 +30,9 @@ const COVERED: &[&str] = &[
     "vltava.ssl.",
 ];
 
+/// Their effects are shown with `vltava secure`, in `shell/cli/tests/security/secure.rs`.
+const TESTED_ELSEWHERE: &[&str] = &["vltava.security.initial.admin", "vltava.security.node.alternate"];
+
 /// How a broker says that a setting does not exist in a scope.
 const WRONG_SCOPE: &[&str] = &[
     "is the same for all listeners",
@@ -112,6 +115,7 @@ fn every_active_security_setting_has_a_case() {
         definitions(ResourceKind::Broker).filter(|known| known.status == Status::Active).map(|known| known.name);
     let needed =
         active.filter(|name| COVERED.iter().any(|start| name.starts_with(start)) && !name.contains("kerberos"));
+    let needed = needed.filter(|name| !TESTED_ELSEWHERE.contains(name));
     let missing: Vec<_> = needed.filter(|name| !CASES.iter().any(|case| case.name() == *name)).collect();
     assert!(missing.is_empty(), "add cases for {missing:?}");
 }

@@ -23,6 +23,9 @@ pub const OAUTH: &str = "listener.security.protocol.map=ADMIN:PLAINTEXT,TEST:SAS
     sasl.oauthbearer.jwks.endpoint.url=file://@/keys.json
     sasl.oauthbearer.expected.issuer=issuer
     sasl.oauthbearer.expected.audience=kafka";
+const JAAS_FILE: &str = "listener.security.protocol.map=ADMIN:PLAINTEXT,TEST:SASL_PLAINTEXT
+    sasl.enabled.mechanisms=PLAIN
+    vltava.sasl.jaas.file=@/alice.conf";
 const HTTP_KEYS: &str = "sasl.oauthbearer.jwks.endpoint.url=@http\nvltava.sasl.oauthbearer.jwks.allow.http=true";
 const TOKENS: &str = "delegation.token.secret.key=secret";
 const SUPER: &str = "super.users=User:ANONYMOUS";
@@ -90,6 +93,7 @@ pub const CASES: &[Case] = &[
 
     case("sasl.enabled.mechanisms=SCRAM-SHA-512,PLAIN", &[SASL], mechanisms, ["PLAIN", "PLAIN SCRAM-SHA-512"]),
     case("sasl.jaas.config=a.PlainLoginModule required user_bob=b;", &[SASL], plain_users, ["alice", "bob"]),
+    case("vltava.sasl.jaas.file=@/bob.conf", &[JAAS_FILE], plain_users, ["alice", "bob"]),
     case("sasl.server.max.receive.size=150", &[OAUTH], token_user, ["alice", REFUSED]),
     case("sasl.oauthbearer.clock.skew.seconds=0", &[OAUTH], token_user, ["alice", REFUSED]),
     case("sasl.oauthbearer.expected.audience=other", &[OAUTH], token_user, ["alice", REFUSED]),

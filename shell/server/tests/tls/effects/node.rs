@@ -84,6 +84,13 @@ impl Node {
             self.write(&format!("{name}.key"), key);
             self.write(&format!("{name}.crt"), certificate);
         }
+        for (user, password) in [("alice", "a"), ("bob", "b")] {
+            let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
+            self.write(
+                &format!("{user}.conf"),
+                format!("KafkaServer {{ {module} required user_{user}={password}; }};"),
+            );
+        }
         self.write("localhost.jks", include_bytes!("../stores/localhost.jks"));
         for (file, key) in [("keys.json", &self.token_key), ("next-keys.json", &KeyPair::generate().expect("a key"))] {
             let [x, y] = [1, 33].map(|at| Base64UrlUnpadded::encode_string(&key.der_bytes()[at..at + 32]));

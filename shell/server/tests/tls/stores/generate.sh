@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Writes the certificates and stores of cases.txt into the current directory, with openssl and keytool.
+# Needs OpenSSL 3.0 or 3.1: later versions of `openssl x509` write no v1 certificates.
 set -euo pipefail
 here=$(dirname "$0")
 
@@ -30,7 +31,7 @@ issue other-ca self $ca
 issue forged-ca self $ca -subj /CN=ca
 issue sub ca $ca,pathlen:0
 issue deep-sub sub $ca
-issue expired-sub ca $ca -days -1
+issue expired-sub ca $ca -days 0
 issue nosign-sub ca "$ca keyUsage=digitalSignature"
 issue any-sub ca "$ca extendedKeyUsage=anyExtendedKeyUsage"
 issue email-sub ca "$ca extendedKeyUsage=emailProtection"
@@ -51,7 +52,7 @@ for issuer in sub other-ca forged-ca deep-sub expired-sub nosign-sub constrained
 for issuer in other-ca pinned nosign-sub any-sub email-sub p521-sub weak-sub; do issue by-$issuer $issuer $leaf; done
 for issuer in sub forged-ca good; do issue ca-$issuer $issuer $ca; done
 issue a.example.test constrained-sub ''
-issue v1-expired sub '' -days -1
+issue v1-expired sub '' -days 0
 issue ca-certsign ca "$ca keyUsage=keyCertSign"
 issue ca-critical ca "$ca 1.2.3.4=critical,DER:0500"
 issue ca-email ca "$ca extendedKeyUsage=emailProtection"
