@@ -3,6 +3,8 @@
 //! Everything here happens once, before the first input, and may wait for the disk: the directory's identity, what the
 //! last run left, the metadata log, this broker's registration. The partitions' own logs are opened later, by jobs.
 
+mod node_credentials;
+
 use crate::api::api;
 use crate::membership::Membership;
 use crate::membership::controller::Controlling;
@@ -113,7 +115,7 @@ pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
         peer_name: Text::from(format!("vltava-node-{}", identity.node_id)),
         listeners: start.listeners.clone(),
         loggers: start.loggers.clone(),
-        colleagues: start.security.colleagues(),
+        colleagues: node_credentials::accepted(&start.security, &start.settings)?,
         security: start.security.clone(),
     };
     let broker = registration(&node, &directories, &mut rng);

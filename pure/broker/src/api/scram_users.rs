@@ -9,7 +9,7 @@ use ::metadata::controller::{Command, PasswordChange, Reply};
 use ::metadata::users::{SCRAM_SHA_256, SCRAM_SHA_512};
 use ::metadata::{Refused, UserScramCredentialRecord};
 use login::{Credential, Digest};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Text};
 use wire::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use wire::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
@@ -18,6 +18,9 @@ use wire::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, DescribeUserScramCredentialsRequest,
     DescribeUserScramCredentialsResponse,
 };
+
+const NODE_USER: &str = "The nodes authenticate as this user, with the password in their configuration. Give them another \
+                         credential first: see `vltava secure rotate node-credential --help`";
 
 pub(crate) fn start_describe<D: Disk>(
     shard: &mut Shard<D>,
@@ -65,19 +68,23 @@ pub(crate) fn start_alter<D: Disk>(
         .deletions
         .iter()
         .map(|gone| PasswordChange::Remove { user: gone.name.detached(), mechanism: gone.mechanism });
-    let changes: Vec<PasswordChange> = remove.chain(asked.upsertions.iter().map(change)).collect();
+    let mut changes: Vec<PasswordChange> = remove.chain(asked.upsertions.iter().map(change)).collect();
     if let Err(code) = Who::of(shard, &request).may_on_cluster(shard, Operation::Alter) {
-        let users = changes.iter().map(|change| match change {
-            PasswordChange::Set(record) => record.name.clone(),
-            PasswordChange::Remove { user, .. } => user.clone(),
-        });
+        let users = changes.iter().map(user).cloned();
         let refused = Refused::new(code, "changing users needs ALTER on the cluster");
         let results = users.map(|user| (user, Err(refused.clone()))).collect();
         return altered(shard, &request, results);
     }
+    let protected: BTreeSet<Text> =
+        changes.iter().filter(|change| is_protected(shard, change)).map(user).cloned().collect();
+    changes.retain(|change| !protected.contains(user(change)));
     Step::one(Work::controller(Command::AlterPasswords { changes }), move |shard, outcome| {
         let results = match outcome {
-            Outcome::Controller(Reply::AlterPasswords(results)) => results,
+            Outcome::Controller(Reply::AlterPasswords(mut results)) => {
+                let refused = Refused::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, NODE_USER);
+                results.extend(protected.into_iter().map(|user| (user, Err(refused.clone()))));
+                results
+            }
             other => {
                 let (code, message) = other.into_failure();
                 let named = asked.deletions.into_iter().map(|gone| gone.name);
@@ -87,6 +94,36 @@ pub(crate) fn start_alter<D: Disk>(
         };
         altered(shard, &request, results)
     })
+}
+
+fn user(change: &PasswordChange) -> &Text {
+    match change {
+        PasswordChange::Set(record) => &record.name,
+        PasswordChange::Remove { user, .. } => user,
+    }
+}
+
+/// A stored credential overrides the one in the nodes' configuration. Adding a different one would lock the nodes out, and
+/// deleting one would revive the configured password. One that is already stored can be replaced, as in Kafka.
+fn is_protected<D: Disk>(shard: &Shard<D>, change: &PasswordChange) -> bool {
+    let (node, user) = (&shard.here.node, user(change));
+    let mut configured =
+        node.colleagues.iter().filter(|(_, name, _)| **name == **user).map(|(digest, ..)| match digest {
+            Digest::Sha256 => SCRAM_SHA_256,
+            Digest::Sha512 => SCRAM_SHA_512,
+        });
+    let record = match change {
+        PasswordChange::Remove { mechanism, .. } => return configured.any(|used| used == *mechanism),
+        PasswordChange::Set(record) => record,
+    };
+    // The controller rejects any other number.
+    let Ok(iterations @ 4096..=16_384) = u32::try_from(record.iterations) else { return false };
+    let digest = if record.mechanism == SCRAM_SHA_512 { Digest::Sha512 } else { Digest::Sha256 };
+    let is_same = |password: &str| {
+        Credential::of_password(digest, password, record.salt.to_vec(), iterations).stored_key == record.stored_key
+    };
+    configured.any(|used| shard.here.image.users().credential(user, used).is_none())
+        && !node.security.badges.values().any(|badge| *badge.username == **user && is_same(&badge.password))
 }
 
 fn change(new: &ScramCredentialUpsertion) -> PasswordChange {

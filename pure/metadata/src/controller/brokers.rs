@@ -66,6 +66,7 @@ pub(super) fn register(
     }
     records.extend(minimum::unify(&after(image, &records), settings));
     let image = &after(image, &records);
+    records.extend(users::initial_admin(image, settings));
     let settings = &settings.with_dynamic(image);
     if broker.is_alive() {
         records.push(broker_record(broker));

@@ -119,7 +119,12 @@ impl Controller {
             Command::RegisterBroker(registration) => {
                 split(brokers::register(image, settings, registration), Reply::RegisterBroker)
             }
-            Command::Heartbeat(beat) => split(heartbeat::heartbeat(image, settings, beat), Reply::Heartbeat),
+            Command::Heartbeat(beat) => {
+                let (mut records, reply) = split(heartbeat::heartbeat(image, settings, beat), Reply::Heartbeat);
+                // No broker registers if the controllers are restarted last.
+                records.extend(users::initial_admin(image, settings));
+                (records, reply)
+            }
             Command::FenceBroker { broker, epoch } => {
                 let current = image.broker(*broker).filter(|broker| broker.epoch == *epoch && !broker.fenced);
                 let records = current.map(|broker| brokers::fence(image, settings, broker));

@@ -8,6 +8,7 @@ use crate::generated::{
 use crate::image::Image;
 use crate::refused::{Refused, refuse};
 use crate::users::{SCRAM_SHA_256, SCRAM_SHA_512};
+use crate::{cluster_state, upgrade};
 use base64ct::{Base64, Encoding};
 use std::collections::{BTreeMap, BTreeSet};
 use types::Text;
@@ -86,11 +87,31 @@ fn validate(image: &Image, change: &PasswordChange) -> Result<(), Refused> {
 
 /// The credentials that a new cluster starts with. The server has validated the setting and replaced its passwords with keys.
 pub(super) fn initial(settings: &Settings) -> Vec<Record> {
+    configured(settings, "vltava.initial.scram.users").map(Record::UserScramCredential).collect()
+}
+
+/// Creates the administrator unless the user exists. A marker keeps it from being created again after its removal.
+pub(super) fn initial_admin(image: &Image, settings: &Settings) -> Vec<Record> {
+    let mut records = Vec::new();
+    for admin in configured(settings, "vltava.security.initial.admin") {
+        let marker = format!("vltava.initial.admin.{}", admin.name);
+        if cluster_state::get(image, &marker).is_some() || image.require(upgrade::SCRAM_USERS).is_err() {
+            continue;
+        }
+        records.push(cluster_state::record(&marker, Some(1)));
+        if image.users().credential(&admin.name, admin.mechanism).is_none() {
+            records.push(Record::UserScramCredential(admin));
+        }
+    }
+    records
+}
+
+fn configured(settings: &Settings, setting: &str) -> impl Iterator<Item = UserScramCredentialRecord> {
     let credential = |entry: &str| {
         let (mechanism, fields) = entry.strip_suffix(']')?.split_once("=[")?;
         let field = |name: &str| fields.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
         let bytes = |name: &str| Base64::decode_vec(field(name)?).ok().map(bytes::Bytes::from);
-        Some(Record::UserScramCredential(UserScramCredentialRecord {
+        Some(UserScramCredentialRecord {
             name: Text::from(field("name")?),
             mechanism: if mechanism == "SCRAM-SHA-512" { SCRAM_SHA_512 } else { SCRAM_SHA_256 },
             salt: bytes("salt")?,
@@ -98,10 +119,10 @@ pub(super) fn initial(settings: &Settings) -> Vec<Record> {
             server_key: bytes("server_key")?,
             iterations: field("iterations")?.parse().ok()?,
             ..Default::default()
-        }))
+        })
     };
-    let entries = settings.text("vltava.initial.scram.users").map_or("", |text| text.as_str());
-    entries.split(';').filter_map(credential).collect()
+    let entries = settings.text(setting).map_or("", |text| text.as_str());
+    entries.split(';').filter_map(credential)
 }
 
 /// Makes a token, or changes when it ends.

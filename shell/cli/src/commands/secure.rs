@@ -1,53 +1,31 @@
-//! `vltava secure`: makes what a broker and its clients need so that nobody comes in without a name: an authority,
-//! certificates, an administrator, and the settings that go with them. Files that are there are never changed.
+//! `vltava secure`: generates a CA, certificates, credentials and a configuration that requires TLS and authentication.
 
+mod certificates;
+mod credentials;
+mod directory;
+mod listeners;
+mod rotate;
+
+use super::serve::{Serve, read_config};
 use crate::problem::Problem;
-use crate::session::write_out;
-use base64ct::{Base64UrlUnpadded, Encoding};
-use clap::Args;
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-};
+use crate::session::{shell_words, write_out};
+use certificates::Authority;
+use clap::{Args, Subcommand};
+use credentials::{ADMIN, INITIAL_ADMIN, JAAS, NodeCredentials, SUPER_USERS};
+use directory::{CA, CA_KEY, CERTIFICATE, Directory, JAVA_CLIENT, LIBRDKAFKA_CLIENT, Properties, SERVER, read};
 use server::acl::OPTIONAL;
 use server::config::{Config, Options};
-use std::collections::BTreeSet;
-use std::fmt::Write as _;
-use std::fs::{self, OpenOptions};
-use std::io::Write as _;
-use std::net::SocketAddr;
-use std::os::unix::fs::OpenOptionsExt;
+use server::logging::Format;
 use std::path::{Path, PathBuf};
 
-const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
-const ADMIN: &str = "admin";
-/// For how long certificates are good.
-const YEARS: i16 = 10;
-/// The name of the listener in Kafka's examples, and what it is called once it is secured.
-const RENAMED: (&str, &str) = ("PLAINTEXT", "SASL_SSL");
-/// Settings that are written anew; those of a file are left out for them.
-const REPLACED: &[&str] = &[
-    "advertised.listeners",
-    "authorizer.class.name",
-    "inter.broker.listener.name",
-    "listener.security.protocol.map",
-    "listeners",
-    "sasl.enabled.mechanisms",
-    "sasl.jaas.config",
-    "sasl.mechanism.controller.protocol",
-    "sasl.mechanism.inter.broker.protocol",
-    "security.inter.broker.protocol",
-    "ssl.keystore.location",
-    "ssl.keystore.type",
-    "ssl.truststore.location",
-    "ssl.truststore.type",
-    "super.users",
-];
-
-/// Make a broker that lets nobody in without a name: certificates, an administrator, settings for it and its clients.
+/// Generate a CA, certificates, credentials and a configuration that requires TLS and authentication.
+///
+/// Give it the flags that the node is started with. They become part of the generated configuration.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "All of it goes into a new folder; what runs and what is there stays as it is. The broker starts with the settings
-in that folder, and clients need its client.properties, or client.conf for librdkafka.
+    args_conflicts_with_subcommands = true,
+    after_help = "Everything is written to a new directory. Start the broker with its server.properties. The administrator
+connects with its client.properties, or client.conf for librdkafka.
 
 Examples:
   vltava secure --host kafka.example.com
@@ -56,317 +34,238 @@ Examples:
   vltava secure --config server.properties --gradually"
 )]
 pub struct Secure {
-    /// The broker's file of settings so far, as for `serve`
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// A name or an address that clients reach this broker by; may be repeated [those in its settings, and this machine's]
+    #[command(subcommand)]
+    action: Option<Action>,
+    /// A name or address for the certificate; may be repeated. The first is advertised to clients
     #[arg(long = "host", value_name = "HOST")]
     hosts: Vec<String>,
-    /// The folder that this made for another node of the cluster: the same authority and administrator
-    #[arg(long, value_name = "FOLDER")]
+    /// Use the CA and the credentials of this generated directory. The CA key is not copied
+    #[arg(long, value_name = "DIR")]
     like: Option<PathBuf>,
-    /// The broker's own key and certificates, as PEM, instead of new ones
+    /// Use this PEM file with the broker's key and certificate chain instead of generating one
     #[arg(long, value_name = "FILE")]
     certificate: Option<PathBuf>,
-    /// Who has signed them, as PEM: whom clients and other nodes trust
+    /// The PEM certificate of the CA that signed it
     #[arg(long, value_name = "FILE", requires = "certificate", conflicts_with = "like")]
     authority: Option<PathBuf>,
-    /// For a cluster that runs: until a last restart, clients and nodes without a name are let in as before
+    /// For a running cluster: also accept plaintext clients and nodes until a final rolling restart
     #[arg(long)]
     gradually: bool,
-    /// Where it all goes
-    #[arg(long, value_name = "FOLDER", default_value = "secure")]
+    /// The directory to create
+    #[arg(long, value_name = "DIR", default_value = "secure")]
     to: PathBuf,
-    /// Say what would be written, and write nothing
+    /// The absolute path to which you will copy the files, if the node is another machine
+    #[arg(long, value_name = "DIR")]
+    install_dir: Option<PathBuf>,
+    /// Only list what would be written
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten, next_help_heading = "As for serve")]
+    node: Serve,
 }
 
-/// What all nodes of a cluster have in common.
-struct Common {
-    certificate: String,
-    /// None where somebody else signs.
-    key: Option<String>,
-    password: String,
+#[derive(Debug, Subcommand)]
+enum Action {
+    #[command(subcommand)]
+    Rotate(rotate::Rotate),
+}
+
+/// What all nodes of a cluster share.
+struct Shared {
+    trusted: String,
+    /// None if certificates come from another CA.
+    authority: Option<Authority>,
+    admin_password: String,
+    /// The settings with the credentials of the nodes and the administrator.
+    settings: Properties,
 }
 
 impl Secure {
     pub fn run(self) -> Result<(), Problem> {
-        let options = Options { config: self.config.clone(), ..Options::default() };
-        let environment: Vec<(String, String)> = std::env::vars().collect();
-        let config = Config::read(&options, &environment).map_err(|wrong| Problem::failed(wrong.join("\nvltava: ")))?;
-        let is_secured = |listener: &server::config::Listener| listener.protocol != Default::default();
-        if let Some(listener) = config.listeners.iter().find(|listener| is_secured(listener)) {
+        if let Some(Action::Rotate(rotate)) = self.action {
+            return rotate.run();
+        }
+        let options = self.node.options();
+        let config = read_config(&options)?;
+        let directory = Directory(std::path::absolute(&self.to)?);
+        self.check(&config, &directory)?;
+        let installed = self.install_dir.as_ref().unwrap_or(&directory.0);
+        let shared = self.shared()?;
+        let hosts = listeners::certificate_hosts(&config, &self.hosts, self.install_dir.is_none());
+        let bootstrap = listeners::bootstrap(&config, &hosts[0]);
+        let certificate = match (&self.certificate, &shared.authority) {
+            (Some(path), _) => self.own_certificate(path, &hosts[0])?,
+            (None, Some(authority)) => authority.issue(&hosts)?,
+            (None, None) => return Err(Problem::usage("--authority needs --certificate")),
+        };
+        let (java, librdkafka) = credentials::clients(&bootstrap, &installed.join(CA), &shared.admin_password);
+        let names = if self.certificate.is_none() { format!(", for {}", hosts.join(", ")) } else { String::new() };
+        let about_certificate = format!("its key and certificate{names}");
+        let mut files = vec![
+            (
+                SERVER,
+                self.settings(&options, &config, installed, &shared)?,
+                "the broker's configuration: TLS, SCRAM and ACLs",
+            ),
+            (CERTIFICATE, certificate, about_certificate.as_str()),
+            (CA, shared.trusted, "the CA certificate, for nodes and clients"),
+            (JAVA_CLIENT, java, "the administrator's configuration for Java and vltava"),
+            (LIBRDKAFKA_CLIENT, librdkafka, "the same for librdkafka (kcat -F)"),
+        ];
+        if let Some(authority) = shared.authority.filter(|_| self.like.is_none()) {
+            files.push((CA_KEY, authority.key, "the CA key, for --like and rotation; no broker needs it"));
+        }
+        if !self.dry_run {
+            std::fs::create_dir_all(&directory.0)?;
+            files.iter().try_for_each(|(name, text, _)| directory.write(name, text))?;
+        }
+        let list: Vec<String> = files.iter().map(|(name, _, about)| format!("  {name:<19}{about}\n")).collect();
+        let verb = if self.dry_run { "would be written" } else { "is written" };
+        write_out(format!("{directory} {verb}:\n{}\n{}", list.concat(), self.next_steps(&options, installed)))
+    }
+
+    fn check(&self, config: &Config, directory: &Directory) -> Result<(), Problem> {
+        if let Some(listener) = config.listeners.iter().find(|listener| listener.protocol != Default::default()) {
             return Err(Problem::failed(format!(
-                "listener {} speaks {} already: a broker is secured once; `vltava user add` makes users",
+                "listener {} already uses {}: `vltava user add` creates users, and `vltava secure rotate` replaces secrets",
                 listener.name, listener.protocol
             )));
         }
-        let folder = std::path::absolute(&self.to)?;
-        if folder.exists() {
-            return Err(Problem::failed(format!(
-                "{} is there already: name another folder with --to",
-                folder.display()
-            )));
+        if directory.0.exists() {
+            return Err(Problem::failed(format!("{directory} already exists: name another directory with --to")));
         }
-        let common = self.common()?;
-        let hosts = self.hosts(&config);
-        let settings = self.settings(&config, &folder, &common)?;
-        let address = hosts.first().map_or("localhost", String::as_str);
-        let port = config.listeners.first().map_or(9092, |listener| listener.address.port);
-        let bootstrap = if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") };
-        let authority = folder.join("authority.pem");
-        let broker = match &self.certificate {
-            None => broker_certificate(&common, &hosts)?,
-            Some(path) => self.own_certificate(path, address)?,
-        };
-        let signs = common.key.iter().map(|key| ("authority.key", key.clone()));
-        let files = [
-            ("authority.pem", common.certificate.clone()),
-            ("broker.pem", broker),
-            ("server.properties", settings),
-            ("client.properties", java(&bootstrap, &authority, &common.password)),
-            ("client.conf", librdkafka(&bootstrap, &authority, &common.password)),
-        ];
-        if !self.dry_run {
-            fs::create_dir_all(&folder)?;
-            files.into_iter().chain(signs).try_for_each(|(name, text)| write(&folder.join(name), &text))?;
+        if self.install_dir.as_ref().is_some_and(|path| path.is_relative()) {
+            return Err(Problem::usage("--install-dir must be an absolute path"));
         }
-        write_out(self.report(&folder, &hosts))
+        self.hosts.first().map_or(Ok(()), |host| listeners::check_host(host))
     }
 
-    fn report(&self, folder: &Path, hosts: &[String]) -> String {
-        let shown = folder.display();
-        let who = match self.gradually {
-            true => format!("{ADMIN} makes users and their rights"),
-            false => format!("Then nobody comes in but {ADMIN}, who makes users and their rights"),
-        };
-        // Who brought a certificate has others made elsewhere, too.
-        let (whose, key) = match self.certificate {
-            Some(_) => (String::new(), ""),
-            None => (
-                format!(", for {}", hosts.join(", ")),
-                "\x20 authority.key      signs certificates of more nodes; keep it where nobody else reads it\n",
+    fn next_steps(&self, options: &Options, installed: &Path) -> String {
+        // These two flags have no exact equivalent in the file.
+        let join = options.join.iter().flat_map(|nodes| ["--join", nodes]);
+        let level = (self.node.log_level != "info").then_some(["--log-level", &self.node.log_level]);
+        let words = ["vltava", "serve", "--config", &installed.join(SERVER).to_string_lossy()].map(str::to_owned);
+        let serve = shell_words(&words, &join.chain(level.into_iter().flatten()).collect::<Vec<_>>());
+        let start = match self.gradually {
+            true => format!(
+                "1. Do the same for each node, with --like {}.\n\
+                 2. Do a rolling restart, each node with its own\n     {serve}\n\
+                 3. Give clients a user and the new settings; /health and the log list those that have none.\n\
+                 4. Remove {OPTIONAL} from each {SERVER}, and do another rolling restart.\n",
+                self.like.as_ref().unwrap_or(&self.to).display()
             ),
+            false => format!("Stop the broker, and start it with\n  {serve}\n"),
         };
-        let next = if self.gradually {
-            format!(
-                "1. Do the same for each node, with --like {shown}.\n\
-                 2. Restart one node after the other, each with its own\n     vltava serve --config {shown}/server.properties\n\
-                 3. Give clients a user and its settings; /health and the log name those that come without.\n\
-                 4. Take {OPTIONAL} out of each server.properties, and restart one node after the other.\n"
-            )
-        } else {
-            format!("Stop the broker, and start it with\n  vltava serve --config {shown}/server.properties\n")
-        };
-        let would = if self.dry_run { "would be written" } else { "is written" };
+        let client = installed.join(JAVA_CLIENT);
         format!(
-            "{shown} {would}:\n\
-             \x20 server.properties  the broker's settings: listeners over TLS, logins by SCRAM, access rules\n\
-             \x20 broker.pem         its certificate{whose}\n\
-             \x20 authority.pem      for clients: whom they trust\n\
-             {key}\
-             \x20 client.properties  for Java and vltava: the administrator's\n\
-             \x20 client.conf        the same for librdkafka (kcat -F)\n\n\
-             {next}\
-             {who}:\n\
-             \x20 vltava user add alice --command-config {shown}/client.properties\n\
-             \x20 vltava acl allow alice --consume orders --group orders --command-config {shown}/client.properties\n",
+            "{start}Create users and ACLs as {ADMIN}:\n  vltava user add alice --command-config {0}\n  \
+             vltava acl allow alice --consume orders --group orders --command-config {0}\n",
+            client.display()
         )
     }
 
-    /// One that somebody brought, if clients will take it.
+    /// The given certificate, if clients will accept it.
     fn own_certificate(&self, path: &Path, host: &str) -> Result<String, Problem> {
-        let authority = match (&self.authority, &self.like) {
-            (Some(authority), _) => authority.clone(),
-            (None, Some(like)) => like.join("authority.pem"),
-            (None, None) => return Err(Problem::failed("--certificate needs --authority: who has signed it")),
-        };
-        let text = |path: &Path| path.display().to_string();
-        server::try_certificate(&text(path), &text(&authority), host)
-            .map_err(|why| Problem::failed(format!("{} for {host}: {why}", path.display())))?;
-        Ok(fs::read_to_string(path)?)
+        let authority = self.authority.clone().or_else(|| Some(self.like.as_ref()?.join(CA)));
+        let authority =
+            authority.ok_or_else(|| Problem::failed("--certificate needs --authority, the CA that signed it"))?;
+        certificates::verify(path, &authority, host)?;
+        read(path)
     }
 
-    fn common(&self) -> Result<Common, Problem> {
-        let Some(like) = &self.like else {
-            let Some(authority) = &self.authority else { return new_authority() };
-            let certificate = fs::read_to_string(authority)
-                .map_err(|error| Problem::failed(format!("--authority: {}: {error}", authority.display())))?;
-            return Ok(Common { certificate, key: None, password: new_password()? });
-        };
-        let read = |name: &str| {
-            let path = like.join(name);
-            fs::read_to_string(&path).map_err(|error| Problem::failed(format!("--like: {}: {error}", path.display())))
-        };
-        let client = read("client.conf")?;
-        let password = client.lines().find_map(|line| line.strip_prefix("sasl.password="));
-        let password = password.ok_or_else(|| Problem::failed("--like: client.conf there has no sasl.password"))?;
-        if self.certificate.is_none() && !like.join("authority.key").exists() {
-            return Err(Problem::failed(format!(
-                "--like: {} has no authority.key to sign with: give this node's own with --certificate",
-                like.display()
-            )));
+    fn shared(&self) -> Result<Shared, Problem> {
+        if let Some(like) = self.like.clone().map(Directory) {
+            return self.shared_with(&like);
         }
-        let key = if self.certificate.is_some() { None } else { Some(read("authority.key")?) };
-        Ok(Common { certificate: read("authority.pem")?, key, password: password.to_owned() })
+        let (trusted, authority) = match &self.authority {
+            Some(path) => (read(path)?, None),
+            None => Authority::generate().map(|authority| (authority.certificate.clone(), Some(authority)))?,
+        };
+        let (admin_password, mut settings) = (credentials::new_password()?, Properties::default());
+        settings.set(SUPER_USERS, &format!("User:{ADMIN}"));
+        NodeCredentials::generate()?.store(&mut settings);
+        credentials::add_initial_admin(&mut settings, &admin_password)?;
+        Ok(Shared { trusted, authority, admin_password, settings })
     }
 
-    /// The names that the broker's certificate is for, the one that clients are told first.
-    fn hosts(&self, config: &Config) -> Vec<String> {
-        let mut hosts = self.hosts.clone();
-        let advertised = config.settings.list("advertised.listeners").iter();
-        let advertised = advertised.filter_map(|entry| Some(entry.split_once("://")?.1.rsplit_once(':')?.0.to_owned()));
-        hosts.extend(advertised.map(|host| host.trim_matches(['[', ']']).to_owned()));
-        let sockets: Vec<SocketAddr> =
-            config.listeners.iter().map(|listener| ([0, 0, 0, 0], listener.address.port).into()).collect();
-        hosts.extend(config.bound(&sockets).iter().map(|listener| listener.host.to_string()));
-        hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-        let mut seen = BTreeSet::new();
-        hosts.retain(|host| !host.is_empty() && seen.insert(host.clone()));
-        hosts
-    }
-
-    /// The settings so far, with those of security in place of what they had.
-    fn settings(&self, config: &Config, folder: &Path, common: &Common) -> Result<String, Problem> {
-        let mut text = String::new();
-        if let Some(path) = &self.config {
-            let kept = vltava_client::sources::read_properties_text(path).map_err(Problem::failed)?;
-            let name = |line: &str| line.trim_start().split(['=', ':', ' ']).next().unwrap_or_default().to_owned();
-            let mut is_continued = false;
-            for line in kept.lines() {
-                let goes = is_continued || REPLACED.contains(&name(line).as_str());
-                // A value may go on in the next line.
-                is_continued = goes && line.ends_with('\\');
-                if !goes {
-                    let _ = writeln!(text, "{line}");
-                }
+    fn shared_with(&self, like: &Directory) -> Result<Shared, Problem> {
+        let trusted = like.read(CA)?;
+        let authority = match &self.certificate {
+            Some(_) => None,
+            None if like.has(CA_KEY) => Some(Authority { certificate: trusted.clone(), key: like.read(CA_KEY)? }),
+            None => {
+                return Err(Problem::failed(format!(
+                    "--like: {like} has no {CA_KEY}: name the directory of the first node, or give --certificate"
+                )));
             }
-        } else {
-            let folders: Vec<String> = config.data_dirs.iter().map(|path| path.display().to_string()).collect();
-            let _ = writeln!(text, "node.id={}\nlog.dirs={}", config.settings.node_id(), folders.join(","));
-        }
-        // While nodes differ, clients find them by the name of the listener that they came through.
-        let renamed = |name: &str| if name == RENAMED.0 && !self.gradually { RENAMED.1 } else { name }.to_owned();
-        let entries = |setting: &str| {
-            let rename = |entry: &str| match entry.split_once("://") {
-                Some((name, address)) => format!("{}://{address}", renamed(name)),
-                None => entry.to_owned(),
-            };
-            config.settings.list(setting).iter().map(|entry| rename(entry)).collect::<Vec<_>>().join(",")
         };
-        // A broker has to know what controllers speak, though it be none.
-        let controllers = config.settings.list("controller.listener.names").iter().map(|name| name.to_string());
-        let names: BTreeSet<String> = config
-            .listeners
-            .iter()
-            .chain(&config.peer)
-            .map(|listener| renamed(&listener.name))
-            .chain(controllers)
-            .collect();
-        let between = config.listeners.iter().map(|listener| listener.name.as_str().into()).collect::<Vec<_>>();
-        let between = server::between_brokers(&config.settings, &between).map(|at| renamed(&config.listeners[at].name));
-        let map: Vec<String> = names.iter().map(|name| format!("{name}:SASL_SSL")).collect();
-        let _ = writeln!(text, "\n# Written by `vltava secure`.\nlisteners={}", entries("listeners"));
-        if config.settings.is_set("advertised.listeners") {
-            let _ = writeln!(text, "advertised.listeners={}", entries("advertised.listeners"));
+        let settings = like.properties(SERVER)?;
+        NodeCredentials::load(&settings, like)?;
+        let admin_password = like.properties(LIBRDKAFKA_CLIENT)?.get("sasl.password");
+        let missing = || Problem::failed(format!("--like: {like}/{LIBRDKAFKA_CLIENT} has no sasl.password"));
+        Ok(Shared { trusted, authority, admin_password: admin_password.ok_or_else(missing)?, settings })
+    }
+
+    /// The node's configuration with its flags, and with the security settings replaced.
+    fn settings(
+        &self,
+        options: &Options,
+        config: &Config,
+        installed: &Path,
+        shared: &Shared,
+    ) -> Result<String, Problem> {
+        let mut settings = self.given(options, config)?;
+        listeners::secure(&mut settings, config, self.hosts.first(), self.gradually);
+        let path = |name: &str| installed.join(name).display().to_string();
+        let fixed = [
+            ("sasl.enabled.mechanisms", "SCRAM-SHA-512"),
+            ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-512"),
+            ("sasl.mechanism.controller.protocol", "SCRAM-SHA-512"),
+            ("ssl.keystore.type", "PEM"),
+            ("ssl.keystore.location", &path(CERTIFICATE)),
+            ("ssl.truststore.type", "PEM"),
+            ("ssl.truststore.location", &path(CA)),
+            ("authorizer.class.name", server::acl::CLASS),
+        ]
+        .map(|(name, value)| (name, Some(value.to_owned())));
+        let secrets =
+            [JAAS, credentials::ALTERNATE, SUPER_USERS, INITIAL_ADMIN].map(|name| (name, shared.settings.get(name)));
+        for (name, value) in fixed.into_iter().chain(secrets) {
+            if sets(options).any(|(given, other)| given == name && value.as_deref() != Some(other)) {
+                return Err(Problem::usage(format!(
+                    "--set {name}: this setting is generated; edit {SERVER} afterwards"
+                )));
+            }
+            settings.replace(name, value.as_deref());
         }
-        if let Some(between) = between {
-            let _ = writeln!(text, "inter.broker.listener.name={between}");
+        settings.replace(OPTIONAL, self.gradually.then_some("true"));
+        Ok(settings.0)
+    }
+
+    /// Placeholders stay unresolved.
+    fn given(&self, options: &Options, config: &Config) -> Result<Properties, Problem> {
+        let text = options.config.as_deref().map(vltava_client::sources::read_properties_text).transpose();
+        let mut settings =
+            Properties(text.map_err(Problem::failed)?.unwrap_or_default() + "\n\n# Written by `vltava secure`.\n");
+        if options.config.is_none() || options.node_id.is_some() {
+            settings.set("node.id", &config.settings.node_id().to_string());
         }
-        // Metrics ask nobody for a name.
-        if let Some(http) = config.http.as_ref().filter(|http| !http.is_set) {
-            let _ = writeln!(text, "vltava.http.listen=127.0.0.1:{}", http.address.port);
+        if options.config.is_none() || options.data_dir.is_some() {
+            let directories = config.data_dirs.iter().skip(config.metadata_apart.into());
+            settings.set("log.dirs", &directories.map(|path| path.to_string_lossy()).collect::<Vec<_>>().join(","));
         }
-        let at = |name: &str| folder.join(name).display().to_string();
-        let _ = write!(
-            text,
-            "listener.security.protocol.map={}\n\
-             sasl.enabled.mechanisms=SCRAM-SHA-512\n\
-             sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512\n\
-             sasl.mechanism.controller.protocol=SCRAM-SHA-512\n\
-             # Nodes log in at each other as this user, who is there before any other.\n\
-             sasl.jaas.config={SCRAM} required username=\"{ADMIN}\" password=\"{}\";\n\
-             ssl.keystore.type=PEM\nssl.keystore.location={}\n\
-             ssl.truststore.type=PEM\nssl.truststore.location={}\n\
-             authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
-             super.users=User:{ADMIN}\n",
-            map.join(","),
-            common.password,
-            at("broker.pem"),
-            at("authority.pem"),
-        );
-        if self.gradually {
-            let _ = write!(text, "# Without this line nobody comes in without a name.\n{OPTIONAL}=true\n");
-        }
-        Ok(text)
+        let quorum =
+            [("controller.quorum.voters", &options.voters), ("controller.quorum.bootstrap.servers", &options.join)];
+        let quorum = quorum.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?)));
+        let format = self
+            .node
+            .log_format
+            .map(|format| ("vltava.log.format", if format == Format::Json { "json" } else { "text" }));
+        quorum.chain(sets(options)).chain(format).for_each(|(name, value)| settings.set(name, value));
+        Ok(settings)
     }
 }
 
-fn failed(error: impl std::fmt::Display) -> Problem {
-    Problem::failed(format!("no certificate can be made: {error}"))
-}
-
-/// A certificate's content but for its names.
-fn lasting(names: Vec<String>, common_name: &str) -> Result<CertificateParams, Problem> {
-    let mut params = CertificateParams::new(names).map_err(failed)?;
-    params.distinguished_name.push(DnType::CommonName, common_name);
-    let today = jiff::tz::TimeZone::UTC.to_datetime(jiff::Timestamp::now()).date();
-    let month = |date: jiff::civil::Date| u8::try_from(date.month()).unwrap_or(1);
-    // Clocks differ: it is good since yesterday. A day that every month has.
-    let (begin, day) = (today.yesterday().map_err(failed)?, 1);
-    params.not_before = rcgen::date_time_ymd(begin.year().into(), month(begin), u8::try_from(begin.day()).unwrap_or(1));
-    params.not_after = rcgen::date_time_ymd((today.year() + YEARS).into(), month(today), day);
-    Ok(params)
-}
-
-fn new_authority() -> Result<Common, Problem> {
-    let mut params = lasting(Vec::new(), "Vltava authority")?;
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
-    let key = KeyPair::generate().map_err(failed)?;
-    let certificate = params.self_signed(&key).map_err(failed)?.pem();
-    Ok(Common { certificate, key: Some(key.serialize_pem()), password: new_password()? })
-}
-
-fn new_password() -> Result<String, Problem> {
-    let mut secret = [0; 24];
-    getrandom::fill(&mut secret).map_err(failed)?;
-    Ok(Base64UrlUnpadded::encode_string(&secret))
-}
-
-/// The broker's key and certificate. Nodes show it to each other as well.
-fn broker_certificate(common: &Common, hosts: &[String]) -> Result<String, Problem> {
-    let key = common.key.as_ref().ok_or_else(|| failed("there is no authority.key"))?;
-    let issuer = KeyPair::from_pem(key).map_err(failed)?;
-    let issuer = Issuer::from_ca_cert_pem(&common.certificate, issuer).map_err(failed)?;
-    let mut params = lasting(hosts.to_vec(), hosts.first().map_or("vltava", String::as_str))?;
-    params.use_authority_key_identifier_extension = true;
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    let key = KeyPair::generate().map_err(failed)?;
-    let certificate = params.signed_by(&key, &issuer).map_err(failed)?;
-    Ok(format!("{}{}", key.serialize_pem(), certificate.pem()))
-}
-
-fn java(bootstrap: &str, authority: &Path, password: &str) -> String {
-    format!(
-        "bootstrap.servers={bootstrap}\nsecurity.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\n\
-         sasl.jaas.config={SCRAM} required username=\"{ADMIN}\" password=\"{password}\";\n\
-         ssl.truststore.type=PEM\nssl.truststore.location={}\n",
-        authority.display()
-    )
-}
-
-fn librdkafka(bootstrap: &str, authority: &Path, password: &str) -> String {
-    format!(
-        "bootstrap.servers={bootstrap}\nsecurity.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\n\
-         sasl.username={ADMIN}\nsasl.password={password}\nssl.ca.location={}\n",
-        authority.display()
-    )
-}
-
-/// For its owner's eyes alone: nearly each of them has a secret.
-fn write(path: &Path, text: &str) -> Result<(), Problem> {
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    Ok(file.write_all(text.as_bytes())?)
+fn sets(options: &Options) -> impl Iterator<Item = (&str, &str)> {
+    options.set.iter().filter_map(|set| set.split_once('=')).map(|(name, value)| (name.trim(), value.trim()))
 }

@@ -43,25 +43,28 @@ pub struct Serve {
     set: Vec<String>,
     /// What to log: error, warn, info, debug, or a filter such as info,server=debug
     #[arg(long, value_name = "LEVEL", env = "VLTAVA_LOG", default_value = "info")]
-    log_level: String,
+    pub log_level: String,
     /// How to write the log: text or json [vltava.log.format; text where nothing is set]
     #[arg(long, value_name = "FORMAT")]
-    log_format: Option<logging::Format>,
+    pub log_format: Option<logging::Format>,
 }
 
 impl Serve {
-    pub fn run(self) -> Result<(), Problem> {
-        let options = Options {
+    pub fn options(&self) -> Options {
+        Options {
             node_id: self.node_id,
-            listen: self.listen,
-            peer_listen: self.peer_listen,
-            voters: self.voters,
-            join: self.join,
-            data_dir: self.data_dir,
-            config: self.config,
-            set: self.set,
-        };
-        let mut config = read_config(&options)?;
+            listen: self.listen.clone(),
+            peer_listen: self.peer_listen.clone(),
+            voters: self.voters.clone(),
+            join: self.join.clone(),
+            data_dir: self.data_dir.clone(),
+            config: self.config.clone(),
+            set: self.set.clone(),
+        }
+    }
+
+    pub fn run(self) -> Result<(), Problem> {
+        let mut config = read_config(&self.options())?;
         config.signals = true;
         logging::start(&self.log_level, self.log_format.unwrap_or(config.log_format)).map_err(Problem::failed)?;
         let server = Server::start(config).map_err(Problem::failed)?;

@@ -23,7 +23,7 @@ pub fn complete(given: &mut Vec<Given>, directories: &[PathBuf]) -> Result<(), S
         given.splice(0..0, stored);
     }
     for Given { name, value, place } in given {
-        if name == SCRAM_USERS {
+        if name == SCRAM_USERS || name == "vltava.security.initial.admin" {
             *value = hash_scram_users(value).map_err(|why| format!("{place}: {name}: {why}"))?;
         } else if name == CLUSTER_ID && (value.len() > 255 || value.contains(char::is_control)) {
             return Err(format!("{place}: the cluster id must be one line of at most 255 bytes"));

@@ -1,32 +1,92 @@
-//! The drill for turning on TLS and authentication in a running cluster.
+//! The drills for turning on TLS and authentication in a running cluster, and for rotating each secret.
+//!
+//! Node N runs in `nodeN`, as on a machine of its own. Its files are generated in `secure-N` and installed in `nodeN/secure`.
 
 use super::cluster::{Cluster, SETTINGS, VOTERS};
 use super::manual::port;
-use super::{Drill, Outcome};
+use super::{Drill, Outcome, ensure, releases};
 
-pub const DRILLS: &[Drill] =
-    &[Drill { name: "secure", covers: &[("security.md", "Secure a running cluster")], is_quick: false, run: secure }];
+const ADMIN_PASSWORD: (&str, &str) = ("rotation.md", "Admin password");
+const NODE_CREDENTIAL: (&str, &str) = ("rotation.md", "Node credential");
+const CA: (&str, &str) = ("rotation.md", "CA");
+const SERVE: &str = "vltava serve --config secure/server.properties";
 
-/// Each node has a working directory `nodeN`, as on a machine of its own.
-fn secure(cluster: &mut Cluster) -> Outcome {
-    let on = |id: u16, command: &str| format!("env --chdir node{id} {command}");
-    let (plain, secured) = ("vltava serve --config server.properties", cluster.documented("vltava serve")?);
+pub const DRILLS: &[Drill] = &[
+    Drill { name: "secure", covers: &[("security.md", "Secure a running cluster")], is_quick: false, run: secure },
+    Drill {
+        name: "rotate-admin-password",
+        covers: &[ADMIN_PASSWORD],
+        is_quick: false,
+        run: |cluster| start_secured(cluster).and_then(|()| admin_password(cluster)),
+    },
+    Drill { name: "rotate-node-credential", covers: &[NODE_CREDENTIAL], is_quick: false, run: node_credential },
+    Drill {
+        name: "rotate-certificate",
+        covers: &[("rotation.md", "Node certificate")],
+        is_quick: false,
+        run: certificate,
+    },
+    Drill {
+        name: "rotate-ca",
+        covers: &[CA],
+        is_quick: false,
+        run: |cluster| start_secured(cluster).and_then(|()| ca(cluster)),
+    },
+    Drill {
+        name: "rotate-from-9a06232",
+        covers: &[("rotation.md", "Clusters secured by release 9a06232"), NODE_CREDENTIAL, ADMIN_PASSWORD, CA],
+        is_quick: false,
+        run: from_release,
+    },
+];
+
+fn on(id: u16, command: &str) -> String {
+    format!("env --chdir node{id} {command}")
+}
+
+fn configure(cluster: &mut Cluster, command: &str) -> Outcome {
     for id in 1..=3 {
         let listeners = format!("listeners=PLAINTEXT://localhost:{}", port(id));
         let config = format!("node.id={id}\nlog.dirs=data\n{listeners}\ncontroller.quorum.voters={VOTERS}\n{SETTINGS}");
         cluster.site.write(&format!("node{id}/server.properties"), &config)?;
-        cluster.define(id, &on(id, plain));
+        cluster.site.write(&format!("kafka-{id}.properties"), &config)?;
+        cluster.define(id, &on(id, command));
     }
+    Ok(())
+}
+
+fn install(cluster: &Cluster, id: u16) -> Outcome {
+    let files = "{server.properties,broker.pem,authority.pem}";
+    cluster.run(&format!("mkdir -p node{id}/secure && cp -u secure-{id}/{files} node{id}/secure")).map(drop)
+}
+
+fn roll(cluster: &mut Cluster, ids: &[u16]) -> Outcome {
+    for id in ids {
+        install(cluster, *id)?;
+        cluster.restart(*id)?;
+    }
+    cluster.progress()
+}
+
+fn use_admin(cluster: &mut Cluster) {
+    cluster.client_config = Some(cluster.site.directory.join("secure-1/client.properties"));
+}
+
+fn secure(cluster: &mut Cluster) -> Outcome {
+    let plain = "vltava serve --config server.properties";
+    let secured = cluster.documented("vltava serve")?.replace("/etc/vltava/", "");
+    configure(cluster, plain)?;
     cluster.start_all()?;
     cluster.populate()?;
 
-    let first = on(1, &cluster.documented("--gradually$")?.replace("kafka-1.example.com", "localhost"));
-    cluster.run(&first)?;
-    // Mistake: a second run would replace the CA.
-    cluster.refuse(&first, "--to")?;
-    for id in 2..=3 {
-        cluster.run(&format!("cp -a node1/secure node{id}/first"))?;
-        cluster.run(&on(id, &cluster.documented("--like")?.replace("kafka-2.example.com", "localhost")))?;
+    for id in 1..=3 {
+        let command = cluster.documented(if id == 1 { "--to secure-1" } else { "--like" })?;
+        let command = command.replace("-2", &format!("-{id}")).replace(&format!("kafka-{id}.example.com"), "127.0.0.1");
+        let command = command.replace("/etc/vltava", &format!("$PWD/node{id}"));
+        cluster.run(&command)?;
+        // Mistake: a second run would replace the CA.
+        cluster.refuse(&command, "--to")?;
+        install(cluster, id)?;
     }
 
     // Interruption: the first attempt ends in a crash of all nodes and a rollback.
@@ -44,14 +104,166 @@ fn secure(cluster: &mut Cluster) -> Outcome {
     }
 
     cluster.wait_unhealthy(1, "stranger")?;
-    cluster.client_config = Some(cluster.site.directory.join("node1/secure/client.properties"));
+    use_admin(cluster);
+    cluster.accept_changes(&["admin"])?;
     cluster.verify()?;
-    for id in 1..=3 {
-        cluster.run(&on(id, &cluster.documented("sed ")?))?;
-        cluster.restart(id)?;
-        cluster.progress()?;
-    }
-    cluster.run(&on(1, &cluster.documented("cluster describe")?))?;
+    cluster.step("sed ")?;
+    (1..=3).try_for_each(|id| roll(cluster, &[id]))?;
+    cluster.step("cluster describe")?;
     // Mistake: a client was forgotten.
     cluster.refuse("vltava cluster describe", "")
+}
+
+fn start_secured(cluster: &mut Cluster) -> Outcome {
+    start_secured_by(cluster, &cluster.site.binary.clone())
+}
+
+fn start_secured_by(cluster: &mut Cluster, binary: &std::path::Path) -> Outcome {
+    configure(cluster, SERVE)?;
+    for id in 1..=3 {
+        let like = if id == 1 { "" } else { "--like ../secure-1" };
+        cluster.run(&on(
+            id,
+            &format!("'{}' secure --config server.properties --host 127.0.0.1 {like}", binary.display()),
+        ))?;
+        cluster.run(&format!("cp -a node{id}/secure secure-{id}"))?;
+        binary.clone_into(&mut cluster.node(id)?.binary);
+    }
+    cluster.site.write("new-password", "a \"new\" password;\n")?;
+    use_admin(cluster);
+    cluster.start_all()?;
+    cluster.populate()
+}
+
+/// Waits until each node refuses a client with these options.
+fn wait_refused(cluster: &mut Cluster, options: &str, reason: &str) -> Outcome {
+    (1..=3).try_for_each(|id| {
+        let command = format!("vltava topic list --bootstrap localhost:{} {options}", port(id));
+        cluster.wait("a refusal", |cluster| cluster.refuse(&command, reason))
+    })
+}
+
+fn admin_password(cluster: &mut Cluster) -> Outcome {
+    cluster.run("cp secure-1/client.properties old.properties")?;
+    cluster.step("new-password --command-config secure-1")?;
+    cluster.step("rotate admin-password")?;
+    cluster.step("rotate admin-password")?;
+    cluster.wait_output(&cluster.documented("user list")?, "admin")?;
+    wait_refused(cluster, "--command-config old.properties", "credentials")?;
+    cluster.accept_changes(&["admin"])?;
+    cluster.verify()?;
+    roll(cluster, &[1, 2, 3])?;
+
+    // Mistake: the only administrator is removed. No restart revives the first password.
+    cluster.stop_load();
+    cluster.admin("vltava user remove admin")?;
+    cluster.stop_all()?;
+    (1..=3).try_for_each(|id| cluster.start(id))?;
+    wait_refused(cluster, "--command-config old.properties", "credentials")?;
+    cluster.wait_output(&cluster.documented("<(cat")?, "admin")?;
+    cluster.wait_healthy()?;
+    cluster.progress()
+}
+
+fn node_credential(cluster: &mut Cluster) -> Outcome {
+    start_secured(cluster)?;
+    cluster.run("(cat secure-1/client.properties; grep ^sasl.jaas secure-1/server.properties) > old.properties")?;
+    cluster.run("vltava user list --command-config old.properties")?;
+    rotate_node_credential(cluster)?;
+    wait_refused(cluster, "--command-config old.properties", "credentials")
+}
+
+/// Runs a step as if it had been interrupted after the first directory, and checks that the next must wait for the rest.
+fn interrupted_step(cluster: &Cluster, secret: &str, [step, next]: [&str; 2]) -> Outcome {
+    let command = cluster.documented(&format!("{secret} --step {step}"))?;
+    cluster.run(&command.replace('*', "1"))?;
+    cluster.refuse(&cluster.documented(&format!("{secret} --step {next}"))?, &format!("complete --step {step}"))?;
+    cluster.run(&command).map(drop)
+}
+
+fn rotate_node_credential(cluster: &mut Cluster) -> Outcome {
+    cluster.refuse(&cluster.documented("node-credential --step switch")?, "--step add")?;
+    interrupted_step(cluster, "node-credential", ["add", "switch"])?;
+    roll(cluster, &[1, 2, 3])?;
+    cluster.run("cp secure-1/server.properties previous.properties")?;
+    interrupted_step(cluster, "node-credential", ["switch", "remove"])?;
+    roll(cluster, &[1])?;
+    // Interruption: all nodes crash while they use different credentials. Node 1 then rolls back.
+    (1..=3).try_for_each(|id| cluster.kill(id))?;
+    cluster.start_all()?;
+    cluster.run("cp previous.properties secure-1/server.properties")?;
+    roll(cluster, &[2, 1])?;
+    cluster.step("node-credential --step switch")?;
+    roll(cluster, &[3, 1])?;
+    cluster.step("node-credential --step remove")?;
+    roll(cluster, &[1, 2, 3])
+}
+
+/// Installs a node's files, and waits until it presents that certificate.
+fn reload(cluster: &mut Cluster, id: u16) -> Outcome {
+    install(cluster, id)?;
+    let expected = cluster.run(&format!("openssl x509 -in secure-{id}/broker.pem"))?;
+    cluster.wait_output(&format!("openssl s_client -connect localhost:{} </dev/null", port(id)), &expected)
+}
+
+fn certificate(cluster: &mut Cluster) -> Outcome {
+    start_secured(cluster)?;
+    let show =
+        |cluster: &Cluster, what: &str| cluster.run(&format!("openssl x509 -in secure-2/broker.pem -noout {what}"));
+    for _ in 0..2 {
+        let (key, names) = (show(cluster, "-pubkey")?, show(cluster, "-subject -ext subjectAltName")?);
+        cluster.step("rotate certificate")?;
+        ensure(show(cluster, "-pubkey")? != key, "the key is unchanged")?;
+        ensure(show(cluster, "-subject -ext subjectAltName")? == names, "the names have changed")?;
+        reload(cluster, 2)?;
+        roll(cluster, &[3])?;
+    }
+    // Mistakes: no CA key, and that of another cluster.
+    cluster.refuse("vltava secure rotate certificate secure-2", "--like")?;
+    cluster.run("vltava secure --config kafka-1.properties --to other")?;
+    cluster.refuse("vltava secure rotate certificate --like other secure-2", "belongs to no certificate")
+}
+
+fn ca(cluster: &mut Cluster) -> Outcome {
+    cluster.run("cp secure-1/authority.pem old.pem")?;
+    interrupted_step(cluster, "ca", ["add", "switch"])?;
+    (1..=3).try_for_each(|id| install(cluster, id))?;
+    // Restarts the clients.
+    cluster.verify()?;
+    interrupted_step(cluster, "ca", ["switch", "remove"])?;
+    reload(cluster, 1)?;
+    // Interruption: a crash makes the nodes reconnect while their certificates are from different CAs.
+    cluster.kill(1)?;
+    cluster.start_all()?;
+    (2..=3).try_for_each(|id| reload(cluster, id))?;
+    cluster.step("ca --step remove")?;
+    (1..=3).try_for_each(|id| install(cluster, id))?;
+    cluster.verify()?;
+    ensure(cluster.run("ls secure-*/*.key")? == "secure-1/authority.key\n", "an old CA key remains")?;
+    cluster.refuse("openssl verify -CAfile secure-2/authority.pem old.pem", "verification failed")?;
+    // Mistake: a client was forgotten.
+    wait_refused(
+        cluster,
+        "--command-config secure-1/client.properties -X ssl.truststore.location=old.pem",
+        "certificate",
+    )?;
+    cluster.run("vltava secure --config kafka-3.properties --like secure-1 --to added").map(drop)
+}
+
+fn from_release(cluster: &mut Cluster) -> Outcome {
+    start_secured_by(cluster, &releases::binary("9a06232", &cluster.site.options)?)?;
+    (1..=3).for_each(|id| cluster.define(id, &on(id, SERVE)));
+    roll(cluster, &[1, 2, 3])?;
+    // A node whose files are generated now works with the others.
+    cluster.run("rm -r secure-3")?;
+    cluster.run(
+        "vltava secure --config kafka-3.properties --like secure-1 --to secure-3 --install-dir $PWD/node3/secure",
+    )?;
+    roll(cluster, &[3])?;
+    // Mistake: this would lock the nodes out.
+    cluster.refuse(&cluster.documented("new-password --command-config secure-1")?, "node-credential")?;
+    cluster.refuse(&cluster.documented("rotate admin-password")?, "node-credential")?;
+    rotate_node_credential(cluster)?;
+    admin_password(cluster)?;
+    ca(cluster)
 }

@@ -122,6 +122,10 @@ pub const TABLE: &[Definition] = &[
         .doc("Allows an http:// JWKS URL. Anyone who can alter that traffic can then forge tokens."),
     boolean("vltava.security.ignore.dynamic", "false")
         .doc("Ignores dynamic TLS and SASL settings, so that a broker that cannot load them can start and have them deleted."),
+    password("vltava.security.initial.admin", NULL)
+        .doc("A SCRAM user that is created once, also in an existing cluster. The format is that of vltava.initial.scram.users."),
+    password("vltava.security.node.alternate", NULL)
+        .doc("A second SCRAM credential of the nodes, as USER:PASSWORD, that is accepted during a rotation."),
     boolean("vltava.security.optional", "false")
         .doc("Listeners with TLS serve who speaks none, too, as User:ANONYMOUS, who may do everything then: for the time in which a cluster that runs is secured."),
     boolean("vltava.ssl.in.kernel", "false")
