@@ -1,6 +1,8 @@
 //! The log directory on a real file system: opens, lists, renames and syncs, and holds the lock that keeps a second
 //! process out. Knows paths, never what the files mean.
 
+pub(crate) mod modes;
+
 use crate::descriptors;
 use crate::file::LocalFile;
 use crate::pace::{Call, Pace};
@@ -10,9 +12,10 @@ use broker::types::{Rng, Uuid};
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
 use rustix::io::Errno;
 use std::fmt;
-use std::fs::{File, OpenOptions};
+use std::fs::{DirBuilder, File, OpenOptions};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -52,6 +55,14 @@ impl LocalDisk {
     #[must_use]
     pub fn root(&self) -> &Path {
         &self.inner.root
+    }
+
+    /// Restricts the metadata that Kafka or an earlier release left readable for all users.
+    pub(crate) fn with_private_metadata(self) -> LocalDisk {
+        for name in self.list("").iter().flatten().filter(|name| modes::holds_secrets(name)) {
+            modes::restrict(&self.full(name));
+        }
+        self
     }
 
     pub(crate) fn pace(&self) -> &Arc<Pace> {
@@ -160,7 +171,7 @@ impl Disk for LocalDisk {
 
     fn open(&self, path: &str, how: Open) -> DiskResult<LocalFile> {
         let mut options = OpenOptions::new();
-        options.read(true).write(how != Open::Read).create(how == Open::Create);
+        options.read(true).write(how != Open::Read).create(how == Open::Create).mode(modes::allowed(path) & 0o666);
         // Files that are only read are also those of a sync, after which others are closed.
         let may_open = how == Open::Read || self.is_preferred || descriptors::has_room();
         let file = self.on("open", path, |full| match may_open {
@@ -186,7 +197,9 @@ impl Disk for LocalDisk {
     }
 
     fn create_folder(&self, path: &str) -> DiskResult<()> {
-        self.on("make the folder", path, |full| std::fs::create_dir_all(full))
+        self.on("make the folder", path, |full| {
+            DirBuilder::new().recursive(true).mode(modes::allowed(path)).create(full)
+        })
     }
 
     fn rename(&self, from: &str, to: &str) -> DiskResult<()> {
@@ -221,7 +234,8 @@ impl Disk for LocalDisk {
         self.on("write", path, |full| {
             let mut temporary = full.as_os_str().to_owned();
             temporary.push(".tmp");
-            let mut file = File::create(&temporary)?;
+            let mode = modes::allowed(path) & 0o666;
+            let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&temporary)?;
             file.write_all(bytes)?;
             if durable {
                 file.sync_data()?;

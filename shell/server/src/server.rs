@@ -471,7 +471,7 @@ fn raise_open_files() {
 /// A log directory that cannot be used is the broker's to judge; one that another broker uses is a mistake.
 fn claim(path: &Path) -> Result<Result<LocalDisk, broker::Missing>, String> {
     match LocalDisk::claim(path) {
-        Ok(disk) => Ok(Ok(disk)),
+        Ok(disk) => Ok(Ok(disk.with_private_metadata())),
         Err(Unclaimed::Taken(reason)) => Err(reason),
         Err(Unclaimed::Unusable(reason)) => {
             // As it would be called if it were there.
