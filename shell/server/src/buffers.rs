@@ -19,10 +19,17 @@ const POOL_BYTES_MAX: usize = 4 << 20;
 /// Sizes in the pool: the powers of two from the smallest to the largest.
 const CLASSES: usize = (POOLED_BYTES_MAX / POOLED_BYTES_MIN).ilog2() as usize + 1;
 
+/// Buffers above this size cannot use the reserve for ordinary requests. A default producer sends at most 1 MiB.
+const ORDINARY_BYTES_MAX: usize = 2 << 20;
+
 /// Bytes held by requests and by answers that wait for slow readers, in the whole process (`queued.max.request.bytes`).
 #[derive(Debug)]
 pub struct Memory {
     held: AtomicUsize,
+    /// The part of `held` that is for requests above `ORDINARY_BYTES_MAX`.
+    large: AtomicUsize,
+    /// The part of `large` that has arrived completely.
+    large_received: AtomicUsize,
     max: usize,
     /// The one connection that may overdraw the account to finish its request, so that requests which hold it full
     /// between them cannot wait for each other for ever; 0 where there is none.
@@ -32,7 +39,13 @@ pub struct Memory {
 impl Memory {
     #[must_use]
     pub fn new(max: usize) -> Arc<Memory> {
-        Arc::new(Memory { held: AtomicUsize::new(0), max, finisher: AtomicU64::new(0) })
+        Arc::new(Memory {
+            held: AtomicUsize::new(0),
+            large: AtomicUsize::new(0),
+            large_received: AtomicUsize::new(0),
+            max,
+            finisher: AtomicU64::new(0),
+        })
     }
 
     #[must_use]
@@ -43,6 +56,31 @@ impl Memory {
     #[must_use]
     pub fn has_room(&self) -> bool {
         self.held() < self.max
+    }
+
+    #[must_use]
+    pub fn has_room_for(&self, bytes: usize) -> bool {
+        self.held().saturating_add(bytes) < self.max
+    }
+
+    /// Whether ordinary requests hold less than their reserve, a quarter of the limit.
+    #[must_use]
+    pub fn has_reserve(&self) -> bool {
+        self.held().saturating_sub(self.large.load(Ordering::Relaxed)) < self.max / 4
+    }
+
+    /// Whether a connection may read more of `incoming`, or the start of its next request.
+    pub fn may_read(&self, connection: u64, incoming: Option<&Incoming>) -> bool {
+        if let Some(large) = incoming.filter(|incoming| incoming.buffer.is_large) {
+            // Requests that finish in turn and then wait, as fetches do, must not overdraw the account again and again.
+            let may_overdraw =
+                self.large_received.load(Ordering::Relaxed) < self.max / 4 || self.finisher() == Some(connection);
+            return self.has_room_for(large.next_size() - large.buffer.bytes.len())
+                || may_overdraw && self.may_finish(connection);
+        }
+        self.has_room()
+            || self.has_reserve() && self.held() < self.max.saturating_mul(3)
+            || incoming.is_some() && self.may_finish(connection)
     }
 
     /// True where this connection may go on although the account is exhausted. Connection numbers start at 1.
@@ -86,7 +124,7 @@ impl Incoming {
     #[must_use]
     pub fn new(length: usize, proven: usize, memory: &Arc<Memory>) -> Incoming {
         let first = length.min(FIRST_STEP_BYTES.max(proven));
-        Incoming { buffer: Buffer::new(first, memory), length, filled: 0 }
+        Incoming { buffer: Buffer::new(first, length > ORDINARY_BYTES_MAX, memory), length, filled: 0 }
     }
 
     /// Takes what it still lacks from the front of `bytes`; the number of bytes taken.
@@ -117,9 +155,20 @@ impl Incoming {
         self.filled == self.buffer.bytes.len() && !self.is_whole()
     }
 
+    fn next_size(&self) -> usize {
+        self.length.clamp(self.buffer.bytes.len(), self.buffer.bytes.len().saturating_mul(2))
+    }
+
     pub fn grow(&mut self) {
-        let size = self.length.min(self.buffer.bytes.len().saturating_mul(2));
-        let mut larger = Buffer::new(size, &self.buffer.memory);
+        let size = self.next_size();
+        if self.buffer.bytes.len() > POOLED_BYTES_MAX {
+            // In place, so that the old and the new buffer do not exist at once.
+            let added = size - self.buffer.bytes.len();
+            self.buffer.charge(added);
+            self.buffer.bytes.reserve_exact(added);
+            return self.buffer.bytes.resize(size, 0);
+        }
+        let mut larger = Buffer::new(size, self.buffer.is_large, &self.buffer.memory);
         larger.bytes[..self.filled].copy_from_slice(&self.buffer.bytes[..self.filled]);
         self.buffer = larger;
     }
@@ -145,6 +194,9 @@ impl Incoming {
     pub fn finish(mut self) -> Bytes {
         debug_assert!(self.is_whole());
         self.buffer.used = self.filled;
+        if self.buffer.is_large {
+            self.buffer.memory.large_received.fetch_add(self.filled, Ordering::Relaxed);
+        }
         Bytes::from_owner(self.buffer)
     }
 }
@@ -152,7 +204,7 @@ impl Incoming {
 /// A request that arrived in one piece.
 #[must_use]
 pub fn copied(bytes: &[u8], memory: &Arc<Memory>) -> Bytes {
-    let mut buffer = Buffer::new(bytes.len(), memory);
+    let mut buffer = Buffer::new(bytes.len(), false, memory);
     buffer.bytes[..bytes.len()].copy_from_slice(bytes);
     buffer.used = bytes.len();
     Bytes::from_owner(buffer)
@@ -161,19 +213,29 @@ pub fn copied(bytes: &[u8], memory: &Arc<Memory>) -> Bytes {
 #[derive(Debug)]
 struct Buffer {
     bytes: Vec<u8>,
+    /// 0 until the request is complete.
     used: usize,
+    is_large: bool,
     memory: Arc<Memory>,
 }
 
 impl Buffer {
     /// At least `size` bytes, whose content means nothing.
-    fn new(size: usize, memory: &Arc<Memory>) -> Buffer {
+    fn new(size: usize, is_large: bool, memory: &Arc<Memory>) -> Buffer {
         let bytes = match class(size) {
             Some(class) => pooled(class).unwrap_or_else(|| vec![0; POOLED_BYTES_MIN << class]),
             None => vec![0; size],
         };
-        memory.charge(bytes.len());
-        Buffer { bytes, used: 0, memory: Arc::clone(memory) }
+        let buffer = Buffer { bytes, used: 0, is_large, memory: Arc::clone(memory) };
+        buffer.charge(buffer.bytes.len());
+        buffer
+    }
+
+    fn charge(&self, bytes: usize) {
+        if self.is_large {
+            self.memory.large.fetch_add(bytes, Ordering::Relaxed);
+        }
+        self.memory.charge(bytes);
     }
 }
 
@@ -186,6 +248,10 @@ impl AsRef<[u8]> for Buffer {
 impl Drop for Buffer {
     fn drop(&mut self) {
         self.memory.release(self.bytes.len());
+        if self.is_large {
+            self.memory.large.fetch_sub(self.bytes.len(), Ordering::Relaxed);
+            self.memory.large_received.fetch_sub(self.used, Ordering::Relaxed);
+        }
         give_back(std::mem::take(&mut self.bytes));
     }
 }

@@ -1,6 +1,6 @@
 //! One connection that a client opened: its requests come in, its responses leave. Never knows what a request says.
 
-use crate::buffers::Memory;
+use crate::buffers::{Incoming, Memory};
 use crate::limits::Permit;
 use crate::outgoing::Outgoing;
 use crate::platform;
@@ -16,8 +16,13 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
+
+/// A larger request of an unauthenticated client is refused while memory is short.
+const UNAUTHENTICATED_SMALL_BYTES: usize = 16 << 10;
+/// How long a client may leave large responses unread while memory is exhausted.
+const UNREAD_MAX: Duration = Duration::from_secs(5);
 
 pub struct Connection {
     pub id: ConnId,
@@ -173,6 +178,13 @@ impl Connection {
                 return Poll::Ready(Turn::Again);
             }
         }
+        if self.charged.get() > UNSENT_BYTES_PER_CONNECTION_MAX {
+            if !host.memory.has_room() && host.moment().saturating_duration_since(self.last_active()) > UNREAD_MAX {
+                let reason = "it stopped reading its responses while memory was exhausted (queued.max.request.bytes)";
+                return Poll::Ready(Turn::End(End(Some(reason.to_owned()))));
+            }
+            host.stall(self.id);
+        }
         if self.closing.get() {
             let all_left = self.outgoing.borrow().is_empty();
             return if all_left { self.ended() } else { Poll::Pending };
@@ -233,9 +245,8 @@ impl Taker for Served<'_> {
         self.connection.may_read()
     }
 
-    fn has_memory(&self, is_mid_frame: bool) -> bool {
-        let memory = &self.host.memory;
-        let has_memory = memory.has_room() || is_mid_frame && memory.may_finish(self.connection.id.0);
+    fn has_memory(&self, incoming: Option<&Incoming>) -> bool {
+        let has_memory = self.host.memory.may_read(self.connection.id.0, incoming);
         if !has_memory {
             self.host.stall(self.connection.id);
         }
@@ -243,12 +254,19 @@ impl Taker for Served<'_> {
     }
 
     fn checked_length(&self, announced: i32) -> Result<usize, End> {
-        let (max, setting) = match self.host.unauthenticated_bytes_max(self.connection.id) {
+        let unauthenticated = self.host.unauthenticated_bytes_max(self.connection.id);
+        let (max, setting) = match unauthenticated {
             Some(max) if max < self.host.request_bytes_max => (max, "sasl.server.max.receive.size"),
             Some(_) | None => (self.host.request_bytes_max, "socket.request.max.bytes"),
         };
         match usize::try_from(announced) {
-            Ok(length) if length <= max => Ok(length),
+            Ok(length) if length <= max => {
+if unauthenticated.is_some() && length > UNAUTHENTICATED_SMALL_BYTES && !self.host.memory.has_reserve() {
+let reason = "a large request before authentication, while memory is short (queued.max.request.bytes)";
+return Err(End(Some(reason.to_owned())));
+}
+Ok(length)
+}
             // What a handshake of TLS begins with.
             Ok(_) if announced >> 8 == 0x16_03_01 || announced >> 8 == 0x16_03_03 => Err(End(Some(
                 "it speaks TLS, and this listener does not: the client needs security.protocol=PLAINTEXT, or SASL_PLAINTEXT"
@@ -262,9 +280,10 @@ impl Taker for Served<'_> {
         }
     }
 
-    /// As much as it has proven to send.
-    fn trusted_bytes(&self, _length: usize, last_length: usize) -> usize {
-        last_length
+    /// As much as it has proven to send. An unauthenticated request is charged in full, for `checked_length` to see it.
+    fn trusted_bytes(&self, length: usize, last_length: usize) -> usize {
+        let bytes = self.host.unauthenticated_bytes_max(self.connection.id).map_or(last_length, |_| length);
+        if self.host.memory.has_room_for(bytes) { bytes } else { 0 }
     }
 
     fn take(&self, frame: Bytes) {

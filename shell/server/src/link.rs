@@ -282,7 +282,7 @@ impl<H: Home> Taker for Heard<'_, H> {
     }
 
     /// Responses were asked for, and nodes that wait for each other's memory would never go on.
-    fn has_memory(&self, _is_mid_frame: bool) -> bool {
+    fn has_memory(&self, _incoming: Option<&crate::buffers::Incoming>) -> bool {
         true
     }
 

@@ -46,7 +46,7 @@ pub trait Taker {
     /// Whether the next frame is wanted now.
     fn may_read(&self) -> bool;
     /// Whether there is memory to read on; where not, the taker sees to it that the stream is looked at again.
-    fn has_memory(&self, is_mid_frame: bool) -> bool;
+    fn has_memory(&self, incoming: Option<&Incoming>) -> bool;
     /// Checks an announced length before anything is allocated for it.
     fn checked_length(&self, announced: i32) -> Result<usize, End>;
     /// How much of a frame is allocated before its bytes arrive, where the last one was `last_length` long.
@@ -91,7 +91,7 @@ impl Reading {
         }
         let mut turn = 0;
         while turn < TURN_BYTES && taker.may_read() && self.rest.len() < PREFIX_BYTES {
-            if !taker.has_memory(self.incoming.is_some()) {
+            if !taker.has_memory(self.incoming.as_ref()) {
                 return Poll::Pending;
             }
             let Poll::Ready(ready) = taker.stream().poll_read_ready(context) else {
