@@ -33,7 +33,7 @@ pub use metadata::zookeeper;
 pub use probe::{ask_api_versions, ask_cluster_id, read_cluster_id, refuse_kafka_voter};
 pub use recovery::{PartitionFate, Recovery};
 pub use replicas::Missing;
-pub use seam::audit::{Audited, Deed, LOG as AUDIT_LOG};
+pub use seam::audit::{Audited, Deed, Details as AuditDetails, Field as AuditField, LOG as AUDIT_LOG};
 pub use seam::job::{Job, JobDone};
 pub use seam::loggers::{LogLevel, Loggers};
 pub use seam::node::Listener;

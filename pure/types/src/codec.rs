@@ -7,6 +7,7 @@ mod tagged;
 
 pub use tagged::{TaggedFields, Tags};
 
+use crate::limits::{DECODED_ENTRY_BYTES_MIN, DECODED_NUMBER_BYTES_MIN};
 use crate::{Text, Uuid};
 use bytes::{BufMut, Bytes, BytesMut};
 use std::fmt;
@@ -59,8 +60,10 @@ type Result<T> = std::result::Result<T, DecodeError>;
 pub struct Reader {
     buffer: Bytes,
     at: usize,
-    /// Bytes that decoded arrays and unknown tagged fields may still occupy.
+    /// Bytes that decoded arrays, strings and unknown tagged fields may still occupy.
     budget: usize,
+    /// The longest string so far in the enclosing structs: a topic name or group id may be copied for each partition.
+    name_bytes: usize,
 }
 
 macro_rules! fixed {
@@ -81,7 +84,7 @@ macro_rules! fixed {
 impl Reader {
     #[must_use]
     pub fn new(buffer: Bytes) -> Reader {
-        Reader { buffer, at: 0, budget: usize::MAX }
+        Reader { buffer, at: 0, budget: usize::MAX, name_bytes: 0 }
     }
 
     /// Limits the memory of what is decoded from here on: an element of one byte on the wire may take a hundred in memory.
@@ -212,7 +215,12 @@ impl Reader {
     pub fn nullable_text(&mut self, compact: bool) -> Result<Option<Text>> {
         let at = self.at;
         match self.text_length(compact)? {
-            Some(length) => Ok(Some(Text::from_bytes(self.take(length)?).map_err(|_| DecodeError::BadText { at })?)),
+            Some(length) => {
+                // A name is copied for the operation and again for the response.
+                self.charge(length, 2)?;
+                self.name_bytes = self.name_bytes.max(length);
+                Ok(Some(Text::from_bytes(self.take(length)?).map_err(|_| DecodeError::BadText { at })?))
+            }
             None => Ok(None),
         }
     }
@@ -248,7 +256,9 @@ impl Reader {
     }
 
     fn items<T>(&mut self, count: usize, mut item: impl FnMut(&mut Reader) -> Result<T>) -> Result<Vec<T>> {
-        self.charge(count, size_of::<T>())?;
+        let name_bytes = self.name_bytes;
+        let least = if size_of::<T>() <= size_of::<i64>() { DECODED_NUMBER_BYTES_MIN } else { DECODED_ENTRY_BYTES_MIN };
+        self.charge(count, size_of::<T>().max(least).max(name_bytes))?;
         let mut items = Vec::with_capacity(self.reserve(count, size_of::<T>()));
         for read in 0..count {
             if read == items.capacity() {
@@ -256,6 +266,7 @@ impl Reader {
                 items.reserve_exact(read.min(count - read));
             }
             items.push(item(self)?);
+            self.name_bytes = name_bytes;
         }
         Ok(items)
     }

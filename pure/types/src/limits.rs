@@ -27,8 +27,24 @@ pub const ACLS_PER_REQUEST_MAX: usize = 10_000;
 pub const VERDICTS_MAX: usize = 100_000;
 /// Most bytes of names in each of a shard's caches of authorization results and quotas.
 pub const CACHED_NAME_BYTES_MAX: usize = 8 << 20;
-/// Most bytes that the arrays and tagged fields of one request may decode to. Records and strings stay in the frame.
+/// The budget for the arrays, strings and tagged fields of one request. Records stay in the frame and do not count.
 pub const DECODED_REQUEST_BYTES_MAX: usize = 32 << 20;
+/// The least that a struct or string in an array takes of that budget, because it also becomes an entry of the response.
+pub const DECODED_ENTRY_BYTES_MIN: usize = 256;
+/// The same for a number in an array.
+pub const DECODED_NUMBER_BYTES_MIN: usize = 64;
+/// Largest JoinGroup request, unless `message.max.bytes` is larger.
+pub const JOIN_GROUP_BYTES_MAX: usize = 4 << 20;
+/// Most duplicate entries in a request that describes groups, offsets, transactions, topics or configs.
+pub const REPEATED_RESOURCES_MAX: usize = 32;
+/// Most configs of brokers and groups in one DescribeConfigs response.
+pub const DESCRIBED_CONFIGS_MAX: usize = 100_000;
+/// A request for more partitions or groups than this counts towards `LARGE_CALL_WORKS_PER_SHARD_MAX`.
+pub const LARGE_CALL_WORKS: usize = 10_000;
+/// Most partitions and groups of large requests that a shard serves at once.
+pub const LARGE_CALL_WORKS_PER_SHARD_MAX: usize = 150_000;
+/// Most memory for the fetch sessions of a shard's consumers, and again for those of its followers.
+pub const FETCH_SESSION_BYTES_MAX: usize = 48 << 20;
 /// Longest group id, member id, client id or protocol name that a group keeps: records carry them as short texts, and
 /// a member id is longer than the client id in it.
 pub const GROUP_TEXT_BYTES_MAX: usize = 16_384;

@@ -3,11 +3,13 @@
 //! One thread writes for all shards. They wait for it where the disk is slower than what happens, for an event that is not
 //! written is one that nobody will believe did not happen.
 
-use broker::{Audited, Deed};
+use crate::disk::modes;
+use crate::logging::escape_controls;
+use broker::{AuditDetails, AuditField, Audited, Deed};
 use serde_json::{Value, json};
 use std::fs::{File, OpenOptions};
 use std::io::Write;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
@@ -15,6 +17,8 @@ use std::time::SystemTime;
 
 /// Events that may wait to be written.
 const WAITING_MAX: usize = 10_000;
+/// An event takes one place in the queue for each so many bytes, which bounds the queue in bytes too.
+const PLACE_BYTES: usize = 1024;
 /// Events that are written with one call.
 const AT_ONCE: usize = 256;
 
@@ -52,17 +56,20 @@ impl Audit {
             Target::Nowhere => {}
             Target::OwnLog => tracing::info!(target: "audit", "{}", line(event)),
             Target::File(sender) => {
-                let mut line = line(event).to_string().into_bytes();
+                let mut line = line(event).into_bytes();
                 line.push(b'\n');
                 // It is there for as long as the process.
-                let _ = sender.send(line);
+                let padding = std::iter::repeat_n(Vec::new(), line.len() / PLACE_BYTES);
+                let _ = padding.chain([line]).try_for_each(|place| sender.send(place));
             }
         }
     }
 }
 
 fn open(path: &Path) -> std::io::Result<File> {
-    OpenOptions::new().create(true).append(true).open(path)
+    let file = OpenOptions::new().create(true).append(true).mode(0o600).open(path)?;
+    modes::restrict(path);
+    Ok(file)
 }
 
 fn write_all(path: &Path, mut file: File, events: &Receiver<Vec<u8>>) {
@@ -82,7 +89,7 @@ fn write_all(path: &Path, mut file: File, events: &Receiver<Vec<u8>>) {
     }
 }
 
-fn line(event: &Audited) -> Value {
+fn line(event: &Audited) -> String {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let mut line = json!({
         "time_ms": u64::try_from(now.as_millis()).unwrap_or(u64::MAX),
@@ -90,23 +97,56 @@ fn line(event: &Audited) -> Value {
         "host": event.host.as_str(),
         "client": event.client.as_deref(),
     });
-    match &event.deed {
+    let details = match &event.deed {
         Deed::Login { mechanism, refused } => {
             line["event"] = "login".into();
             line["mechanism"] = (*mechanism).into();
             line["allowed"] = refused.is_none().into();
             line["reason"] = refused.as_deref().into();
+            None
         }
-        Deed::Act { request, operation, resource, name, is_allowed } => {
+        Deed::Act { request, operation, resource, name, is_allowed, details } => {
             line["event"] = "request".into();
             line["request"] = format!("{request:?}").into();
             line["operation"] = operation.name().into();
             line["resource"] = resource.name().into();
             line["name"] = name.as_deref().into();
             line["allowed"] = (*is_allowed).into();
+            details.as_ref().map(|details| ("changes", details))
         }
+        Deed::Result { request, details } => {
+            line["event"] = "result".into();
+            line["request"] = format!("{request:?}").into();
+            Some(("results", details))
+        }
+    };
+    let mut line = line.to_string();
+    if let Some((key, details)) = details {
+        append_details(&mut line, key, details);
     }
-    line
+    escape_controls(&line, &[])
+}
+
+/// Adds to an encoded object item by item: a tree of all items would take many times the memory of the request.
+fn append_details(object: &mut String, key: &str, details: &AuditDetails) {
+    let AuditDetails { correlation_id, is_dry_run, items } = details;
+    object.pop();
+    object.push_str(&format!(r#","correlation_id":{correlation_id},"dry_run":{is_dry_run},"{key}":["#));
+    for (index, item) in items.iter().enumerate() {
+        let item: Value = item.iter().map(|(name, field)| (*name, value(field))).collect();
+        object.push_str(&format!("{}{item}", if index == 0 { "" } else { "," }));
+    }
+    object.push_str("]}");
+}
+
+fn value(field: &AuditField) -> Value {
+    match field {
+        AuditField::Null => Value::Null,
+        AuditField::Text(text) => text.as_str().into(),
+        AuditField::Number(number) => (*number).into(),
+        AuditField::Numbers(numbers) => numbers.as_slice().into(),
+        AuditField::Error(code) => format!("{code:?}").into(),
+    }
 }
 
 #[cfg(test)]
@@ -129,6 +169,7 @@ mod tests {
                 resource: ResourceType::Topic,
                 name: Some(name.into()),
                 is_allowed: false,
+                details: None,
             },
         };
         let read = |lines: usize| {

@@ -423,7 +423,12 @@ impl Host {
     async fn greet(self: Rc<Host>, arrival: Arrival, stream: tokio::net::TcpStream, server: Arc<tls::Server>) {
         match self.handshakes.greet(arrival.id, &server, &stream, arrival.door.is_ajar).await {
             Ok(greeted) => self.admit(arrival, stream, greeted),
-            Err(Some(reason)) => self.notices.borrow_mut().closed(Instant::now(), arrival.peer, &reason),
+            Err(Some(reason)) => {
+                if let Some(event) = self.shard.borrow().failed_handshake(arrival.peer.ip(), &reason) {
+                    self.around.audit.note(&event);
+                }
+                self.notices.borrow_mut().closed(Instant::now(), arrival.peer, &reason);
+            }
             Err(None) => {}
         }
     }

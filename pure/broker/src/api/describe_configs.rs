@@ -2,20 +2,34 @@
 //!
 //! 3 has types and documentation (KIP-569), 4 is flexible.
 
+use super::request_limits::refuse_repeats;
 use super::rights::Who;
 use super::{Disk, Request, Shard, Step, loggers};
 use ::metadata::acl::Operation;
 use ::metadata::config::{ConfigEntry, Resource, ResourceKind, describe};
+use types::limits::DESCRIBED_CONFIGS_MAX;
 use types::{ErrorCode, Text};
 use wire::describe_configs_request::DescribeConfigsResource;
 use wire::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym};
 use wire::{DescribeConfigsRequest, DescribeConfigsResponse};
 
 pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeConfigsRequest) -> Step<D> {
+    let resources = asked.resources.iter().map(|resource| (resource.resource_type, &resource.resource_name));
+    if let Some(refused) = refuse_repeats(&request, resources) {
+        return refused;
+    }
     let mut results = Vec::with_capacity(asked.resources.len());
     let who = Who::of(shard, &request);
+    let mut entries = 0;
     for resource in &asked.resources {
         let mut result = one(shard, &who, resource);
+        // Only topics must exist to be described.
+        if resource.resource_type != ResourceKind::Topic.code() {
+            entries += result.configs.len();
+        }
+        if entries > DESCRIBED_CONFIGS_MAX {
+            return Step::Close(format!("a DescribeConfigs request is for more than {DESCRIBED_CONFIGS_MAX} configs"));
+        }
         for config in &mut result.configs {
             if !asked.include_synonyms {
                 config.synonyms.clear();

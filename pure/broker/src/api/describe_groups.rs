@@ -3,6 +3,7 @@
 //! 3 has authorised operations (KIP-430), 4 static members (KIP-345), 5 is flexible, 6 says that a group is not found
 //! (KIP-1043).
 
+use super::request_limits::refuse_repeats;
 use super::rights::Who;
 use super::{Disk, Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
@@ -13,6 +14,9 @@ use wire::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use wire::{DescribeGroupsRequest, DescribeGroupsResponse};
 
 pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeGroupsRequest) -> Step<D> {
+    if let Some(refused) = refuse_repeats(&request, asked.groups.iter()) {
+        return refused;
+    }
     let knows_group_id_not_found = request.version >= 6;
     let who = Who::of(shard, &request);
     let describe = |group: &Text| {

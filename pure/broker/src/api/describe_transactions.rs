@@ -1,5 +1,6 @@
 //! DescribeTransactions 0.
 
+use super::request_limits::refuse_repeats;
 use super::rights::Who;
 use super::{Disk, Outcome, Request, Shard, Step};
 use crate::coordinators::{Transactions, by_topic};
@@ -16,6 +17,9 @@ use wire::{DescribeTransactionsRequest, DescribeTransactionsResponse};
 const CLIENT_TAG: u32 = 10_000;
 
 pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeTransactionsRequest) -> Step<D> {
+    if let Some(refused) = refuse_repeats(&request, asked.transactional_ids.iter()) {
+        return refused;
+    }
     let ids: Vec<Text> = asked.transactional_ids.iter().map(Text::detached).collect();
     let who = Who::of(shard, &request);
     let work = |id: &Text| {

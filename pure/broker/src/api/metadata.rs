@@ -4,6 +4,7 @@
 //! epochs, 8 authorised operations (KIP-430), 9 is flexible, 10 and 12 ask by topic id (KIP-516), 13 may ask the client
 //! to bootstrap again (KIP-1102).
 
+use super::request_limits::refuse_repeats;
 use super::rights::Who;
 use super::{ControllerWork, Disk, Outcome, Request, Shard, Step, Work, reached};
 use crate::shard::reach::Reachable;
@@ -16,6 +17,10 @@ use wire::metadata_response::{MetadataResponseBroker, MetadataResponsePartition,
 use wire::{MetadataRequest, MetadataResponse};
 
 pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: MetadataRequest) -> Step<D> {
+    let ids = asked.topics.iter().flatten().map(|topic| topic.topic_id).filter(|id| !id.is_zero());
+    if let Some(refused) = refuse_repeats(&request, ids) {
+        return refused;
+    }
     let who = Who::of(shard, &request);
     let mut missing = topics_to_create(shard, &request, &asked);
     missing.retain(|name| who.may(shard, Operation::Describe, ResourceType::Topic, name).is_ok());
@@ -26,6 +31,8 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Meta
             refused.extend(may.err().map(|code| (name.clone(), code)));
             may.is_ok()
         });
+    } else {
+        missing.iter().for_each(|name| who.changes_topic(shard, Operation::Create, name));
     }
     if missing.is_empty() {
         return answer(shard, &request, &asked, &refused);

@@ -13,6 +13,7 @@ mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
 mod api_versions;
 mod assign_replicas_to_dirs;
+mod audit;
 mod broker_heartbeat;
 mod broker_registration;
 mod client_quotas;
@@ -55,6 +56,7 @@ mod offset_for_leader_epoch;
 mod produce;
 mod produce_in_transaction;
 mod quorum;
+mod request_limits;
 mod rights;
 mod sasl;
 mod scram_users;
@@ -191,6 +193,22 @@ serve! {
 
 /// Starts a request: its first step, or what is wrong with its bytes.
 fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Reader) -> Result<Step<D>, DecodeError> {
+    if let Some(refused) = request_limits::refuse_size(shard, &request) {
+        return Ok(refused);
+    }
+    let key = request.key;
+    let step = match shard.rights.wanted.is_some() && audit::is_change(key) {
+        true => audit::start(shard, request, body)?,
+        false => authorize_and_dispatch(shard, request, body)?,
+    };
+    Ok(request_limits::admit(shard, key, step))
+}
+
+fn authorize_and_dispatch<D: Disk>(
+    shard: &mut Shard<D>,
+    request: Request,
+    body: Reader,
+) -> Result<Step<D>, DecodeError> {
     match sasl::refuse_versions(shard, &request).or_else(|| rights::refuse(shard, &request)) {
         Some(refused) => Ok(refused),
         None => dispatch(shard, request, body),

@@ -3,6 +3,7 @@
 //! 2 asks for all topics by null, 5 has leader epochs, 6 is flexible, 7 may ask for stable offsets only (KIP-447), 8
 //! asks for several groups (KIP-709), 9 serves the new group protocol (KIP-848), 10 names topics by id (KIP-516).
 
+use super::request_limits::refuse_repeats;
 use super::rights::Who;
 use super::{Disk, Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
@@ -23,6 +24,9 @@ type Shape = (Text, Vec<OffsetFetchResponseTopics>, Vec<OffsetFetchRequestTopics
 pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: OffsetFetchRequest) -> Step<D> {
     let requires_stable = asked.require_stable;
     let groups = if request.version >= 8 { asked.groups } else { vec![only_group(asked)] };
+    if let Some(refused) = refuse_repeats(&request, groups.iter().flat_map(entries)) {
+        return refused;
+    }
     let mut works = Vec::with_capacity(groups.len());
     let mut shape = Vec::with_capacity(groups.len());
     let who = Who::of(shard, &request);
@@ -58,6 +62,16 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Offs
         }
         request.reply(&response(&request, groups))
     })
+}
+
+/// A group with a topic and partition, or alone.
+type Entry<'a> = (&'a Text, Option<(&'a Text, &'a TopicId, i32)>);
+
+fn entries(group: &OffsetFetchRequestGroup) -> impl Iterator<Item = Entry<'_>> {
+    let topics = group.topics.iter().flatten();
+    let partitions = topics
+        .flat_map(|topic| topic.partition_indexes.iter().map(|index| Some((&topic.name, &topic.topic_id, *index))));
+    partitions.chain([None]).map(|partition| (&group.group_id, partition))
 }
 
 /// A request below version 8 as its one group.

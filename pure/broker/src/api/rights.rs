@@ -222,6 +222,8 @@ impl Who {
         }
         let act = Act { operation, resource, name: name.cloned() };
         let (is_allowed, is_first) = shard.rights.allows(&shard.here.image, asker, act, quietly);
+        // Each attempt at a change may have other content.
+        let is_first = is_first || !is_allowed && super::audit::is_change(*key);
         if !quietly && shard.rights.wanted.is_some_and(|wanted| wanted.takes(operation, is_allowed, is_first)) {
             self.note(shard, (operation, resource), name, is_allowed);
         }
@@ -242,7 +244,7 @@ impl Who {
             principal: asker.principal.clone(),
             host: asker.host.clone(),
             client: client.clone(),
-            deed: Deed::Act { request: *request, operation, resource, name, is_allowed },
+            deed: Deed::Act { request: *request, operation, resource, name, is_allowed, details: None },
         });
     }
 

@@ -8,6 +8,7 @@ use crate::requests::SlotId;
 use crate::seam::work::{CallId, Outcome, ReplyTo, Work};
 use crate::seam::{Frame, Message};
 use log::Disk;
+use types::limits::{LARGE_CALL_WORKS, LARGE_CALL_WORKS_PER_SHARD_MAX};
 use types::{HashMap, Instant, ShardId};
 
 /// What is next for a request.
@@ -72,11 +73,17 @@ pub(crate) struct Pending<S, D: Disk> {
 /// The calls of one shard that wait.
 pub(crate) struct Calls<S, D: Disk> {
     pending: HashMap<CallId, Pending<S, D>>,
+    /// The works of the large calls among them.
+    large_works: usize,
+}
+
+fn if_large(works: usize) -> usize {
+    if works > LARGE_CALL_WORKS { works } else { 0 }
 }
 
 impl<S, D: Disk> Default for Calls<S, D> {
     fn default() -> Self {
-        Calls { pending: HashMap::default() }
+        Calls { pending: HashMap::default(), large_works: 0 }
     }
 }
 
@@ -85,10 +92,16 @@ impl<S, D: Disk> Calls<S, D> {
         self.pending.len()
     }
 
+    /// Whether a call with so many works may start. A single large call always may.
+    pub fn has_room_for(&self, works: usize) -> bool {
+        if_large(works) == 0 || self.large_works == 0 || self.large_works + works <= LARGE_CALL_WORKS_PER_SHARD_MAX
+    }
+
     pub fn wait(&mut self, here: &mut Here<D>, id: CallId, pending: Pending<S, D>) {
         if let Until::First(deadline) | Until::Time(deadline) = pending.until {
             here.plan(deadline, Deadline::Call(id));
         }
+        self.large_works += if_large(pending.outcomes.len());
         self.pending.insert(id, pending);
     }
 
@@ -109,6 +122,7 @@ impl<S, D: Disk> Calls<S, D> {
     /// to forget, where some are missing.
     pub fn end(&mut self, here: &mut Here<D>, id: CallId) -> Option<Pending<S, D>> {
         let pending = self.pending.remove(&id)?;
+        self.large_works -= if_large(pending.outcomes.len());
         if let Until::First(deadline) | Until::Time(deadline) = pending.until {
             here.unplan(deadline, Deadline::Call(id));
         }

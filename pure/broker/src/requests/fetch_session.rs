@@ -49,6 +49,8 @@ struct Session {
     is_of_follower: bool,
     uses_ids: bool,
     parts: BTreeMap<PartKey, Entry>,
+    /// An estimate of the memory that `parts` and `stale` take.
+    bytes: usize,
     /// Those that another look may find something at.
     stale: BTreeSet<PartKey>,
     /// Up to where the changes of each shard are known.
@@ -93,6 +95,15 @@ pub(crate) struct Ask {
     pub forgotten: Vec<PartKey>,
 }
 
+/// The nodes of a B-tree may be half empty.
+fn entry_bytes((topic, _): &PartKey) -> usize {
+    let name_bytes = match topic {
+        TopicKey::Id(_) => 0,
+        TopicKey::Name(name) => name.len(),
+    };
+    2 * (size_of::<Entry>() + 2 * size_of::<PartKey>() + name_bytes)
+}
+
 impl Sessions {
     pub fn new(shard: ShardId, slots_max: usize) -> Sessions {
         Sessions { shard, slots_max, sessions: BTreeMap::new() }
@@ -114,21 +125,41 @@ impl Sessions {
         }
         session.epoch = if session.epoch == i32::MAX { 1 } else { session.epoch + 1 };
         session.used = now;
+        let bytes_before = session.bytes;
         for (key, wanted) in ask.parts {
             session.stale.insert(detached(key.clone()));
             match session.parts.get_mut(&key) {
                 Some(entry) => entry.wanted = wanted,
                 None => {
+                    session.bytes += entry_bytes(&key);
                     session.parts.insert(detached(key), Entry::new(wanted));
                 }
             }
         }
         // What one request both asks for and forgets is forgotten.
         for key in &ask.forgotten {
-            session.parts.remove(key);
+            session.bytes -= session.parts.remove(key).map_or(0, |_| entry_bytes(key));
             session.stale.remove(key);
         }
-        Ok(Opened { id: ask.id, incremental: true, count: session.parts.len(), parts: Vec::new() })
+        let (count, is_of_follower) = (session.parts.len(), session.is_of_follower);
+        if session.bytes > bytes_before && !self.make_room(now, is_of_follower, 0) {
+            self.sessions.remove(&ask.id);
+            return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
+        }
+        Ok(Opened { id: ask.id, incremental: true, count, parts: Vec::new() })
+    }
+
+    /// Whether `bytes` more fit, after evicting idle sessions if necessary. Consumers cannot take the followers' share.
+    fn make_room(&mut self, now: Instant, is_of_follower: bool, bytes: usize) -> bool {
+        let fits = |sessions: &BTreeMap<i32, Session>| {
+            let alike = sessions.values().filter(|session| session.is_of_follower == is_of_follower);
+            alike.map(|session| session.bytes).sum::<usize>() + bytes <= types::limits::FETCH_SESSION_BYTES_MAX
+        };
+        if fits(&self.sessions) {
+            return true;
+        }
+        self.sessions.retain(|_, session| now.ms_since(session.used) < EVICT_AFTER_MS);
+        fits(&self.sessions)
     }
 
     /// All partitions of a session, in their turn.
@@ -166,6 +197,10 @@ impl Sessions {
     }
 
     fn create(&mut self, now: Instant, rng: &mut Rng, ask: &Ask) -> i32 {
+        let bytes = ask.parts.iter().map(|(key, _)| entry_bytes(key)).sum();
+        if !self.make_room(now, ask.is_of_follower, bytes) {
+            return 0;
+        }
         if self.sessions.len() >= self.slots_max {
             let may_go = |session: &Session| {
                 now.ms_since(session.used) >= EVICT_AFTER_MS || (ask.is_of_follower && !session.is_of_follower)
@@ -183,6 +218,7 @@ impl Sessions {
             is_of_follower: ask.is_of_follower,
             uses_ids: ask.uses_ids,
             parts,
+            bytes,
             stale: BTreeSet::new(),
             seen: BTreeMap::new(),
             all_at: now,

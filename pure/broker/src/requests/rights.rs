@@ -3,7 +3,7 @@
 
 use crate::here::Here;
 use crate::requests::cache::Cache;
-use crate::seam::audit::{Audited, Wanted};
+use crate::seam::audit::{Audited, Deed, Wanted};
 use crate::seam::{About, Level, Output};
 use bytes::Bytes;
 use log::Disk;
@@ -102,6 +102,20 @@ impl Rights {
     /// Something happened that an operator may want to read of.
     pub fn note_event(&self, event: Audited) {
         self.events.borrow_mut().push(event);
+    }
+
+    /// The events of the current input.
+    pub fn events(&mut self) -> &mut [Audited] {
+        self.events.get_mut()
+    }
+
+    /// The event for a TLS handshake, if authentications are audited: the certificate's user, or the reason for a failure.
+    pub fn tls_event(&self, ip: IpAddr, user: Result<&str, &str>) -> Option<Audited> {
+        self.wanted.filter(|wanted| wanted.logins)?;
+        let principal = user.map(|user| Text::from(format!("User:{user}"))).unwrap_or_default();
+        let Asker { principal, host, .. } = Asker::new(principal, ip);
+        let deed = Deed::Login { mechanism: "SSL", refused: user.err().map(str::to_owned) };
+        Some(Audited { principal, host, client: None, deed })
     }
 
     /// Whether they may do everything, whatever the rules are.

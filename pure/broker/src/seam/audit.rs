@@ -2,7 +2,7 @@
 
 use metadata::acl::{Operation, ResourceType};
 use metadata::config::Settings;
-use types::Text;
+use types::{ErrorCode, Text};
 use wire::ApiKey;
 
 /// Which events are wanted.
@@ -25,7 +25,58 @@ pub enum Deed {
     /// With the reason where it failed.
     Login { mechanism: &'static str, refused: Option<String> },
     /// Without a name it was about any resource of the type.
-    Act { request: ApiKey, operation: Operation, resource: ResourceType, name: Option<Text>, is_allowed: bool },
+    Act {
+        request: ApiKey,
+        operation: Operation,
+        resource: ResourceType,
+        name: Option<Text>,
+        is_allowed: bool,
+        details: Option<Details>,
+    },
+    /// The response to a change.
+    Result { request: ApiKey, details: Details },
+}
+
+/// The changes of a request, or their results.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Details {
+    pub correlation_id: i32,
+    /// The request has `validate_only` set.
+    pub is_dry_run: bool,
+    pub items: Vec<Fields>,
+}
+
+pub type Fields = Vec<(&'static str, Field)>;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Field {
+    Null,
+    Text(Text),
+    Number(i64),
+    Numbers(Vec<i32>),
+    Error(ErrorCode),
+}
+
+macro_rules! field_from {
+    ($($value:ident: $type:ty => $field:expr,)*) => {
+        $(impl From<$type> for Field {
+            fn from($value: $type) -> Field {
+                $field
+            }
+        })*
+    };
+}
+
+field_from! {
+    text: &'static str => Field::Text(Text::from_static(text)),
+    text: &Text => Field::Text(text.clone()),
+    text: &Option<Text> => text.as_ref().map_or(Field::Null, Field::from),
+    number: i16 => Field::Number(number.into()),
+    number: i32 => Field::Number(number.into()),
+    number: i64 => Field::Number(number),
+    numbers: &Vec<i32> => Field::Numbers(numbers.clone()),
+    numbers: &Option<Vec<i32>> => numbers.as_ref().map_or(Field::Null, Field::from),
+    code: ErrorCode => Field::Error(code),
 }
 
 /// The kinds of events that are wanted.

@@ -119,6 +119,11 @@ impl<D: Disk> Shard<D> {
         match input {
             Input::Started => self.started(),
             Input::Opened { connection, peer, local, entrance } => {
+                if let Some(event) =
+                    entrance.certified.as_ref().and_then(|user| self.rights.tls_event(peer.ip(), Ok(user)))
+                {
+                    self.rights.note_event(event);
+                }
                 self.connections.open(connection, peer, local, entrance.certified);
                 if entrance.is_stranger {
                     self.health.strangers.came(connection);

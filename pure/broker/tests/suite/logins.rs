@@ -263,11 +263,12 @@ fn an_audit_is_told_who_did_what() {
         world.ask(right, 9, &crate::requests::produce("rivers", 0, 1, builder.finish()));
     }
     let told: Vec<&String> = world.lines.iter().filter(|line| line.starts_with("Audited")).collect();
-    assert_eq!(told.len(), 4, "{told:#?}");
+    assert_eq!(told.len(), 5, "{told:#?}");
     for (line, expected) in told.iter().zip([
         &["\"User:alice\"", "PLAIN", "refused: None"][..],
         &["principal: \"\"", "PLAIN", "refused: Some"],
         &["\"User:alice\"", "client: Some(\"test\")", "CreateTopics", "Create", "rivers", "is_allowed: true"],
+        &["\"User:alice\"", "Result", "CreateTopics", "rivers", "NONE"],
         &["\"User:alice\"", "Produce", "Write", "rivers"],
     ]) {
         assert!(expected.iter().all(|word| line.contains(word)), "{expected:?}: {line}");

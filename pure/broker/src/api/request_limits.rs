@@ -1,0 +1,40 @@
+//! Limits on requests that decode within their budget but would take far more memory to serve. Exceeding one closes the
+//! connection, as a request above `socket.request.max.bytes` does.
+
+use super::{Disk, Request, Shard, Step};
+use crate::requests::forwarding::is_for_controller;
+use std::collections::BTreeSet;
+use types::limits::{DECODED_REQUEST_BYTES_MAX, JOIN_GROUP_BYTES_MAX, REPEATED_RESOURCES_MAX};
+use wire::ApiKey;
+
+/// Refuses a large request whose bytes would be copied and kept.
+pub(super) fn refuse_size<D: Disk>(shard: &Shard<D>, request: &Request) -> Option<Step<D>> {
+    let limit = match request.key {
+        ApiKey::JoinGroup => JOIN_GROUP_BYTES_MAX,
+        key if key == ApiKey::SyncGroup || is_for_controller(key) => DECODED_REQUEST_BYTES_MAX,
+        _ => return None,
+    };
+    // A group's metadata is stored as one record, so a cluster with very large groups has raised this setting.
+    let limit = limit.max(usize::try_from(shard.here.settings.values.i64("message.max.bytes")).unwrap_or(0));
+    (request.bytes > limit).then(|| Step::Close(format!("a {:?} request is larger than {limit} bytes", request.key)))
+}
+
+/// Refuses a request that repeats resources, each of which would be described in full again.
+pub(super) fn refuse_repeats<D: Disk, T: Ord>(
+    request: &Request,
+    resources: impl Iterator<Item = T>,
+) -> Option<Step<D>> {
+    let mut seen = BTreeSet::new();
+    resources.map(|resource| seen.insert(resource)).filter(|is_new| !is_new).nth(REPEATED_RESOURCES_MAX)?;
+    Some(Step::Close(format!("a {:?} request has more than {REPEATED_RESOURCES_MAX} duplicate entries", request.key)))
+}
+
+/// Refuses a request for very many partitions or groups while too many like it are in progress.
+pub(super) fn admit<D: Disk>(shard: &Shard<D>, key: ApiKey, step: Step<D>) -> Step<D> {
+    match step {
+        Step::Call(call) if !shard.calls.has_room_for(call.works.len()) => {
+            Step::Close(format!("too many large requests are in progress for another {key:?}: split it, or retry"))
+        }
+        step => step,
+    }
+}
