@@ -10,7 +10,8 @@ pub const END_OF_HELP: &str =
     "Kafka's own tools take Kafka's own options: vltava kafka-topics, kafka-console-producer, \
 kafka-console-consumer, kafka-consumer-groups, kafka-configs, kafka-get-offsets, kafka-delete-records, \
 kafka-reassign-partitions, kafka-leader-election, kafka-log-dirs, kafka-transactions, kafka-acls, kafka-cluster, kafka-features, \
-kafka-metadata-quorum, kafka-producer-perf-test, kafka-consumer-perf-test; links of these names to this program do as well.
+kafka-metadata-quorum, kafka-storage, kafka-broker-api-versions, \
+kafka-producer-perf-test, kafka-consumer-perf-test; links of these names to this program do as well.
 
 Exit codes: 0 done; 1 refused or failed, or done in part; 2 wrong words on the \
 command line; 3 no broker answers; 4 there is no such topic, partition, group, broker or setting.";

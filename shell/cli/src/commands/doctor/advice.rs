@@ -1,6 +1,7 @@
 //! What a failed dial means: which setting of which broker is at fault, and what to do.
 
 use super::dial::{Dial, Failure};
+use crate::table::printable;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use vltava_client::NodeId;
@@ -55,13 +56,13 @@ impl Finding {
             Weight::Problem => "PROBLEM",
             Weight::Note => "note",
         };
-        let mut text = format!("{mark}  {}: {}\n", self.about, self.what);
+        let mut text = format!("{mark}  {}: {}\n", printable(&self.about), printable(&self.what));
         let lead = " ".repeat(mark.len() + 2);
         if let Some(setting) = self.setting {
             text.push_str(&format!("{lead}setting at fault: {setting}\n"));
         }
         if let Some(fix) = &self.fix {
-            text.push_str(&format!("{lead}what to do: {fix}\n"));
+            text.push_str(&format!("{lead}what to do: {}\n", printable(fix)));
         }
         text
     }
