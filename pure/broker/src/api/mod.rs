@@ -197,11 +197,16 @@ fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Reader) -> Resul
         return Ok(refused);
     }
     let key = request.key;
-    let step = match shard.rights.wanted.is_some() && audit::is_change(key) {
-        true => audit::start(shard, request, body)?,
-        false => authorize_and_dispatch(shard, request, body)?,
+    let started = match shard.rights.wanted.is_some() && audit::is_change(key) {
+        true => audit::start(shard, request, body),
+        false => authorize_and_dispatch(shard, request, body),
     };
-    Ok(request_limits::admit(shard, key, step))
+    match started {
+        Err(DecodeError::BadLength { length: 0.., .. }) => {
+            Ok(Step::Close(format!("a {key:?} request has too many entries or too long strings: split it")))
+        }
+        started => started.map(|step| request_limits::admit(shard, key, step)),
+    }
 }
 
 fn authorize_and_dispatch<D: Disk>(
