@@ -106,6 +106,20 @@ impl Drop for Node {
     }
 }
 
+/// The settings in the manual, with this ZooKeeper's address, CA and password.
+fn example(zookeeper: &ZooKeeper) -> String {
+    let (_, rest) =
+        include_str!("../../../docs/zookeeper.md").split_once("```properties\n").expect("it has an example");
+    let localize = |line: &str| match line.split_once('=') {
+        Some((name @ "zookeeper.connect", _)) => format!("{name}=127.0.0.1:{}/rivers\n", zookeeper.secure),
+        Some((name @ "zookeeper.ssl.truststore.location", _)) => {
+            format!("{name}={}/ours.pem\n", zookeeper.folder.display())
+        }
+        _ => line.replace("\"..\"", "\"river\"") + "\n",
+    };
+    rest.lines().take_while(|line| *line != "```").map(localize).collect()
+}
+
 #[test]
 #[ignore = "needs a ZooKeeper: `cargo xtask test` runs it"]
 fn a_broker_speaks_tls_and_says_who_it_is() {
@@ -125,8 +139,9 @@ fn a_broker_speaks_tls_and_says_who_it_is() {
 
     let port = free_port();
     let address = format!("127.0.0.1:{port}");
+    let example = example(&zookeeper);
     let serve = || {
-        let mut broker = zookeeper.broker(&address, &[&ours, &login, "zookeeper.set.acl=true"]);
+        let mut broker = zookeeper.broker(&address, &example.lines().collect::<Vec<_>>());
         let mut child = broker.stdout(Stdio::null()).spawn().expect("the binary is built");
         wait_for(port, &mut child);
         Node(Some(child))

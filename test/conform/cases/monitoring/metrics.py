@@ -54,8 +54,10 @@ assert produced[-1].labels["le"] == "+Inf" and produced[-1].value == value("vlta
 dashboard = json.loads((Path(sys.argv[0]).parents[4] / "docs/grafana-dashboard.json").read_text())
 expressions = [target["expr"] for panel in dashboard["panels"] for target in panel.get("targets", [])]
 assert len(expressions) > 15
-for expression in expressions:
+alerts = re.findall(r"expr: (.*)", (Path(sys.argv[0]).parents[4] / "docs/operations.md").read_text())
+assert len(alerts) > 5
+for expression in expressions + alerts:
     for name in re.findall(r"\b(?:vltava|process)_\w+", expression):
         # Where nothing is wrong, there is nothing to tell of that.
-        assert name in samples or name.removesuffix("_total") in families, f"{name} of the dashboard is nowhere on the page"
+        assert name in samples or name.removesuffix("_total") in families, f"{name} is used but not exported"
 print("ok")

@@ -1,0 +1,18 @@
+//! Security, tested on a broker process. `VLTAVA_BIN` names another binary to test, such as an earlier release.
+
+/// A message with defaults for all other fields.
+macro_rules! message {
+    ($($type:ident)::+ { $($field:ident $(: $value:expr)?),* $(,)? }) => {
+        wire::$($type)::+ { $($field $(: $value)?,)* ..Default::default() }
+    };
+}
+
+mod audit;
+mod connection;
+mod enforcement;
+mod manual;
+#[cfg(target_os = "linux")]
+mod memory;
+mod node;
+mod output;
+mod secure;
