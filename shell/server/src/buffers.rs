@@ -29,9 +29,9 @@ static ZEROS: [u8; 4096] = [0; 4096];
 #[derive(Debug)]
 pub struct Memory {
     held: AtomicUsize,
-    /// The part of `held` that is for requests above `ORDINARY_BYTES_MAX`.
+    /// The part of `held` that is for requests and unsent responses above `ORDINARY_BYTES_MAX`.
     large: AtomicUsize,
-    /// The part of `large` that has arrived completely.
+    /// The part of `large` that is not still arriving.
     large_received: AtomicUsize,
     max: usize,
     /// The one connection that may overdraw the account to finish its request, so that requests which hold it full
@@ -82,7 +82,7 @@ impl Memory {
                 || may_overdraw && self.may_finish(connection);
         }
         self.has_room()
-            || self.has_reserve() && self.held() < self.max.saturating_mul(3)
+            || self.has_reserve() && self.held() < (self.max / 2).saturating_mul(5)
             || incoming.is_some() && self.may_finish(connection)
     }
 
@@ -103,6 +103,17 @@ impl Memory {
         if self.finisher.load(Ordering::Relaxed) == connection {
             self.finisher.store(0, Ordering::Relaxed);
         }
+    }
+
+    /// The unsent responses of a connection have changed in size.
+    pub fn recharge_unsent(&self, before: usize, now: usize) {
+        let large = |bytes| if bytes > ORDINARY_BYTES_MAX { bytes } else { 0 };
+        if large(now) != large(before) {
+            for counter in [&self.large, &self.large_received] {
+                counter.fetch_add(large(now).wrapping_sub(large(before)), Ordering::Relaxed);
+            }
+        }
+        self.held.fetch_add(now.wrapping_sub(before), Ordering::Relaxed);
     }
 
     pub fn charge(&self, bytes: usize) {

@@ -95,7 +95,7 @@ impl Connection {
                 false => self.stream.try_write(&session.goodbye()).map(|_| ()),
             };
         }
-        host.memory.release(self.charged.take());
+        host.memory.recharge_unsent(self.charged.take(), 0);
         host.memory.finished(self.id.0);
         host.ended(&self, end);
     }
@@ -153,12 +153,7 @@ impl Connection {
             let reason = (!is_peer_gone(&error)).then(|| format!("sending failed: {error}"));
             self.end.borrow_mut().get_or_insert(End(reason));
         }
-        let (before, now) = (self.charged.replace(outgoing.in_memory()), outgoing.in_memory());
-        if now > before {
-            host.memory.charge(now - before);
-        } else {
-            host.memory.release(before - now);
-        }
+        host.memory.recharge_unsent(self.charged.replace(outgoing.in_memory()), outgoing.in_memory());
         if !outgoing.is_empty() || self.closing.get() {
             self.wake();
         }

@@ -6,7 +6,7 @@ use super::request_limits::refuse_repeats;
 use super::rights::Who;
 use super::{Disk, Request, Shard, Step, loggers};
 use ::metadata::acl::Operation;
-use ::metadata::config::{ConfigEntry, Resource, ResourceKind, describe};
+use ::metadata::config::{ConfigEntry, Resource, ResourceKind, definitions, describe};
 use types::limits::DESCRIBED_CONFIGS_MAX;
 use types::{ErrorCode, Text};
 use wire::describe_configs_request::DescribeConfigsResource;
@@ -14,22 +14,19 @@ use wire::describe_configs_response::{DescribeConfigsResourceResult, DescribeCon
 use wire::{DescribeConfigsRequest, DescribeConfigsResponse};
 
 pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeConfigsRequest) -> Step<D> {
+    // Topics must exist to be described, so the cluster bounds their number.
+    let kinds = asked.resources.iter().filter_map(|resource| ResourceKind::from_code(resource.resource_type));
+    if kinds.filter(|kind| *kind != ResourceKind::Topic).flat_map(definitions).nth(DESCRIBED_CONFIGS_MAX).is_some() {
+        return Step::Close(format!("a DescribeConfigs request is for more than {DESCRIBED_CONFIGS_MAX} configs"));
+    }
     let resources = asked.resources.iter().map(|resource| (resource.resource_type, &resource.resource_name));
     if let Some(refused) = refuse_repeats(&request, resources) {
         return refused;
     }
     let mut results = Vec::with_capacity(asked.resources.len());
     let who = Who::of(shard, &request);
-    let mut entries = 0;
     for resource in &asked.resources {
         let mut result = one(shard, &who, resource);
-        // Only topics must exist to be described.
-        if resource.resource_type != ResourceKind::Topic.code() {
-            entries += result.configs.len();
-        }
-        if entries > DESCRIBED_CONFIGS_MAX {
-            return Step::Close(format!("a DescribeConfigs request is for more than {DESCRIBED_CONFIGS_MAX} configs"));
-        }
         for config in &mut result.configs {
             if !asked.include_synonyms {
                 config.synonyms.clear();

@@ -178,7 +178,7 @@ fn requests_that_expand() {
         protocols
     });
     let requests = [
-        ("one broker's configs 50,000 times", configs(4, vec!["1".into(); 50_000])),
+        ("one topic's configs 50,000 times", configs(2, vec!["orders".into(); 50_000])),
         ("the configs of 100,000 groups", configs(32, names(0..100_000, 0))),
         ("900,000 groups", describe_groups(names(0..900_000, 0))),
         ("one group 100,000 times", describe_groups(vec!["a".into(); 100_000])),

@@ -90,3 +90,13 @@ fn a_malformed_credential_stops_the_start() {
         assert!(error.contains("vltava.security.") && !error.contains("hunter2"), "{error}");
     }
 }
+
+#[test]
+fn the_alternate_node_credential_is_accepted_while_it_is_set() {
+    let mut node = secured();
+    node.run(r#"sed 's/username=.*/username="next" password="secret";/' secure/client.properties > next.properties"#);
+    node.serve(&format!("{SERVE} --set vltava.security.node.alternate=next:secret"));
+    node.run("vltava topic list --command-config next.properties");
+    node.serve(SERVE);
+    node.refuse("vltava topic list --command-config next.properties", "credentials");
+}
