@@ -95,12 +95,12 @@ fn rules_are_made_seen_explained_and_removed() {
             $ kafka-acls --list --principal User:bob
             ACLs for principal `User:bob`
             Current ACLs for resource `ResourcePattern(resourceType=TOPIC, name=t, patternType=LITERAL)`:
-             	(principal=User:bob, host=*, operation=WRITE, permissionType=ALLOW)
+            	(principal=User:bob, host=*, operation=WRITE, permissionType=ALLOW)
             	(principal=User:bob, host=*, operation=CREATE, permissionType=ALLOW)
             	(principal=User:bob, host=*, operation=DESCRIBE, permissionType=ALLOW)
 
             Current ACLs for resource `ResourcePattern(resourceType=CLUSTER, name=kafka-cluster, patternType=LITERAL)`:
-             	(principal=User:bob, host=*, operation=IDEMPOTENT_WRITE, permissionType=ALLOW)
+            	(principal=User:bob, host=*, operation=IDEMPOTENT_WRITE, permissionType=ALLOW)
 
             $ kafka-acls --remove --topic t --force
             $ kafka-acls --list --topic t

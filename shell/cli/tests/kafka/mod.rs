@@ -1,5 +1,11 @@
 //! Kafka's tools by their names, with what they print: each expectation was compared with what Kafka 4.3.1 prints.
 
+mod comparison;
+mod deployment;
+mod java;
+mod script;
+mod state;
+
 use crate::check;
 use crate::world::World;
 use expect_test::expect;
@@ -12,7 +18,7 @@ fn topics_and_settings() {
         .expect("the folder is there");
     check(
         &world,
-        "kafka-topics --create --topic rivers --partitions 2 --config retention.ms=1000
+        "kafka-topics --create --topic rivers --partitions 2 --config retention.ms=3600000
         kafka-topics.sh --create --topic rivers
         kafka-topics --create --topic rivers --if-not-exists
         kafka-topics --create --topic=a_b --replica-assignment 1,1
@@ -33,7 +39,7 @@ fn topics_and_settings() {
         kafka-configs --alter --topic rivers
         kafka-configs --describe --entity-type users",
         expect![[r#"
-            $ kafka-topics --create --topic rivers --partitions 2 --config retention.ms=1000
+            $ kafka-topics --create --topic rivers --partitions 2 --config retention.ms=3600000
             Created topic rivers.
             $ kafka-topics.sh --create --topic rivers
             vltava: Error while executing topic command : Topic 'rivers' already exists. (TOPIC_ALREADY_EXISTS); with --if-not-exists that is no error
@@ -46,7 +52,7 @@ fn topics_and_settings() {
             a_b
             rivers
             $ kafka-topics --describe --topic riv.*
-            Topic: rivers	TopicId: ID	PartitionCount: 2	ReplicationFactor: 1	Configs: retention.ms=1000
+            Topic: rivers	TopicId: ID	PartitionCount: 2	ReplicationFactor: 1	Configs: min.insync.replicas=1,retention.ms=3600000
             	Topic: rivers	Partition: 0	Leader: 1	Replicas: 1	Isr: 1	Elr: 	LastKnownElr:
             	Topic: rivers	Partition: 1	Leader: 1	Replicas: 1	Isr: 1	Elr: 	LastKnownElr:
             $ kafka-topics --describe --under-replicated-partitions
@@ -67,7 +73,7 @@ fn topics_and_settings() {
             exit 4
             $ kafka-configs --describe --entity-type topics --entity-name rivers
             Dynamic configs for topic rivers are:
-              retention.ms=1000 sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:retention.ms=1000, DEFAULT_CONFIG:log.retention.hours=168}
+              retention.ms=3600000 sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:retention.ms=3600000, DEFAULT_CONFIG:log.retention.hours=168}
             $ kafka-configs --alter --topic rivers --add-config cleanup.policy=[delete,compact],max.message.bytes=2000 --delete-config retention.ms
             Completed updating config for topic rivers.
             $ kafka-configs --describe --topic rivers
@@ -78,7 +84,7 @@ fn topics_and_settings() {
             Default configs for brokers in the cluster are:
               min.insync.replicas=1 sensitive=false synonyms={DYNAMIC_DEFAULT_BROKER_CONFIG:min.insync.replicas=1}
             $ kafka-configs --alter --topic rivers
-            vltava: kafka-configs: --alter wants --add-config, --add-config-file or --delete-config
+            vltava: kafka-configs: --alter requires --add-config or --add-config-file or --delete-config
             exit 2
             $ kafka-configs --describe --entity-type users
         "#]],
@@ -105,16 +111,16 @@ fn records_and_groups() {
     world.run("topic create rivers --partitions 1");
     check(
         &world,
-        "kafka-console-producer --topic rivers --reader-property parse.key=true --reader-property key.separator=: --producer-property acks=1 --reader-property null.marker=NULL < a:1|b:NULL|c
+        "kafka-console-producer --topic rivers --reader-property parse.key=true --reader-property key.separator=: --producer-property acks=1 --reader-property null.marker=NULL --reader-property ignore.error=true < a:1|b:NULL|c
         produce rivers -H h=1 < last
-        kafka-console-consumer --topic rivers --from-beginning --max-messages 2 --property print.key=true
+        kafka-console-consumer --topic rivers --partition 0 --from-beginning --max-messages 2 --property print.key=true
         kafka-console-consumer --topic rivers --group g1 --from-beginning --max-messages 4 --property print.partition=true --property print.offset=true --property print.headers=true --property print.key=true --property key.separator=|
         kafka-console-consumer --topic rivers --partition 0 --offset earliest --max-messages 1 --property print.value=false --property print.offset=true
-        kafka-console-consumer --topic rivers --timeout-ms 10
-        kafka-console-consumer --topic rivers --property print.kye=true
+        kafka-console-consumer --topic rivers --partition 0 --timeout-ms 10
+        kafka-console-consumer --topic rivers --partition 0 --property print.kye=true --max-messages 0
         kafka-console-producer --topic rivers --producer-property lingre.ms=5
         kafka-console-producer --topic creeks < first
-        kafka-console-consumer --topic creeks --from-beginning --max-messages 1
+        kafka-console-consumer --topic creeks --partition 0 --from-beginning --max-messages 1
         kafka-consumer-groups --list
         kafka-consumer-groups --list --state
         kafka-consumer-groups --describe --group g1
@@ -128,10 +134,10 @@ fn records_and_groups() {
         kafka-consumer-groups --delete --group g1
         kafka-consumer-groups --describe --group g1",
         expect![[r#"
-            $ kafka-console-producer --topic rivers --reader-property parse.key=true --reader-property key.separator=: --producer-property acks=1 --reader-property null.marker=NULL
+            $ kafka-console-producer --topic rivers --reader-property parse.key=true --reader-property key.separator=: --producer-property acks=1 --reader-property null.marker=NULL --reader-property ignore.error=true
             $ produce rivers -H h=1
             sent 1 record (4 B) to rivers
-            $ kafka-console-consumer --topic rivers --from-beginning --max-messages 2 --property print.key=true
+            $ kafka-console-consumer --topic rivers --partition 0 --from-beginning --max-messages 2 --property print.key=true
             a	1
             b	null
             Processed a total of 2 messages
@@ -144,16 +150,16 @@ fn records_and_groups() {
             $ kafka-console-consumer --topic rivers --partition 0 --offset earliest --max-messages 1 --property print.value=false --property print.offset=true
             Offset:0
             Processed a total of 1 messages
-            $ kafka-console-consumer --topic rivers --timeout-ms 10
+            $ kafka-console-consumer --topic rivers --partition 0 --timeout-ms 10
             Processed a total of 0 messages
-            $ kafka-console-consumer --topic rivers --property print.kye=true
-            vltava: the property print.kye means nothing here: leave it out
-            exit 2
+            $ kafka-console-consumer --topic rivers --partition 0 --property print.kye=true --max-messages 0
+            warning: ignoring the unknown property print.kye
+            Processed a total of 0 messages
             $ kafka-console-producer --topic rivers --producer-property lingre.ms=5
             vltava: there is no option lingre.ms: did you mean client.id?
             exit 2
             $ kafka-console-producer --topic creeks
-            $ kafka-console-consumer --topic creeks --from-beginning --max-messages 1
+            $ kafka-console-consumer --topic creeks --partition 0 --from-beginning --max-messages 1
             first
             Processed a total of 1 messages
             $ kafka-consumer-groups --list
@@ -163,17 +169,21 @@ fn records_and_groups() {
             g1                        Empty
             $ kafka-consumer-groups --describe --group g1
 
-            Consumer group 'g1' has no active members.
-
             GROUP           TOPIC           PARTITION  CURRENT-OFFSET  LOG-END-OFFSET  LAG             CONSUMER-ID     HOST            CLIENT-ID
             g1              rivers          0          4               4               0               -               -               -
+
+            Consumer group 'g1' has no active members.
             $ kafka-consumer-groups --describe --group g1 --members
+
+            GROUP           CONSUMER-ID     HOST            CLIENT-ID       #PARTITIONS
 
             Consumer group 'g1' has no active members.
             $ kafka-consumer-groups --describe --group g1 --state
 
             GROUP           COORDINATOR (ID)          ASSIGNMENT-STRATEGY  STATE                #MEMBERS
-            g1              BROKER  (1)                           Empty                0
+            g1              BROKER  (1)      -                    Empty                0
+
+            Consumer group 'g1' has no active members.
             $ kafka-consumer-groups --reset-offsets --group g1 --topic rivers --to-offset 1 --dry-run
 
             GROUP           TOPIC           PARTITION  NEW-OFFSET
@@ -186,7 +196,7 @@ fn records_and_groups() {
             rivers,0,3
 
             $ kafka-consumer-groups --reset-offsets --group g1 --to-latest
-            vltava: kafka-consumer-groups: give exactly one of --topic, --all-topics
+            vltava: kafka-consumer-groups: --reset-offsets requires --topic or --all-topics or --from-file
             exit 2
             $ kafka-consumer-groups --delete-offsets --group g1 --topic rivers
             Request succeeded for deleting offsets from group g1.
@@ -214,11 +224,16 @@ fn moves() {
         let output = world.feed(command, b"");
         world.plain(&(String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr)))
     };
-    let now = r#"{"partitions":[{"log_dirs":["any"],"partition":0,"replicas":[1],"topic":"rivers"}],"version":1}"#;
+    let plan = |directory: &str| {
+        format!(
+            r#"{{"version":1,"partitions":[{{"topic":"rivers","partition":0,"replicas":[1],"log_dirs":["{directory}"]}}]}}"#
+        )
+    };
+    let (now, proposed) = (plan(world.file("").trim_end_matches('/')), plan("any"));
     assert_eq!(
         ran(&format!("kafka-reassign-partitions --generate --topics-to-move-json-file {topics} --broker-list 1")),
         format!(
-            "Current partition replica assignment\n{now}\n\nProposed partition reassignment configuration\n{now}\n"
+            "Current partition replica assignment\n{now}\n\nProposed partition reassignment configuration\n{proposed}\n"
         )
     );
     let given = format!("--reassignment-json-file {moves}");
@@ -293,7 +308,7 @@ fn the_cluster_and_its_speed() {
         Feature: transaction.version                       SupportedMinVersion: 0                SupportedMaxVersion: 2                FinalizedVersionLevel: 2                Epoch: 0
         Feature: vltava.version                            SupportedMinVersion: 0                SupportedMaxVersion: 3                FinalizedVersionLevel: 3                Epoch: 0
         $ kafka-features upgrade --feature nope=1
-        Could not upgrade nope to 1: The update failed for all features since the following feature had an error: Invalid update version 1 for feature nope. Local controller does not support this feature. (ID)
+        Could not upgrade nope to 1. The update failed for all features since the following feature had an error: Invalid update version 1 for feature nope. Local controller does not support this feature. (ID)
         vltava: 1 out of 1 operation(s) failed.
         exit 1
         $ kafka-features downgrade --feature transaction.version=1
@@ -315,7 +330,7 @@ fn the_cluster_and_its_speed() {
         CurrentVoters:          [{"id": 1, "directoryId": "ID", "endpoints": ["CONTROLLER://BROKER"]}]
         CurrentObservers:       []
         $ kafka-metadata-quorum describe
-        vltava: kafka-metadata-quorum: describe wants --status or --replication
+        vltava: kafka-metadata-quorum: describe requires --status or --replication
         exit 2
         $ kafka-consumer-perf-test --topic rivers
         vltava: kafka-consumer-perf-test: --num-records is missing
@@ -324,7 +339,7 @@ fn the_cluster_and_its_speed() {
         vltava: kafka-delegation-tokens is not among Kafka's tools here: `vltava --help` lists those that are; Kafka's own work with this broker
         exit 2
         $ kafka-storage format
-        vltava: kafka-storage is not among Kafka's tools here: `vltava serve` makes its folder ready by itself
+        vltava: kafka-storage: --config is missing
         exit 2
         $ kafka-topic --list
         vltava: kafka-topic is not among Kafka's tools here: did you mean kafka-topics?

@@ -118,7 +118,7 @@ fn one_that_is_open_is_seen_and_aborted() {
             $ kafka-transactions find-hanging --broker-id 1
             Topic	Partition	ProducerId	ProducerEpoch	CoordinatorEpoch	StartOffset	LastTimestamp	Duration(min)
             $ kafka-transactions find-hanging
-            vltava: kafka-transactions: find-hanging wants --broker-id or --topic
+            vltava: kafka-transactions: find-hanging requires --broker-id or --topic
             exit 2
             $ kafka-transactions
             vltava: kafka-transactions: give exactly one of list, describe, describe-producers, abort, find-hanging, forceTerminateTransaction

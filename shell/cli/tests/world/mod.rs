@@ -79,6 +79,11 @@ impl World {
     /// A world in which nodes run with these files of settings; `FOLDER` and `PORT0` to `PORT9` in them are filled in. Clients
     /// are served at the first port.
     pub fn of_files(files: &[&str]) -> World {
+        World::of_prepared_files(files, |_| {})
+    }
+
+    /// As `of_files`; `prepare` is given the path of each file before its node starts.
+    pub fn of_prepared_files(files: &[&str], prepare: impl Fn(&str)) -> World {
         let mut world = World::without_broker();
         world.folder =
             PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("files-{}", world.bootstrap.replace(':', "-")));
@@ -93,6 +98,7 @@ impl World {
             let text = (0..10).fold(text, |text, port| text.replace(&format!("PORT{port}"), &ports[port]));
             let file = world.file(&format!("{node}.properties"));
             std::fs::write(&file, text).expect("our folder takes a file");
+            prepare(&file);
             serve(&file)
         });
         world.nodes = nodes.collect();
@@ -103,10 +109,15 @@ impl World {
         world
     }
 
-    /// Stops a node of `of_files` as operators do, and starts it with another file of settings.
-    pub fn restart(&mut self, node: usize, file: &str) {
+    /// Stops a node of `of_files` with SIGTERM.
+    pub fn stop_node(&mut self, node: usize) {
         signal(&self.nodes[node], "TERM");
         assert!(self.nodes[node].wait().is_ok_and(|status| status.success()), "node {node} did not stop well");
+    }
+
+    /// Stops a node of `of_files`, and starts it with another file of settings.
+    pub fn restart(&mut self, node: usize, file: &str) {
+        self.stop_node(node);
         self.nodes[node] = serve(file);
     }
 
@@ -151,7 +162,7 @@ impl World {
     pub fn spawn(&self, command: &str) -> Child {
         let mut child = vltava();
         child.args(words(command)).env("VLTAVA_BOOTSTRAP", &self.bootstrap);
-        if command.starts_with("kafka-") {
+        if command.starts_with("kafka-") && !command.starts_with("kafka-storage") {
             child.args(["--bootstrap-server", &self.bootstrap]);
         }
         child.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -226,7 +237,7 @@ fn vltava() -> Command {
 }
 
 /// What the machine is set to must not steer the tests.
-fn plainly(mut command: Command) -> Command {
+pub fn plainly(mut command: Command) -> Command {
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("VLTAVA_")) {
         command.env_remove(name);
     }
@@ -234,7 +245,7 @@ fn plainly(mut command: Command) -> Command {
 }
 
 /// Words between spaces; single quotes hold some together.
-fn words(line: &str) -> Vec<String> {
+pub fn words(line: &str) -> Vec<String> {
     let parts = line.split('\'').enumerate();
     let words = parts.flat_map(|(place, part)| match place % 2 {
         0 => part.split_whitespace().map(str::to_owned).collect(),
