@@ -17,8 +17,8 @@ issue() {
         openssl pkey -in "$name.key" -pubout -out public
         options=(-CA "$issuer.crt" -CAkey "$issuer.key" -force_pubkey public)
     fi
-    tr ' ' '\n' <<<"$extensions" >extensions
-    [ -z "$extensions" ] || options+=(-extfile extensions)
+    tr ' ' '\n' <<<"$extensions" >request.cnf
+    [ -z "$extensions" ] || options+=(-extfile request.cnf)
     openssl x509 -new -subj "/CN=$name" -days 30 "${options[@]}" "$@" -out "$name.crt"
     [ "$issuer" = self ] || cat "$issuer.crt" >>"$name.crt"
     cat "$name.key" "$name.crt" >"$name.pem"
