@@ -115,8 +115,9 @@ public final class Oracle {
         }
         var file = new java.util.Properties();
         file.putAll(server);
-        file.putAll(Map.of("listeners", "PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:" + port, "ssl.client.auth", "required",
-            "vltava.http.listen", "none", "log.dirs", "data"));
+        // SSL binds first, or the other listener could be given its port.
+        file.putAll(Map.of("listeners", "SSL://127.0.0.1:" + port + ",PLAINTEXT://127.0.0.1:0", "ssl.client.auth", "required",
+            "vltava.http.listen", "none", "log.dirs", "data", "inter.broker.listener.name", "PLAINTEXT"));
         try (var out = Files.newOutputStream(Path.of("server.properties"))) {
             file.store(out, null);
         }
