@@ -11,6 +11,8 @@ use wire::ApiKey;
 pub(super) fn refuse_size<D: Disk>(shard: &Shard<D>, request: &Request) -> Option<Step<D>> {
     let limit = match request.key {
         ApiKey::JoinGroup => JOIN_GROUP_BYTES_MAX,
+        // These are lists of names, each of which is copied up to five times, also into error messages.
+        ApiKey::DescribeGroups | ApiKey::DeleteGroups | ApiKey::DescribeTransactions => DECODED_REQUEST_BYTES_MAX / 8,
         key if key == ApiKey::SyncGroup || is_for_controller(key) => DECODED_REQUEST_BYTES_MAX,
         _ => return None,
     };

@@ -47,7 +47,10 @@ fn two_cpus() -> String {
 
 /// Connects, authenticates, produces and consumes.
 fn ordinary_client(node: &Node) {
-    let (record, options) = (format!("{:?}", Instant::now()), format!("--timeout {} {AS_ROOT}", QUICK.as_secs()));
+    let (record, options) = (
+        format!("{:?}", Instant::now()),
+        format!("--timeout {0} -X socket.connection.setup.timeout.ms={0}000 {AS_ROOT}", QUICK.as_secs()),
+    );
     node.run(&format!("echo '{record}' | vltava produce orders {options}"));
     assert!(node.run(&format!("vltava consume orders --from-beginning --exit-at-end {options}")).contains(&record));
 }
@@ -195,7 +198,7 @@ fn requests_just_below_the_limits() {
     under_cap(|node| {
         assert_eq!(send(node, Some("alice"), &api_versions(FRAME_BYTES)), CONNECTIONS);
         assert!(send(node, Some("root"), &describe_groups(names(0..120_000, 0))) > 0);
-        assert!(send(node, Some("root"), &describe_groups(names(0..500, 30_000))) > 0);
+        assert!(send(node, Some("root"), &describe_groups(names(0..135, 30_000))) > 0);
     });
 }
 
@@ -223,9 +226,9 @@ fn unfinished_and_waiting_requests_do_not_block_others() {
 
 #[test]
 fn unread_responses_do_not_block_others() {
-    let request = describe_groups(names(0..500, 30_000));
+    let request = describe_groups(names(0..135, 30_000));
     under_cap(|node| {
-        let _open: Vec<_> = (0..8).map(|_| abandon(Connection::authenticated(node, "root"), &request)).collect();
+        let _open: Vec<_> = (0..30).map(|_| abandon(Connection::authenticated(node, "root"), &request)).collect();
         ordinary_client(node);
     });
 }
