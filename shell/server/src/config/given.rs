@@ -107,6 +107,9 @@ fn passed_over(given: &Given) -> Option<&'static str> {
     if name.starts_with("confluent.") {
         return Some("settings of Confluent Platform");
     }
+    if name == "logs.dir" {
+        return Some("written by Bitnami's Helm chart, and ignored by Kafka too");
+    }
     let unknown = || nearest(ResourceKind::Broker, name).is_none().then_some("no setting of Kafka's brokers");
     foreign(name).or_else(unknown)
 }
