@@ -6,7 +6,11 @@ use server::Server;
 use server::config::{Config, Options};
 use server::logging;
 use std::io::Write;
+use std::net::{TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+const ZOOKEEPER_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Run a broker. Nothing is required: it keeps its data in a folder of its own and listens on port 9092.
 ///
@@ -67,6 +71,9 @@ impl Serve {
         let mut config = read_config(&self.options())?;
         config.signals = true;
         logging::start(&self.log_level, self.log_format.unwrap_or(config.log_format)).map_err(Problem::failed)?;
+        if let Some(zookeeper) = config.zookeeper.as_ref().filter(|_| std::env::var_os("VLTAVA_KAFKA_ENV").is_some()) {
+            wait_for_zookeeper(&zookeeper.servers);
+        }
         let server = Server::start(config).map_err(Problem::failed)?;
         server.run(say_ready).map_err(Problem::failed)
     }
@@ -76,6 +83,22 @@ impl Serve {
 pub fn read_config(options: &Options) -> Result<Config, Problem> {
     let environment = vltava_client::sources::environment();
     Config::read(options, &environment).map_err(|problems| Problem::failed(problems.join("\nvltava: ")))
+}
+
+/// Compose starts ZooKeeper and the broker together. If no server listens in time, the start reports it.
+fn wait_for_zookeeper(servers: &str) {
+    let is_listening = |server: &str| {
+        let addresses = server.to_socket_addrs().or_else(|_| (server, 2181).to_socket_addrs());
+        addresses
+            .into_iter()
+            .flatten()
+            .any(|address| TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok())
+    };
+    tracing::info!("waiting for ZooKeeper at {servers}");
+    let deadline = Instant::now() + ZOOKEEPER_WAIT_MAX;
+    while !servers.split(',').map(str::trim).any(is_listening) && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(200));
+    }
 }
 
 /// The one line on standard output: a program that started the broker may wait for it.
