@@ -77,6 +77,78 @@ fn variables_of_providers_and_of_kubernetes_are_not_settings() {
 }
 
 #[test]
+fn syntax_errors_quote_no_secret() {
+    for text in [
+        "ssl.key.password=a\ns3cret",
+        "ssl.key.password=a\ns3cret.b",
+        "ssl.key.password=a\ns3cret=\\user",
+        "ssl.keystore.key=-----BEGIN PRIVATE KEY-----\nMIIs3cret==",
+        "num.partitions=1\\\nssl.key.password=s3cret",
+        "security.protocol=SSL ssl.key.password=s3cret",
+        "vltava.initial.scram.users=SCRAM-SHA-256=[name=a,password=b,s3cret]",
+    ] {
+        let given = Given::new().file("secret", text);
+        let broker =
+            Config::read(&given.options, &[]).map_or_else(|problems| problems, |config| config.notes).join("\n");
+        assert!(broker.contains(", line ") && !broker.contains("s3cret"), "{text}: {broker}");
+        let client = vltava_client::AdminConfig::from_text(text).map(drop).expect_err("it is invalid").to_string();
+        assert!(!client.contains("s3cret"), "{text}: {client}");
+    }
+    for set in ["ssl.key.password:s3cret", "ssl.key.password s3cret=="] {
+        assert_eq!(Given::new().set(set).problems(), "--set ssl.key.password: expected key=value");
+    }
+}
+
+#[test]
+fn image_variables_are_opt_in_and_rank_between_the_file_and_our_own() {
+    let partitions = |given: &Given| given.read().settings.i64("num.partitions");
+    let given = Given::new().file("image", "num.partitions=2").env("KAFKA_NUM_PARTITIONS", "3");
+    assert_eq!(partitions(&given), 2);
+    let given = given.env("VLTAVA_KAFKA_ENV", "confluent");
+    assert_eq!(partitions(&given), 3);
+    assert_eq!(partitions(&given.env("VLTAVA_NUM_PARTITIONS", "4")), 4);
+}
+
+#[test]
+fn invalid_image_variables_are_refused() {
+    for (image, variables, problem) in [
+        ("true", "", "expected apache, confluent or bitnami"),
+        ("confluent", "KAFKA_SSL_KEY_CREDENTIALS=s3cret", "cannot read the file for KAFKA_SSL_KEY_CREDENTIALS"),
+        ("confluent", "KAFKA_SSL_KEY_PASSWORD=a\ns3cret", "has several lines"),
+        ("confluent", "CLUSTER_ID=a\nnode.id=2", "must be one line"),
+        ("bitnami", "KAFKA_CLIENT_PASSWORDS_FILE=missing", "cannot read the file"),
+        ("bitnami", "KAFKA_NODE_ID_COMMAND=false", "KAFKA_NODE_ID_COMMAND failed"),
+        ("bitnami", "KAFKA_CFG_LISTENERS=SSL://:1", "TLS needs kafka.keystore.jks"),
+        ("bitnami", "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1 KAFKA_CLIENT_USERS=a,b", "same number"),
+        ("bitnami", "KAFKA_ZOOKEEPER_CONNECT=localhost:1 KAFKA_ZOOKEEPER_PROTOCOL=SSL", "is not supported"),
+    ] {
+        let pairs = variables.split(' ').filter_map(|pair| pair.split_once('='));
+        let given =
+            pairs.fold(Given::new().env("VLTAVA_KAFKA_ENV", image), |given, (name, value)| given.env(name, value));
+        let problems = given.problems();
+        assert!(problems.contains(problem) && !problems.contains("s3cret"), "{variables}: {problems}");
+    }
+}
+
+#[test]
+fn damaged_scram_users_are_refused_or_stable() {
+    use server::config::hash_scram_users;
+    let valid = hash_scram_users("SCRAM-SHA-256=[name=a,password=s3cret,salt=c2FsdA==]").expect("it is valid");
+    assert!(!valid.contains("s3cret"));
+    for seed in 0..2000 {
+        let mut rng = broker::types::Rng::new(seed);
+        let mut below = |count: usize| usize::try_from(rng.below(count as u64)).expect("it is small");
+        let mut text = format!("{valid};{valid}");
+        let at = below(text.len() - 3);
+        text.replace_range(at..at + below(4), ["", ",", ";", "]", "=", "\"", "ž", "];"][below(8)]);
+        if let Ok(hashed) = hash_scram_users(&text) {
+            assert_eq!(hashed.split(';').count(), 2, "{text}");
+            assert_eq!(hash_scram_users(&hashed), Ok(hashed), "{text}");
+        }
+    }
+}
+
+#[test]
 fn the_strongest_place_wins() {
     let name = "log.retention.ms";
     let mut given = Given::new().file("order", "log.retention.ms = 1\nnum.partitions: 7\nnode.id=5\n");
@@ -340,7 +412,14 @@ fn a_setting_acts_or_says_that_it_does_not() {
             let changes = kind == ResourceKind::Broker && definition.mode != UpdateMode::ReadOnly;
             // What the server read at its start would stay as it was.
             // Those of security are read again as a whole: `Doors`.
-            let again = ["config/live.rs", "config/security.rs", "src/tls/mod.rs", "src/tokens.rs"];
+            let again = [
+                "config/live.rs",
+                "config/security.rs",
+                "security/acceptor.rs",
+                "security/kerberos.rs",
+                "src/tls/mod.rs",
+                "src/tokens.rs",
+            ];
             let acts =
                 |path: &str| !changes || path.starts_with("pure/") || again.iter().any(|again| path.ends_with(again));
             let acts = sources.iter().any(|(path, text)| acts(path) && names(text, name));

@@ -1,0 +1,52 @@
+# Vltava's own Compose file and Helm chart.
+compose:
+  compose: packaging/compose.yaml
+  clients: {host: {at: "localhost:9092"}, network: {at: "vltava-1:9092"}}
+  steps: [stop: 1, {client: host, expect: writes}, start: 1]
+  expect:
+    start: started
+    client host: writes
+    client network: writes
+    brokers: 1@localhost:9092 2@localhost:9192 3@localhost:9292
+    data: /var/lib/vltava
+
+helm-single-node:
+  helm: {replicas: 1, controllers: 1, tls: {existingSecret: kafka-tls, clientAuth: required}}
+  clients: {alice: {at: "kafka:9092", certificate: alice}, no certificate: {at: "kafka:9092", tls: true}}
+  expect:
+    start: started
+    client alice: writes
+    client no certificate: refused
+    brokers: 0@kafka-0.kafka-nodes.default.svc.cluster.local:9092
+    data: /var/lib/vltava/data
+
+helm-four-nodes:
+  helm: {replicas: 4, rack: {names: [a, b, c, a]}}
+  clients: {anonymous: {at: "kafka:9092"}}
+  steps: [stop: 2, {wipe: 2, path: /var/lib/vltava/data}, start: 2, {client: anonymous, expect: writes}]
+  expect:
+    start: started
+    client anonymous: writes
+    brokers: 0@kafka-0.kafka-nodes.default.svc.cluster.local:9092/a 1@kafka-1.kafka-nodes.default.svc.cluster.local:9092/b
+      2@kafka-2.kafka-nodes.default.svc.cluster.local:9092/c 3@kafka-3.kafka-nodes.default.svc.cluster.local:9092/a
+    data: /var/lib/vltava/data
+
+helm-manual:
+  helm: docs/kubernetes.md
+  clients:
+    admin: {at: "kafka:9092", tls: true, sasl: SCRAM-SHA-512 admin admin-s3cret}
+    wrong password: {at: "kafka:9092", tls: true, sasl: SCRAM-SHA-512 admin node-s3cret}
+    anonymous: {at: "kafka:9092", tls: true}
+    only a certificate on the inter-broker port: {at: "kafka:9094", certificate: alice}
+  observe: [log.retention.ms]
+  steps: [stop: 2, {client: admin, expect: writes}, start: 2, stop: 1, start: 1, stop: 0, start: 0, {client: admin, expect: writes}]
+  expect:
+    start: started
+    client admin: writes
+    client wrong password: refused
+    client anonymous: refused
+    client only a certificate on the inter-broker port: refused
+    brokers: 0@kafka-0.kafka-nodes.default.svc.cluster.local:9092/zone-0 1@kafka-1.kafka-nodes.default.svc.cluster.local:9092/zone-1
+      2@kafka-2.kafka-nodes.default.svc.cluster.local:9092/zone-2
+    log.retention.ms: "259200000"
+    data: /var/lib/vltava/data

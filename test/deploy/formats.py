@@ -1,0 +1,129 @@
+"""Turns properties files, Compose projects and the Helm chart into containers."""
+
+import json
+import re
+
+import yaml
+
+import credentials
+from sandbox import CACHE, REPOSITORY, Container, run
+
+CHART = REPOSITORY / "packaging/helm/vltava"
+IMAGES = {
+    "apache/kafka": "apache",
+    "confluentinc/cp-kafka": "confluent",
+    "bitnami/kafka": "bitnami",
+    "vltava": "minimal",
+}
+SECRETS = {
+    "kafka-tls": {"tls.crt": "kafka.crt", "tls.key": "kafka.key", "ca.crt": "ca.crt"},
+    "kafka-auth": {"admin-password": "admin-s3cret", "node-password": "node-s3cret"},
+}
+
+
+def containers(deployment):
+    if "nodes" in deployment:
+        return [from_properties(name, node) for name, node in deployment["nodes"].items()]
+    if "helm" in deployment:
+        return from_chart(load(deployment["helm"]))
+    return from_compose(load(deployment["compose"]))
+
+
+def load(source):
+    """Inline YAML, a YAML file, or the example in docs/containers.md or docs/kubernetes.md."""
+    if not isinstance(source, str):
+        return source
+    text = (REPOSITORY / source).read_text()
+    if source.endswith(".md"):
+        [text] = re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)
+    return yaml.safe_load(text)
+
+
+def from_properties(name, node):
+    text = "\n".join(node["properties"]).replace("\n", node.get("newline", "\n"))
+    return Container(
+        names=[*node.get("names", []), name],
+        image="apache",
+        command=["/opt/kafka/bin/kafka-server-start.sh", "/config/server.properties"],
+        environment=node.get("environment", {}),
+        files={"/config/server.properties": text} | node.get("files", {}),
+        mounts={"/secrets": credentials.SECRETS},
+        ports={port: port for port in node.get("ports", [])},
+        kafka={"file": "/config/server.properties", "format": node.get("format", [])},
+    )
+
+
+def from_compose(source):
+    command = ["docker-compose", "--project-directory", CACHE, "--file", "-", "config", "--format", "json"]
+    project = json.loads(run(*command, input=json.dumps(source)).replace("$$", "$"))
+    found = []
+    for name, service in project["services"].items():
+        image, _, tag = service["image"].partition(":")
+        files = {use["target"]: project["configs"][use["source"]]["content"] for use in service.get("configs", [])}
+        kind, *check = service.get("healthcheck", {}).get("test", [None])
+        container = Container(
+            names=[service.get("hostname", name)],
+            image=tag if image == "vltava" and tag else IMAGES[image],
+            command=service.get("command"),
+            environment=service.get("environment", {}),
+            files=files,
+            mounts={use["target"]: use["source"] for use in service.get("volumes", []) if use["type"] == "bind"},
+            ports={int(port["published"]): port["target"] for port in service.get("ports", [])},
+            healthcheck=["sh", "-c", *check] if kind == "CMD-SHELL" else check,
+            kafka=source["services"][name].get("x-kafka", {}),
+        )
+        found.append(container)
+    return found
+
+
+def helm(command, values, version="1.35.0"):
+    return run("helm", *command.split(), CHART, "--kube-version", version, "--values", "-", input=json.dumps(values))
+
+
+def from_chart(values):
+    helm("lint --strict", values)
+    rendered = yaml.safe_load_all(helm("template kafka --namespace default", values))
+    objects = {(item["kind"], item["metadata"]["name"]): item for item in rendered if item}
+    spec = objects["StatefulSet", "kafka"]["spec"]
+    headless, budget = objects["Service", spec["serviceName"]]["spec"], objects["PodDisruptionBudget", "kafka"]["spec"]
+    for selector in [spec["selector"]["matchLabels"], headless["selector"], budget["selector"]["matchLabels"]]:
+        assert selector.items() <= spec["template"]["metadata"]["labels"].items()
+    # The sandbox starts and resolves all pods at once, which Kubernetes does only with these.
+    assert headless["publishNotReadyAddresses"] and spec["podManagementPolicy"] == "Parallel"
+    return [pod(index, spec, objects) for index in range(spec["replicas"])]
+
+
+def pod(index, spec, objects):
+    name, [container] = f"kafka-{index}", spec["template"]["spec"]["containers"]
+    fields = {
+        "metadata.name": name,
+        "metadata.labels['apps.kubernetes.io/pod-index']": str(index),
+        "metadata.labels['topology.kubernetes.io/zone']": f"zone-{index}",
+    }
+    environment = {}
+    for variable in container["env"]:
+        match variable.get("valueFrom"):
+            case {"fieldRef": reference}:
+                environment[variable["name"]] = fields[reference["fieldPath"]]
+            case {"secretKeyRef": reference}:
+                environment[variable["name"]] = SECRETS[reference["name"]][reference["key"]]
+            case _:
+                environment[variable["name"]] = variable["value"]
+    paths, files = {mount["name"]: mount["mountPath"] for mount in container["volumeMounts"]}, {}
+    for volume in spec["template"]["spec"]["volumes"]:
+        if "secret" in volume:
+            data = {key: credentials.read(file) for key, file in SECRETS[volume["secret"]["secretName"]].items()}
+        else:
+            data = objects["ConfigMap", volume["configMap"]["name"]]["data"]
+        files |= {f"{paths[volume['name']]}/{key}": content for key, content in data.items()}
+    ports = {port["name"]: port["containerPort"] for port in container["ports"]}
+    probes = [container[f"{kind}Probe"]["httpGet"] for kind in ["startup", "liveness", "readiness"]]
+    return Container(
+        names=[f"{name}.{spec['serviceName']}.default.svc.cluster.local", "kafka", name],
+        image="minimal",
+        command=[re.sub(r"\$\((\w+)\)", lambda found: environment[found[1]], word) for word in container["args"]],
+        environment=environment,
+        files=files,
+        probes=[(ports[probe["port"]], probe["path"]) for probe in probes],
+        writable=[paths[claim["metadata"]["name"]] for claim in spec["volumeClaimTemplates"]],
+    )
