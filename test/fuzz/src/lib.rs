@@ -5,6 +5,7 @@ mod allocations;
 mod damage;
 mod local_copy;
 mod placeholders;
+mod properties;
 mod sasl;
 mod stores;
 
@@ -39,6 +40,7 @@ impl Tally {
             stores::run(case);
             local_copy::run(case);
             placeholders::run(&mut Rng::new(case));
+            properties::run(&mut Rng::new(case));
         }
         let mut rng = Rng::new(case);
         let subject = Subject::choose(&mut rng);

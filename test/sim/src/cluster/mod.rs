@@ -197,7 +197,12 @@ impl Cluster {
             ("log.segment.delete.delay.ms", rng.below(1000).to_string()),
         ];
         if self.scenario.kind == Kind::Rights {
+            // The warden changes and deletes these users, and fails if a restart or failover restores one.
+            let user = |subject| {
+                format!("SCRAM-SHA-256=[name=subject-{subject},salt=,stored_key=,server_key=,iterations=8192]")
+            };
             common.extend([
+                ("vltava.initial.scram.users", [1, 4, 7, 10].map(user).join(";")),
                 ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned()),
                 ("super.users", format!("User:{NODE}")),
                 ("allow.everyone.if.no.acl.found", "true".to_owned()),
