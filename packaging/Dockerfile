@@ -1,7 +1,8 @@
 # Drop-in images: --target apache, confluent or bitnami. They have the shell, paths and user that Compose files expect.
 FROM debian:13-slim AS drop-in
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends ca-certificates curl libgssapi-krb5-2 netcat-openbsd \
+    && apt-get install --yes --no-install-recommends ca-certificates curl libgssapi-krb5-2 net-tools netcat-openbsd procps \
+    && useradd --uid 1000 --user-group --create-home --shell /bin/bash appuser \
     && rm -rf /var/lib/apt/lists/*
 COPY vltava /usr/local/bin/vltava
 COPY image /usr/local/share/vltava
@@ -12,19 +13,23 @@ EXPOSE 9092
 CMD ["/etc/kafka/docker/run"]
 
 FROM drop-in AS apache
+# Commands written for the original images use more than dash has, such as `echo -e`, `&>` and `[[`.
+RUN ln -sf bash /bin/sh
 ENV VLTAVA_KAFKA_ENV=apache
 USER 1000:1000
 VOLUME /var/lib/kafka/data
 
 FROM drop-in AS confluent
+RUN ln -sf bash /bin/sh
+WORKDIR /home/appuser
 ENV VLTAVA_KAFKA_ENV=confluent
 USER 1000:1000
 VOLUME /var/lib/kafka/data
 
+# No VOLUME, as in the original: it would hide the data of a volume that is mounted at /bitnami.
 FROM drop-in AS bitnami
 ENV VLTAVA_KAFKA_ENV=bitnami
 USER 1001:0
-VOLUME /bitnami/kafka
 
 # The default image holds only the static binary.
 FROM scratch AS minimal

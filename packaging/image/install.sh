@@ -9,6 +9,7 @@ install -d -m 775 etc/kafka etc/kafka/secrets mnt/shared/config opt/kafka/config
 for script in etc/kafka/docker/run etc/confluent/docker/run opt/bitnami/scripts/kafka/run.sh; do
     install -D "$here/run" "$script"
 done
+install -D "$here/cub" usr/bin/cub
 ln -s /opt/bitnami/scripts/kafka/run.sh run.sh
 # These entry points only run their arguments.
 for script in __cacert_entrypoint.sh entrypoint.sh opt/bitnami/scripts/kafka/entrypoint.sh; do

@@ -85,7 +85,7 @@ fn image(out: &Path, program: &Path) -> Result<(), String> {
     let folder = out.join("docker");
     copy(program, &folder.join("vltava"))?;
     copy(&own("Dockerfile"), &folder.join("Dockerfile"))?;
-    for name in ["install.sh", "kafka-server-start", "run"] {
+    for name in ["cub", "install.sh", "kafka-server-start", "run"] {
         copy(&own("image").join(name), &folder.join("image").join(name))?;
     }
     let data = folder.join("data");
