@@ -50,3 +50,12 @@ helm-manual:
       2@kafka-2.kafka-nodes.default.svc.cluster.local:9092/zone-2
     log.retention.ms: "259200000"
     data: /var/lib/vltava/data
+
+helm-one-controller:
+  helm: {replicas: 2, controllers: 1, auth: {existingSecret: kafka-auth}}
+  clients: {admin: {at: "kafka:9092", sasl: SCRAM-SHA-512 admin admin-s3cret}}
+  expect:
+    start: started
+    client admin: writes
+    brokers: 0@kafka-0.kafka-nodes.default.svc.cluster.local:9092 1@kafka-1.kafka-nodes.default.svc.cluster.local:9092
+    data: /var/lib/vltava/data

@@ -64,6 +64,9 @@ spec:
             - serve
             - --config=/etc/vltava/config/server.properties
             - --node-id=$(POD_INDEX)
+            {{- if eq (int .Values.controllers) 1 }}
+            - --set=process.roles=${file:/etc/vltava/config/roles.properties:$(POD_INDEX)}
+            {{- end }}
             {{- if .Values.rack.names }}
             - --set=broker.rack=${file:/etc/vltava/config/racks.properties:$(POD_INDEX)}
             {{- end }}
