@@ -6,6 +6,7 @@ use crate::config::bootstrap::SCRAM_USERS;
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
+const DEFAULT_MECHANISMS: &str = "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512";
 
 #[derive(Clone)]
 struct User {
@@ -29,12 +30,17 @@ fn quoted(text: &str) -> String {
 
 pub fn configure(image: &mut Translation, has_jaas_file: bool) -> Result<(), String> {
     let mut scram_users = Vec::new();
-    for (listener, protocol) in listeners(image) {
+    let listeners = listeners(image);
+    // The image creates no users on a controller without SASL, so its public default password must not apply there.
+    let has_defaults = listeners.iter().any(|(_, protocol)| protocol.starts_with("SASL_"));
+    for (listener, protocol) in listeners {
         if protocol.ends_with("SSL") {
             tls(image, &listener)?;
         }
-        if protocol.starts_with("SASL") {
+        if protocol.starts_with("SASL") && has_defaults {
             scram_users.extend(sasl(image, &listener, has_jaas_file)?);
+        } else if protocol.starts_with("SASL") {
+            scram_users.extend(explicit_scram_users(image)?);
         }
     }
     scram_users.sort();
@@ -100,7 +106,7 @@ fn tls(image: &mut Translation, listener: &str) -> Result<(), String> {
 
 /// Configures one listener, and returns the SCRAM users that it needs.
 fn sasl(image: &mut Translation, listener: &str, has_jaas_file: bool) -> Result<Vec<String>, String> {
-    image.set_default(MECHANISMS, "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512");
+    image.set_default(MECHANISMS, DEFAULT_MECHANISMS);
     let prefix = format!("listener.name.{}", listener.to_ascii_lowercase());
     let is_named = |setting: &str, default: &str| {
         image.setting(setting).as_deref().unwrap_or(default).split(',').any(|name| name.eq_ignore_ascii_case(listener))
@@ -141,6 +147,20 @@ fn sasl(image: &mut Translation, listener: &str, has_jaas_file: bool) -> Result<
         }
     }
     Ok(scram_users)
+}
+
+/// The SCRAM users whose password is set on this node.
+fn explicit_scram_users(image: &mut Translation) -> Result<Vec<String>, String> {
+    let clients = image.variable("KAFKA_CLIENT_PASSWORDS").map_or(Ok(Vec::new()), |_| client_users(image))?;
+    let node = image.variable("KAFKA_INTER_BROKER_PASSWORD").map(|_| node_user(image, "INTER_BROKER", "user"));
+    let node_mechanism = image.setting("sasl.mechanism.inter.broker.protocol");
+    let mechanisms = image.setting(MECHANISMS).unwrap_or_else(|| DEFAULT_MECHANISMS.to_owned());
+    let mut users = Vec::new();
+    for mechanism in mechanisms.split(',').map(str::trim).filter(|name| name.starts_with("SCRAM")) {
+        let node = node.iter().filter(|_| node_mechanism.as_deref() == Some(mechanism));
+        users.extend(clients.iter().chain(node).map(|user| user.scram(mechanism)));
+    }
+    Ok(users)
 }
 
 fn password(image: &mut Translation, variable: &str) -> String {
