@@ -15,6 +15,8 @@ use std::path::{Path, PathBuf};
 
 /// Kafka before 3.9 does not know that the metadata log names the voters.
 const OLDEST: &str = "3.9";
+const NO_FILE: &str = "/dev/null";
+const IMAGE: &str = "VLTAVA_KAFKA_ENV";
 
 /// Look at a stopped node of Apache Kafka, and say what `serve` will make of it.
 #[derive(Debug, Args)]
@@ -26,8 +28,8 @@ Examples:
   vltava takeover --back /opt/kafka/config/server.properties
   vltava takeover --back --apply /opt/kafka/config/server.properties")]
 pub struct Takeover {
-    /// Kafka's file of settings for this node
-    #[arg(value_name = "SERVER.PROPERTIES")]
+    /// Kafka's configuration file for this node. Leave it out in a drop-in image, to read the KAFKA_* variables
+    #[arg(value_name = "SERVER.PROPERTIES", default_value = NO_FILE, hide_default_value = true)]
     config: PathBuf,
     /// Bring the metadata of a cluster from ZooKeeper into this node's folder; ZooKeeper keeps it. With --back: have Kafka find in
     /// ZooKeeper what Vltava has decided last, or correct the controller listener's name in a quorum
@@ -65,6 +67,11 @@ impl Takeover {
         let mut environment = vltava_client::sources::environment();
         environment
             .retain(|(name, _)| !name.starts_with("VLTAVA_") && !["HOME", "XDG_DATA_HOME"].contains(&name.as_str()));
+        if self.config.as_os_str() == NO_FILE {
+            let image = std::env::var(IMAGE).ok().filter(|image| !image.is_empty());
+            let missing = || Problem::usage(format!("name Kafka's server.properties, or set {IMAGE}"));
+            environment.push((IMAGE.to_owned(), image.ok_or_else(missing)?));
+        }
         let config =
             Config::read(&options, &environment).map_err(|problems| Problem::failed(problems.join("\nvltava: ")))?;
         if self.back && self.apply {

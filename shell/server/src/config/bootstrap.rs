@@ -32,6 +32,16 @@ pub fn complete(given: &mut Vec<Given>, directories: &[PathBuf]) -> Result<(), S
     Ok(())
 }
 
+/// Without `broker.id`, Kafka in ZooKeeper mode generates one and keeps it in `meta.properties`.
+pub fn keep_generated_broker_id(given: &mut Vec<Given>, directories: &[PathBuf]) {
+    let is_id = |given: &Given| ["broker.id", "node.id"].contains(&given.name.as_str()) && given.value != "-1";
+    if !given.iter().any(is_id) {
+        // A file that cannot be read is reported when its directory is opened.
+        let mut stored = directories.iter().flat_map(|path| from_file(&path.join("meta.properties"))).flatten();
+        given.extend(stored.find(is_id).map(|id| Given { name: "broker.id".to_owned(), ..id }));
+    }
+}
+
 /// Whether a data directory has a metadata log that is not empty.
 pub fn has_metadata(directory: &std::path::Path) -> bool {
     let mut files = directory.join("__cluster_metadata-0").read_dir().into_iter().flatten().flatten();

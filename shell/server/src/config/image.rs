@@ -44,6 +44,9 @@ pub fn translate(options: &Options, environment: &[(String, String)]) -> Result<
         "bitnami" => bitnami::translate(&mut image)?,
         other => return Err(format!("{SELECTOR}={other}: expected apache, confluent or bitnami")),
     }
+    image.accept_kafka_3_syntax();
+    // With host networking, the default port is often the next broker's: 19092, 29092, 39092.
+    image.set_default("vltava.http.listen", "none");
     // Kafka advertises the container's host name, which its certificate may be issued for.
     if let Some(listeners) = image.setting("listeners").filter(|listeners| listeners.contains("://:")) {
         image.set_default("advertised.listeners", &listeners.replace("://0.0.0.0:", "://:"));
@@ -82,6 +85,17 @@ impl Translation {
         }
     }
 
+    /// Published files for the images of Kafka 3 have trailing commas, and a single voter without a host.
+    fn accept_kafka_3_syntax(&mut self) {
+        for Given { name, value, .. } in &mut self.settings {
+            if name.ends_with("listeners") {
+                value.truncate(value.trim_end_matches([',', ' ']).len());
+            } else if name == "controller.quorum.voters" && !value.contains(',') {
+                *value = value.replace("@0.0.0.0:", "@:").replace("@:", "@localhost:");
+            }
+        }
+    }
+
     /// Reads a mounted `server.properties`, and returns whether there is one.
     fn mount(&mut self, path: &str) -> Result<bool, String> {
         let exists = Path::new(path).try_exists().map_err(|error| format!("cannot read {path}: {error}"))?;
@@ -117,8 +131,14 @@ impl Translation {
             return Ok(());
         }
         let is_client_option = definitions(ADMIN).any(|option| option.name == name);
+        // A widely copied name that Kafka never had. Without SASL, it cannot stand for `sasl.enabled.mechanisms`.
+        let files = self.file.iter().chain(&self.settings).map(|given| &given.value);
+        let mut values = files.chain(self.environment.iter().map(|(_, value)| value));
+        let is_harmless =
+            name == "ssl.enabled.mechanisms" && !values.any(|value| value.to_ascii_uppercase().contains("SASL_"));
         if let Some(meant) = nearest(ResourceKind::Broker, name).filter(|meant| is_security(meant))
             && !is_client_option
+            && !is_harmless
         {
             return Err(format!(
                 "the environment variable {variable}: there is no setting {name}; did you mean {meant}?"

@@ -136,7 +136,7 @@ impl Config {
         let environment = image.environment.as_slice();
         let given::Gathered { settings: given, of_listeners, providers, foreign, zookeeper } =
             given::gather(options, image.settings, environment)?;
-        let settings = settings(given, environment)?;
+        let settings = settings(given, environment, zookeeper.is_some())?;
         let settings = settings.with_listener_values(of_listeners.values());
         let problems = listeners::problems(&settings);
         if !problems.is_empty() {
@@ -225,13 +225,25 @@ impl Config {
 }
 
 /// The settings, completed with what the data directory and the host contribute.
-fn settings(mut given: Vec<given::Given>, environment: &[(String, String)]) -> Result<Settings, Vec<String>> {
+fn settings(
+    mut given: Vec<given::Given>,
+    environment: &[(String, String)],
+    has_zookeeper: bool,
+) -> Result<Settings, Vec<String>> {
     let read =
         |given: &[given::Given]| Settings::read(given.iter().map(|given| (given.name.as_str(), given.value.as_str())));
     let directories = data_dirs(&read(&given)?, environment).map(|(directories, _)| directories).unwrap_or_default();
     bootstrap::complete(&mut given, &directories).map_err(|problem| vec![problem])?;
-    for given in given.iter_mut().filter(|given| given.name == "advertised.listeners") {
-        given.value = host_name::fill_empty_hosts(&given.value);
+    if has_zookeeper {
+        bootstrap::keep_generated_broker_id(&mut given, &directories);
+    }
+    for given in &mut given {
+        match given.name.as_str() {
+            "advertised.listeners" => given.value = host_name::fill_empty_hosts(&given.value),
+            // Kafka ignores the case of both listener names and protocols.
+            "listener.security.protocol.map" => given.value.make_ascii_uppercase(),
+            _ => {}
+        }
     }
     read(&given)
 }

@@ -3,6 +3,7 @@
 use super::{SINGLE_NODE, Translation, read_secret};
 use crate::config::address::parse_listener;
 use crate::config::bootstrap::CLUSTER_ID;
+use broker::config::LISTENER_PREFIX;
 
 const SECRETS: &str = "/etc/kafka/secrets";
 /// Variables that name a file in `SECRETS`: a store, or a file with a password.
@@ -53,8 +54,11 @@ fn variables(image: &mut Translation) -> Result<(), String> {
     if has_role("KAFKA_CFG_") && !has_role("KAFKA_") {
         return Err("KAFKA_CFG_* variables need the bitnami image, or VLTAVA_KAFKA_ENV=bitnami".to_owned());
     }
+    image.environment.iter().try_for_each(|(variable, _)| check_escaping(variable))?;
     image.import(setting_name)?;
-    image.settings.retain(|given| !(given.name.ends_with("listeners") && given.value.is_empty()));
+    let has_default = |name: &str| name.ends_with("listeners") || name == "log.dirs";
+    image.settings.retain(|given| !(has_default(&given.name) && given.value.is_empty()));
+    skip_listener_secret_files(image);
     let advertised = image.variable("KAFKA_ADVERTISED_LISTENERS").unwrap_or_default();
     let entries = advertised.split(',').filter_map(|entry| parse_listener(entry.trim()).ok());
     let listeners: Vec<String> = entries.map(|(name, address)| format!("{name}://0.0.0.0:{}", address.port)).collect();
@@ -76,6 +80,34 @@ fn variables(image: &mut Translation) -> Result<(), String> {
         image.set(CLUSTER_ID, &id, "CLUSTER_ID");
     }
     Ok(())
+}
+
+/// The images ignore the per-listener forms of `SECRET_FILES`, which Confluent's examples set beside the real settings.
+/// Without a per-listener store they stay and are refused, because the listener would use another store than was meant.
+fn skip_listener_secret_files(image: &mut Translation) {
+    for (variable, _) in image.environment.clone() {
+        let Some(name) = setting_name(&variable).filter(|name| name.starts_with(LISTENER_PREFIX)) else { continue };
+        let Some(store) = name.strip_suffix(".filename").or(name.strip_suffix(".credentials")) else { continue };
+        let location = format!("{store}.location").replace(".key.location", ".keystore.location");
+        if image.setting(&location).is_some() {
+            image.settings.retain(|given| given.name != name);
+            image.unused.push(variable);
+        }
+    }
+}
+
+/// Kafka never applied such a variable. Applying it now could admit other users, and so could ignoring it.
+fn check_escaping(variable: &str) -> Result<(), String> {
+    let escaped =
+        variable.replace("NAME_SASL_PLAINTEXT_", "NAME_SASL__PLAINTEXT_").replace("_SCRAM_SHA_", "_SCRAM___SHA___");
+    // `SASL_SSL_CLIENT_AUTH` is a valid setting of a listener named SASL.
+    let escaped = ["PLAIN", "SCRAM", "GSSAPI", "OAUTHBEARER", "SASL", "SSL"]
+        .iter()
+        .fold(escaped, |name, next| name.replace(&format!("NAME_SASL_SSL_{next}"), &format!("NAME_SASL__SSL_{next}")));
+    if escaped == variable || !variable.starts_with("KAFKA_LISTENER_NAME_") {
+        return Ok(());
+    }
+    Err(format!("{variable} names no setting, and Kafka ignores it: remove it, or rename it to {escaped} to apply it"))
 }
 
 /// One underscore is a dot, two are an underscore, and three are a hyphen.
