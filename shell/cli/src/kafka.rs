@@ -1,6 +1,13 @@
 //! Kafka's command-line tools, with their options and output, so that existing scripts keep working. Each runs as
 //! `vltava kafka-topics ..`, or through a link of that name, with or without `.sh`.
 
+/// Like `eprintln!`, but the tool continues if the reader is gone, as after `2>&1 | grep -q`.
+macro_rules! notice {
+    ($($arguments:tt)*) => {
+        drop(std::io::Write::write_all(&mut std::io::stderr(), (format!($($arguments)*) + "\n").as_bytes()))
+    };
+}
+
 mod acls;
 mod clients;
 pub mod cluster;
@@ -61,7 +68,7 @@ const OTHERS: [(&str, &str); 6] = [
     ("kafka-server-stop", "SIGTERM stops a broker cleanly"),
     ("kafka-groups", "`vltava group list` lists groups"),
     ("kafka-client-metrics", "`vltava config alter --client-metrics NAME` sets subscriptions"),
-    ("kafka-run-class", "there are no classes to run"),
+    ("kafka-run-class", "Java classes cannot be run, except for GetOffsetShell"),
     ("kafka-dump-log", "the files are Kafka's: its own tool reads them"),
 ];
 
@@ -73,6 +80,12 @@ pub fn run(words: &[String]) -> Option<Result<(), Problem>> {
         name.starts_with("kafka-").then_some((place, name))
     });
     let (place, name) = named?;
+    // It had no script before Kafka 3.0, so tutorials and monitoring scripts run its class.
+    if name == "kafka-run-class"
+        && words.get(place + 1).is_some_and(|class| class.ends_with("kafka.tools.GetOffsetShell"))
+    {
+        return Some(run_tool(&offsets::GET_OFFSETS, &words[place + 2..]));
+    }
     match TOOLS.iter().find(|tool| tool.name == name) {
         Some(tool) => Some(run_tool(tool, &words[place + 1..])),
         None => Some(Err(unknown(name))),

@@ -46,7 +46,7 @@ impl Connector {
             // A broken line of a secret can look like a name.
             let is_name = |name: &&str| name.contains('.') && !name.contains(|letter: char| letter.is_uppercase());
             let names: Vec<&str> = unused.iter().map(String::as_str).filter(is_name).collect();
-            eprintln!(
+            notice!(
                 "warning: {} of the file's properties do not apply to this tool: {}",
                 unused.len(),
                 names.join(", ")
@@ -100,7 +100,7 @@ impl Connector {
                 return result;
             }
             if !std::mem::replace(&mut has_warned, true) {
-                eprintln!("waiting up to {wait:?} for a broker at {}", connection.bootstrap);
+                notice!("waiting up to {wait:?} for a broker at {}", connection.bootstrap);
             }
             std::thread::sleep(RECONNECT_PAUSE);
         }
@@ -114,9 +114,13 @@ fn applies(name: &str, clients: u8) -> bool {
         || begins(&["config.providers", "sasl.", "security.", "ssl."]) && !begins(&OF_BROKERS)
 }
 
-/// Kafka's clients accept `PLAINTEXT://host:9092` and empty entries.
+/// Kafka's clients accept `PLAINTEXT://host:9092`, `:9092` and empty entries.
 fn without_listener_names(bootstrap: &str) -> String {
     let entries =
         bootstrap.split(',').map(|entry| entry.split_once("://").map_or(entry, |(_, address)| address).trim());
-    entries.filter(|entry| !entry.is_empty()).collect::<Vec<_>>().join(",")
+    let with_host = |entry: &str| match entry.rfind(':') {
+        Some(0) => format!("localhost{entry}"),
+        _ => entry.to_owned(),
+    };
+    entries.filter(|entry| !entry.is_empty()).map(with_host).collect::<Vec<_>>().join(",")
 }

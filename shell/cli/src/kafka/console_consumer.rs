@@ -59,7 +59,7 @@ fn run(given: &Given) -> Result<(), Problem> {
         let mut source = Source::open(given, session, is_anonymous).await?;
         let result = printer.run(&mut source, idle_max).await;
         source.consumer.close().await;
-        eprintln!("Processed a total of {} messages", printer.count);
+        notice!("Processed a total of {} messages", printer.count);
         result
     })?;
     if given.has("enable-systest-events") { say("shutdown_complete") } else { Ok(()) }
@@ -204,7 +204,7 @@ impl Printer {
                 if !self.skips_errors {
                     return Err(Problem::failed(format!("{message}; --skip-message-on-error skips such records")));
                 }
-                eprintln!("warning: {message}");
+                notice!("warning: {message}");
             }
             self.count += 1;
         }

@@ -143,7 +143,7 @@ async fn count_failures(mut unconfirmed: mpsc::Receiver<Result<Sending, Error>>)
     while let Some(sending) = unconfirmed.recv().await {
         number += 1;
         if let Err(error) = async { sending?.await }.await {
-            eprintln!("failed to send line {number}: {error}");
+            notice!("failed to send line {number}: {error}");
             failures += 1;
         }
     }

@@ -86,7 +86,7 @@ async fn release_levels(
         if known.get(name).is_some_and(|feature| feature.supported.1 > 0) {
             levels.insert(name, level);
         } else {
-            eprintln!("warning: skipping {name}, which this cluster does not support");
+            notice!("warning: skipping {name}, which this cluster does not support");
         }
     }
     Ok(levels)

@@ -140,7 +140,7 @@ impl Given {
         if self.tool.syntax == Syntax::Argparse {
             return Err(self.usage(format!("unexpected argument after {after}; --help lists commands and options")));
         }
-        eprintln!("warning: ignoring an extra argument after {after}");
+        notice!("warning: ignoring an extra argument after {after}");
         Ok(())
     }
 
@@ -281,6 +281,6 @@ pub fn take_flag(properties: &mut Properties, name: &str) -> Option<bool> {
 /// Kafka ignores reader and formatter properties that it does not know, and published commands often carry some.
 pub fn warn_unused(properties: &Properties) {
     for name in properties.keys() {
-        eprintln!("warning: ignoring the unknown property {name}");
+        notice!("warning: ignoring the unknown property {name}");
     }
 }

@@ -31,7 +31,7 @@ pub async fn run(given: &Given, session: &Session, groups: &BTreeSet<String>) ->
     let file = given.one("from-file").map(|path| read_csv(path, only_group)).transpose();
     let mut file = file.map_err(|why| invalid("from-file", why))?.unwrap_or_default();
     if !given.has("execute") && !given.has("dry-run") {
-        eprintln!("WARN: No action will be performed as the --execute option is missing.");
+        notice!("WARN: No action will be performed as the --execute option is missing.");
     }
     let (mut rows, mut problems) = (Vec::new(), Vec::new());
     for group in groups {

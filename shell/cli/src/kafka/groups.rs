@@ -107,8 +107,8 @@ async fn describe(given: &Given, session: &Session, names: &BTreeSet<String>) ->
         let (group, is_verbose) = (group(session, name).await?, given.has("verbose"));
         match group.state.as_str() {
             "Stable" => {}
-            "Empty" => eprintln!("\nConsumer group '{}' has no active members.", printable(name)),
-            _ => eprintln!("\nWarning: Consumer group '{}' is rebalancing.", printable(name)),
+            "Empty" => notice!("\nConsumer group '{}' has no active members.", printable(name)),
+            _ => notice!("\nWarning: Consumer group '{}' is rebalancing.", printable(name)),
         }
         write_out(match given.among("state members").next() {
             Some("state") => state(session, &group, is_verbose).await?,

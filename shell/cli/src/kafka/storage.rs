@@ -228,7 +228,7 @@ fn initial_voters(given: &Given, config: &Config) -> Result<BTreeMap<i32, String
             if voters.len() < entries.len().max(1) {
                 return Err(given.usage("--initial-controllers must list ID@HOST:PORT:DIRECTORY_ID, each id once"));
             }
-            eprintln!("note: each controller generates its own directory id on its first start");
+            notice!("note: each controller generates its own directory id on its first start");
             Ok(voters)
         }
     }

@@ -41,7 +41,7 @@ pub const TOOL: Tool = Tool {
 
 async fn run(given: &Given, session: &Session) -> Result<(), Problem> {
     if given.has("delete-config") {
-        eprintln!("warning: --delete-config has no effect since Kafka 4.0: use kafka-configs --alter --delete-config");
+        notice!("warning: --delete-config has no effect since Kafka 4.0: use kafka-configs --alter --delete-config");
     }
     let action = given.action();
     if action == "create" {

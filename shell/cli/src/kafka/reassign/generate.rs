@@ -20,7 +20,7 @@ pub async fn run(given: &Given, session: &Session, survey: &Survey) -> Result<()
         session.topic(topic).await?;
     }
     for spot in survey.leaderless().iter().filter(|spot| topics.contains(spot.0.as_str())) {
-        eprintln!("warning: {} has no leader to copy from and is left out", name(spot));
+        notice!("warning: {} has no leader to copy from and is left out", name(spot));
     }
     let mut cluster = survey.plannable();
     cluster.partitions.retain(|partition| topics.contains(&partition.topic));
