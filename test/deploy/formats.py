@@ -6,7 +6,7 @@ import re
 import yaml
 
 import credentials
-from sandbox import CACHE, REPOSITORY, Container, run
+from sandbox import CACHE, REPOSITORY, Container, dockerfile_stage, run
 
 CHART = REPOSITORY / "packaging/helm/vltava"
 IMAGES = {
@@ -72,6 +72,10 @@ def from_compose(source):
             healthcheck=["sh", "-c", *check] if kind == "CMD-SHELL" else check,
             kafka=source["services"][name].get("x-kafka", {}),
         )
+        # An engine mounts an empty volume at the image's VOLUME, even inside one of the service's volumes.
+        declared = dockerfile_stage(container.image).get("VOLUME", "")
+        for use in service.get("volumes", []):
+            assert not declared.startswith(use["target"] + "/"), f"VOLUME {declared} hides data in {use['target']}"
         found.append(container)
     return found
 

@@ -74,7 +74,7 @@ class Container:
             shutil.copytree(directory.parent / "image", self.root, symlinks=True)
             self.mounts |= {"/usr/local/bin/vltava": binary, "/host": "/usr/bin"}
             (self.root / "bin").symlink_to("usr/bin")
-            for tool in ["sh", "bash", "env", "ls", "grep"]:
+            for tool in ["sh", "bash", "env", "ls", "grep", "sleep"]:
                 (self.root / "usr/bin" / tool).symlink_to(f"/host/{tool}")
             self.environment = dict([self.stage["ENV"].split("=")]) | self.environment
         for path in ["/tmp", *(self.writable or [])]:
