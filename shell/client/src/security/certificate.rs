@@ -5,7 +5,7 @@ use rustls::CertificateError;
 use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::ParsedCertificate;
-use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
+use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Version};
 
 pub struct Certificate<'a> {
     pub(super) der: &'a CertificateDer<'a>,
@@ -57,8 +57,21 @@ impl<'a> Certificate<'a> {
 
     /// The common name, if there are no alternative names.
     pub(super) fn fallback_name(&self) -> Option<&str> {
-        let last = self.parsed.subject().iter_common_name().last().and_then(|name| name.as_str().ok());
-        last.filter(|_| matches!(self.parsed.subject_alternative_name(), Ok(None)))
+        self.common_name().filter(|_| matches!(self.parsed.subject_alternative_name(), Ok(None)))
+    }
+
+    /// The most specific one, decoded like the principal whatever its string type.
+    pub(super) fn common_name(&self) -> Option<&str> {
+        str::from_utf8(self.parsed.subject().iter_common_name().last()?.as_slice()).ok()
+    }
+
+    pub(super) fn has_alternative_name(&self, is_wanted: impl Fn(&GeneralName<'_>) -> bool) -> bool {
+        let extension = self.parsed.subject_alternative_name().ok().flatten();
+        extension.is_some_and(|names| names.value.general_names.iter().any(is_wanted))
+    }
+
+    pub(super) fn has_dns_name(&self) -> bool {
+        self.has_alternative_name(|name| matches!(name, GeneralName::DNSName(_)))
     }
 
     pub fn alternative_names(&self) -> Vec<String> {
@@ -89,7 +102,7 @@ impl<'a> Certificate<'a> {
 }
 
 /// Whether a common name, which may begin with `*.` for one word, is this host's.
-fn is_named(name: &str, host: &str) -> bool {
+pub(super) fn is_named(name: &str, host: &str) -> bool {
     match name.strip_prefix("*.") {
         Some(domain) => {
             domain.contains('.') && host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain))

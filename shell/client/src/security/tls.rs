@@ -1,7 +1,6 @@
 //! TLS to a broker: whom this client trusts, who it is, and what went wrong in words. Must never know a message of the
 //! protocol.
 
-use super::certificate::Certificate;
 use super::store::{Checked, Options};
 pub use super::trust::suites;
 use super::trust::{Stamp, Trust};
@@ -112,7 +111,7 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> std::result::Result<ServerCertVerified, rustls::Error> {
         self.trust.verify_server((end_entity, intermediates), now)?;
-        if self.names_are_checked && !Certificate::read(end_entity).is_some_and(|one| one.is_for(server_name)) {
+        if self.names_are_checked && !self.trust.is_for_host((end_entity, intermediates), server_name) {
             // The error of rustls lists the names in the certificate.
             let parsed = ParsedCertificate::try_from(end_entity).ok();
             let detailed = parsed.and_then(|parsed| verify_server_name(&parsed, server_name).err());

@@ -1,17 +1,18 @@
 //! A trust store, which verifies the certificates and handshake signatures of peers, and the enabled cipher suites.
 
 pub mod algorithms;
+mod constraints;
 mod leaf;
 mod path;
 
-use super::certificate::Certificate;
+use super::certificate::{Certificate, is_named};
 use super::store::{Checked, Options, Store, Supported};
 use leaf::Leaf;
 use path::{Chain, Role};
 use regex_lite::Regex;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
 use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, SignatureScheme, SupportedProtocolVersion};
 use std::sync::Arc;
@@ -57,6 +58,25 @@ impl Trust {
     /// Does not check the host name.
     pub fn verify_server(&self, chain: Chain<'_>, now: UnixTime) -> Result<(), CertificateError> {
         self.validate(chain, Role::Server, now)
+    }
+
+    /// As in Java, the common name also counts beside alternative names if none of those is a DNS name.
+    pub(super) fn is_for_host(&self, (der, sent): Chain<'_>, host: &ServerName<'_>) -> bool {
+        let Some(leaf) = Certificate::read(der) else { return false };
+        if leaf.is_for(host) {
+            return true;
+        }
+        let (ServerName::DnsName(host), Some(name), Ok(Some(_))) =
+            (host, leaf.common_name(), leaf.parsed.subject_alternative_name())
+        else {
+            return false;
+        };
+        // Path validation has held this name to the constraints of the intermediates only.
+        let chain: Vec<_> = sent.iter().chain([der]).filter_map(Certificate::read).collect();
+        let trusted = self.trusted.iter().filter_map(Certificate::read);
+        let mut roots =
+            trusted.filter(|ca| chain.iter().any(|one| one.parsed.issuer().as_raw() == ca.parsed.subject().as_raw()));
+        !leaf.has_dns_name() && is_named(name, host.as_ref()) && roots.all(|ca| constraints::permit_subject(&ca, &leaf))
     }
 
     pub fn verify_signature(

@@ -1,7 +1,7 @@
 //! Validates a peer's certificate chain: webpki builds and checks the path, and Java's rules for key usage are added.
 
 use super::leaf::{Leaf, OverOriginal};
-use super::{Trust, algorithms};
+use super::{Trust, algorithms, constraints};
 use crate::security::certificate::Certificate;
 use rustls::pki_types::{CertificateDer, DnsName, SignatureVerificationAlgorithm, UnixTime};
 use rustls::{CertificateError, OtherError};
@@ -46,9 +46,9 @@ impl Trust {
         let intermediates: Vec<_> = issuers.iter().map(|issuer| issuer.der.clone()).collect();
         let wrapped: Vec<_> = self.algorithms.all.iter().map(|inner| OverOriginal(&leaf, *inner)).collect();
         let wrapped: Vec<_> = wrapped.iter().map(|one| one as &dyn SignatureVerificationAlgorithm).collect();
+        let check = |path: &VerifiedPath<'_>| check_issuers(path, &certificate);
         let verified = EndEntityCert::try_from(&leaf.copy).and_then(|copy| {
-            copy.verify_for_usage(&wrapped, &self.anchors, &intermediates, now, role, None, Some(&check_issuers))
-                .map(drop)
+            copy.verify_for_usage(&wrapped, &self.anchors, &intermediates, now, role, None, Some(&check)).map(drop)
         });
         issuers.push(certificate);
         verified.map_err(|error| self.explain(&error, &issuers, role))
@@ -87,7 +87,7 @@ impl Trust {
                 "its chain exceeds the path length constraint of a CA: have that CA issue it directly".to_owned(),
             ),
             Error::NameConstraintViolation => refusal(
-                "it violates the name constraints of a CA, or those restrict directory names, which is not supported"
+                "it violates the name constraints of a CA, or those restrict directory, URI or email names, which is not supported"
                     .to_owned(),
             ),
             Error::UnsupportedCriticalExtension => refusal(
@@ -107,10 +107,16 @@ fn constrained_name<'a>(leaf: &'a Certificate<'_>, issuers: &[Certificate<'_>], 
     leaf.fallback_name().filter(|name| applies && DnsName::try_from(name.strip_prefix("*.").unwrap_or(name)).is_ok())
 }
 
-/// webpki does not check `keyCertSign`.
-fn check_issuers(path: &VerifiedPath<'_>) -> Result<(), Error> {
-    let may_sign = |one: &webpki::Cert<'_>| Certificate::read(&one.der()).is_some_and(|issuer| issuer.may_sign());
-    if path.intermediate_certificates().all(may_sign) { Ok(()) } else { Err(Error::EndEntityUsedAsCa) }
+/// webpki checks neither `keyCertSign` nor the names in a subject.
+fn check_issuers(path: &VerifiedPath<'_>, leaf: &Certificate<'_>) -> Result<(), Error> {
+    for intermediate in path.intermediate_certificates() {
+        let der = intermediate.der();
+        let issuer = Certificate::read(&der).filter(Certificate::may_sign).ok_or(Error::EndEntityUsedAsCa)?;
+        if !constraints::permit_subject(&issuer, leaf) {
+            return Err(Error::NameConstraintViolation);
+        }
+    }
+    Ok(())
 }
 
 fn check_usage(certificate: &Certificate<'_>, role: Role) -> Result<(), CertificateError> {

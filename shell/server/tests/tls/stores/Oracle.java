@@ -78,7 +78,8 @@ public final class Oracle {
         var parsed = new ConfigDef().withClientSslSupport().parse(settings);
         parsed.put("ssl.client.auth", "required");
         factory.configure(parsed);
-        var engine = isClient ? factory.createClientSslEngine("localhost", 0, "") : factory.createServerSslEngine("localhost", 0);
+        String identification = settings.getOrDefault("ssl.endpoint.identification.algorithm", "");
+        var engine = isClient ? factory.createClientSslEngine("localhost", 0, identification) : factory.createServerSslEngine("localhost", 0);
         plain.setTcpNoDelay(true);
         plain.setSoTimeout(30_000);
         var socket = (SSLSocket) factory.sslContext().getSocketFactory().createSocket(plain, "localhost", 0, true);

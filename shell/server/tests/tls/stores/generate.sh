@@ -52,6 +52,16 @@ for issuer in sub other-ca forged-ca deep-sub expired-sub nosign-sub constrained
 for issuer in other-ca pinned nosign-sub any-sub email-sub p521-sub weak-sub; do issue by-$issuer $issuer $leaf; done
 for issuer in sub forged-ca good; do issue ca-$issuer $issuer $ca; done
 issue a.example.test constrained-sub ''
+issue same-name-sub ca "$ca nameConstraints=critical,permitted;DNS:example.test" -subj /CN=ca
+issue by-same-name-sub same-name-sub $leaf
+for name in badexample.test b.example.test; do issue $name constrained-sub subjectAltName=IP:127.0.0.1; done
+issue team-sub ca "$ca nameConstraints=critical,permitted;IP:127.1.0.0/255.255.0.0,permitted;email:example.test,excluded;DNS:admin"
+for name in 127.0.0.1 127.1.0.1 admin; do issue $name team-sub subjectAltName=URI:spiffe://example.test/a; done
+for domain in example other; do issue mail-$domain team-sub $leaf -subj /emailAddress=a@$domain.test/CN=mail; done
+issue ip-only ca subjectAltName=IP:127.0.0.1 -subj /CN=localhost
+issue ip-only-constrained constrained-sub subjectAltName=IP:127.0.0.1 -subj /CN=localhost
+issue other-dns ca subjectAltName=DNS:example.test -subj /CN=localhost
+openssl x509 -in constrained-sub.crt -out constrained-anchor.crt
 issue v1-expired sub '' -days 0
 issue ca-certsign ca "$ca keyUsage=keyCertSign"
 issue ca-critical ca "$ca 1.2.3.4=critical,DER:0500"
