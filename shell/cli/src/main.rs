@@ -51,6 +51,7 @@ enum Command {
 
 fn main() -> ExitCode {
     java_options::export_krb5_config();
+    vltava_client::sources::SystemProperties::of_process().use_for_tls();
     let words: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
     match kafka::run(&words).unwrap_or_else(|| run(Arguments::parse().command)) {
         Ok(()) => ExitCode::SUCCESS,

@@ -10,6 +10,7 @@ macro_rules! message {
 mod audit;
 mod connection;
 mod enforcement;
+mod java_options;
 mod manual;
 #[cfg(target_os = "linux")]
 mod memory;

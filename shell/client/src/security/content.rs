@@ -8,6 +8,7 @@ mod selection;
 
 use super::Secret;
 use super::certificate::{self, Certificate};
+use super::jaas::SystemProperties;
 use super::store::{Checked, Kind, Options, Store};
 use super::trust::algorithms;
 use base64ct::{Base64, Encoding};
@@ -18,6 +19,8 @@ use std::io::Read;
 use std::sync::Arc;
 
 const STORE_BYTES_MAX: u64 = 16 << 20;
+const CHECK_REVOCATION: &str = "com.sun.net.ssl.checkRevocation";
+const JVM_TRUST_STORE: &str = "javax.net.ssl.trustStore";
 
 #[derive(Debug, Default)]
 pub struct Content {
@@ -100,8 +103,23 @@ impl Store {
         format!("{name}.type={kind} is not supported: {}", source.convert_to_jks(kind))
     }
 
-    /// The trusted certificates; those of the operating system if no store is configured.
+    /// The trusted certificates; if no store is configured, those of `javax.net.ssl.trustStore` or the operating system.
     pub fn authorities(&self, name: &str) -> Checked<Vec<CertificateDer<'static>>> {
+        if SystemProperties::for_tls(CHECK_REVOCATION).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            return Err(format!(
+                "-D{CHECK_REVOCATION}=true cannot be enforced, because CRLs and OCSP are not supported. Deny the \
+                 principals of revoked certificates with ACLs, then remove the option"
+            ));
+        }
+        if let Some(path) =
+            SystemProperties::for_tls(JVM_TRUST_STORE).filter(|path| self.is_empty() && !path.is_empty())
+        {
+            let password = SystemProperties::for_tls(&format!("{JVM_TRUST_STORE}Password")).unwrap_or_default();
+            let store = Store { location: path.to_owned(), password: Secret(password.to_owned()), ..Store::default() };
+            return store
+                .authorities(name)
+                .map_err(|why| format!("{why} (from -D{JVM_TRUST_STORE} and -D{JVM_TRUST_STORE}Password)"));
+        }
         let (found, problem) = match self.is_empty() {
             true => (
                 rustls_native_certs::load_native_certs().certs,

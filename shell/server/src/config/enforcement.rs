@@ -18,6 +18,9 @@ const MAP: &str = "listener.security.protocol.map";
 type Plugin = (&'static str, &'static [&'static str]);
 const PRINCIPAL_BUILDER: Plugin = ("principal.builder.class", &["authenticator.DefaultKafkaPrincipalBuilder"]);
 const ENGINE_FACTORY: Plugin = ("ssl.engine.factory.class", &["ssl.DefaultSslEngineFactory"]);
+const TRUST_MANAGER: Plugin = ("ssl.trustmanager.algorithm", &[]);
+/// Those that come with a JVM.
+const TRUST_MANAGERS: [&str; 7] = ["PKIX", "SunPKIX", "X509", "X.509", "SunX509", "IbmPKIX", "IbmX509"];
 const JWT_VALIDATOR: Plugin =
     ("sasl.oauthbearer.jwt.validator.class", &["oauthbearer.DefaultJwtValidator", "oauthbearer.BrokerJwtValidator"]);
 const CALLBACK_HANDLER: Plugin = (
@@ -45,6 +48,8 @@ fn check_plugin((setting, built_in): Plugin, class: Option<String>) -> Result<()
 pub fn check_listener(seen: &Seen<'_>, protocol: SecurityProtocol) -> Result<(), String> {
     check_plugin(PRINCIPAL_BUILDER, seen.text(PRINCIPAL_BUILDER.0))?;
     if protocol.is_tls() {
+        let is_standard = |name: &str| TRUST_MANAGERS.iter().any(|known| known.eq_ignore_ascii_case(name));
+        check_plugin(TRUST_MANAGER, seen.text(TRUST_MANAGER.0).filter(|name| !is_standard(name)))?;
         return check_plugin(ENGINE_FACTORY, seen.text(ENGINE_FACTORY.0));
     }
     match seen.of(None, "ssl.client.auth").as_deref() {

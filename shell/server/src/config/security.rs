@@ -181,7 +181,17 @@ impl<'a> Seen<'a> {
 
     /// The JAAS file's section for this listener, unless `sasl.jaas.config` with the mechanism's prefix overrides it.
     fn section(&self, mechanism: SaslMechanism) -> Result<Option<Section<'a>>, String> {
-        if self.of(Some(mechanism), JAAS).is_some() { Ok(None) } else { self.own.jaas.listener(self.listener) }
+        if self.of(Some(mechanism), JAAS).is_some() {
+            return Ok(None);
+        }
+        // `vltava secure` writes the nodes' credential without a prefix. Another mechanism's password must not replace it.
+        let inline = self.of_mechanism(mechanism, JAAS).and_then(|text| Jaas::parse(&text, "").ok());
+        let is_inline = mechanism.digest().is_some() && inline.is_some_and(|jaas| jaas.module == module(mechanism));
+        Ok(self
+            .own
+            .jaas
+            .listener(self.listener)?
+            .filter(|section| !is_inline || section.module(module(mechanism)).is_some()))
     }
 
     /// Where the login module of a mechanism is configured, or would be.

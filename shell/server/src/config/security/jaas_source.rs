@@ -14,7 +14,11 @@ pub struct JaasSource {
 
 pub fn jaas_file(file: &[Given], others: &[Given], environment: &[(String, String)]) -> JaasSource {
     let variable = |name: &str| environment.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone());
-    let properties = SystemProperties::new(variable);
+    // kafka-server-start puts EXTRA_ARGS last.
+    let properties = SystemProperties::new(|name| match name {
+        "KAFKA_OPTS" => Some([name, "EXTRA_ARGS"].map(|name| variable(name).unwrap_or_default()).join(" ")),
+        _ => variable(name),
+    });
     let path = file.iter().chain(others).rfind(|given| given.name == SETTING).map(|given| given.value.trim());
     let path = path.or(properties.jaas_path()).filter(|path| !path.is_empty());
     JaasSource { file: path.map(|path| JaasFile::read(path, &properties)), properties }
