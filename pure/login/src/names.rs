@@ -109,7 +109,29 @@ fn made(body: &str) -> Result<(Option<Rule>, &str), String> {
 }
 
 pub(crate) fn compile(pattern: &str) -> Result<Regex, String> {
-    Regex::new(pattern).map_err(|error| format!("{pattern} is no regular expression that is understood here: {error}"))
+    Regex::new(&from_java(pattern))
+        .map_err(|error| format!("{pattern} is no regular expression that is understood here: {error}"))
+}
+
+/// Rewrites `\Q...\E`, which regex-lite lacks, and `\<` and `\>`, which it takes for word boundaries.
+fn from_java(mut pattern: &str) -> String {
+    let mut rewritten = String::new();
+    while let Some((before, after)) = pattern.split_once('\\') {
+        rewritten.push_str(before);
+        let mut rest = after.chars();
+        let escaped = rest.next();
+        pattern = rest.as_str();
+        match escaped {
+            Some('Q') => {
+                let (quoted, after) = pattern.split_once(r"\E").unwrap_or((pattern, ""));
+                rewritten.push_str(&regex_lite::escape(quoted));
+                pattern = after;
+            }
+            Some(literal @ ('<' | '>')) => rewritten.push(literal),
+            other => rewritten.extend(std::iter::once('\\').chain(other)),
+        }
+    }
+    rewritten + pattern
 }
 
 /// What is before the next slash that has no backslash before it, and what is after it.

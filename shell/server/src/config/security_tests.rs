@@ -75,3 +75,23 @@ fn what_is_half_configured_is_refused() {
         assert!(said.contains(expected), "{text}\n{said}");
     }
 }
+
+#[test]
+fn mapping_rules_take_javas_quoting() {
+    let rules =
+        broker::login::KerberosRules::parse(r"RULE:[1:$1@$0](.*@\QB.TEST\E$)s/@\QB.TEST\E$//", "A").expect("valid");
+    assert_eq!(rules.user("alice@B.TEST").as_deref(), Ok("alice"));
+    assert!(rules.user("alice@BXTEST").is_err());
+    let rules = broker::login::Names::parse(r"RULE:CN=\\Q\<(.*)\>/$1/").expect("valid");
+    assert_eq!(rules.user(r"CN=\Q<alice>").as_deref(), Some("alice"));
+}
+
+#[test]
+fn a_keytab_needs_no_principal_beside_a_ticket_cache() {
+    let login = |names: &[&str]| {
+        let options = names.iter().map(|name| ((*name).to_owned(), "true".to_owned())).collect();
+        vltava_client::kerberos::LoginOptions::new(&options, "kafka")
+    };
+    assert_eq!(login(&["useKeyTab", "useTicketCache"]), login(&["useTicketCache"]));
+    assert!(login(&["useKeyTab"]).is_err());
+}

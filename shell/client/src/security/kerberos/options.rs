@@ -35,7 +35,8 @@ impl LoginOptions {
         let path = |name: &str| options.get(name).map(|path| path.strip_prefix("file:").unwrap_or(path).to_owned());
         let login = LoginOptions {
             principal: options.get("principal").filter(|name| !name.is_empty()).cloned(),
-            uses_keytab: is_true("useKeyTab"),
+            // Without a principal, Java can use only the ticket cache.
+            uses_keytab: is_true("useKeyTab") && (options.contains_key("principal") || !is_true("useTicketCache")),
             keytab: path("keyTab"),
             uses_cache: is_true("useTicketCache"),
             cache: path("ticketCache"),
