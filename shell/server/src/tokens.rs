@@ -3,6 +3,7 @@
 //! Whose keys are trusted is read from a file or an address, and again now and then. A token without a signature, or for
 //! somebody else, is worth nothing, so that a listener does not start without what tells these.
 
+use base64ct::{Base64UrlUnpadded, Encoding};
 use broker::login::{Judge, Judged};
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, JwkSet, KeyOperations, PublicKeyUse};
 use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
@@ -87,7 +88,7 @@ impl Judge for Tokens {
 
 impl Tokens {
     fn check(&self, token: &str, key: &Jwk, algorithm: jsonwebtoken::Algorithm) -> Result<Map<String, Value>, String> {
-        let key = DecodingKey::from_jwk(key).map_err(|error| format!("its key is of no use: {error}"))?;
+        let key = decoding_key(key).map_err(|error| format!("its key is of no use: {error}"))?;
         let mut validation = Validation::new(algorithm);
         validation.leeway = self.leeway;
         validation.validate_nbf = true;
@@ -103,13 +104,25 @@ impl Tokens {
         if !claims.get("iss").is_some_and(Value::is_string) {
             return Err("the iss claim of its token is not a string".to_owned());
         }
-        let name = claims.get(&self.subject).and_then(Value::as_str).filter(|name| !name.is_empty());
+        let name = claims.get(&self.subject).and_then(Value::as_str).filter(|name| !name.trim().is_empty());
         let name = name.ok_or_else(|| format!("its token names nobody in {}", self.subject))?.to_owned();
         let seconds = claims.get("exp").and_then(Value::as_f64).ok_or("its token never ends")?;
         let until =
             Duration::try_from_secs_f64(seconds).map_err(|error| format!("its token ends at no time: {error}"))?;
         Ok(Judged { name, expires_at_ms: i64::try_from(until.as_millis()).unwrap_or(i64::MAX) })
     }
+}
+
+/// Like Kafka, accepts an RSA modulus with a sign byte (RFC 7518, section 6.3.1.1), padding or the standard base64 alphabet.
+fn decoding_key(key: &Jwk) -> Result<DecodingKey, String> {
+    let AlgorithmParameters::RSA(rsa) = &key.algorithm else {
+        return DecodingKey::from_jwk(key).map_err(|error| error.to_string());
+    };
+    let number = |text: &str| -> Result<Vec<u8>, String> {
+        let bytes = Base64UrlUnpadded::decode_vec(&text.trim_end_matches('=').replace('+', "-").replace('/', "_"));
+        Ok(bytes.map_err(|error| error.to_string())?.into_iter().skip_while(|byte| *byte == 0).collect())
+    };
+    Ok(DecodingKey::from_rsa_raw_components(&number(&rsa.n)?, &number(&rsa.e)?))
 }
 
 fn is_for_signatures(key: &Jwk) -> bool {

@@ -8,7 +8,6 @@ use std::time::SystemTime;
 
 /// A key, and as what it is published.
 fn key(name: &str) -> (EncodingKey, Value) {
-    use base64ct::{Base64UrlUnpadded, Encoding};
     let pair = KeyPair::generate().expect("a key");
     // The point of a curve: 4, then both halves.
     let point = pair.der_bytes();
@@ -54,6 +53,7 @@ fn only_who_is_vouched_for_is_let_in() {
         (token(&ours, "ours", with("aud", json!("seas"))), "InvalidAudience"),
         (token(&ours, "ours", with("exp", json!(now() - 60))), "ExpiredSignature"),
         (token(&ours, "ours", with("sub", json!(""))), "names nobody"),
+        (token(&ours, "ours", with("sub", json!(" "))), "names nobody"),
         ("eyJhbGciOiJub25lIn0.eyJzdWIiOiJhbGljZSJ9.".to_owned(), "no signed token"),
         ("x".to_owned(), "no signed token"),
     ] {
@@ -129,4 +129,20 @@ fn keys_are_downloaded_and_refreshed_for_an_unknown_key_id() {
             thread::sleep(Duration::from_millis(10));
         }
     }
+}
+
+#[test]
+fn an_rsa_modulus_may_have_a_sign_byte_and_padding() {
+    let script = "openssl genrsa 2048 | openssl rsa -traditional -outform DER";
+    let der = std::process::Command::new("sh").args(["-c", script]).output().expect("a shell").stdout;
+    let signing = EncodingKey::from_rsa_der(&der);
+    let mut key = json!(Jwk::from_encoding_key(&signing, Algorithm::RS256).expect("openssl wrote a key"));
+    let modulus = Base64UrlUnpadded::decode_vec(key["n"].as_str().expect("a modulus")).expect("base64");
+    key["n"] = json!(base64ct::Base64::encode_string(&[&[0], &modulus[..]].concat()));
+    let url = provider(vec![key], None);
+    let given = [(KEYS, url.as_str()), (ISSUER, "a"), (AUDIENCE, "b"), (ALLOW_HTTP, "true")];
+    let judge = judge(&|name| given.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned()));
+    let claims = json!({ "sub": "alice", "iss": "a", "aud": "b", "exp": now() + 600 });
+    let token = encode(&Header::new(Algorithm::RS256), &claims, &signing).expect("it is signed");
+    assert_eq!(judge.and_then(|judge| judge.judge(&token)).map(|judged| judged.name).as_deref(), Ok("alice"));
 }
