@@ -129,15 +129,25 @@ fn escaped(rest: &mut Chars<'_>) -> Result<char, String> {
         Some('r') => '\r',
         Some('f') => '\u{c}',
         Some('u') => {
-            let digits: String = rest.by_ref().take(4).collect();
-            let number = u32::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 4);
+            let first = code_unit(rest);
+            // The decoder reads a second escape only after a high surrogate.
+            let second = std::iter::from_fn(|| {
+                *rest = rest.as_str().strip_prefix("\\u")?.chars();
+                code_unit(rest)
+            });
+            let decoded = first.and_then(|first| char::decode_utf16([first].into_iter().chain(second)).next()?.ok());
             let wrong =
                 || "a \\u escape names no character; double the backslash, or write the character in UTF-8".to_owned();
-            number.and_then(char::from_u32).ok_or_else(wrong)?
+            decoded.ok_or_else(wrong)?
         }
         Some(other) => other,
         None => '\\',
     })
+}
+
+fn code_unit(rest: &mut Chars<'_>) -> Option<u16> {
+    let digits: String = rest.take(4).collect();
+    u16::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 4)
 }
 
 #[cfg(test)]
@@ -162,6 +172,9 @@ mod tests {
         ];
         assert_eq!(read, expected.map(|(name, value)| (name.to_owned(), value.to_owned())));
         assert!(parse("x=\\u12").expect_err("it is wrong").contains("no character"));
-        assert!(parse("x=\\ud83d\\ude00").expect_err("it is wrong").contains("no character"));
+        assert_eq!(parse("x=\\ud83d\\ude00\\u0041\\u0042").expect("it is a surrogate pair")[0].1, "😀AB");
+        for unpaired in ["x=\\ud83d", "x=\\ud83d\\u0041", "x=\\ude00"] {
+            assert!(parse(unpaired).expect_err(unpaired).contains("no character"));
+        }
     }
 }
