@@ -119,9 +119,10 @@ impl Secure {
             std::fs::create_dir_all(&directory.0)?;
             files.iter().try_for_each(|(name, text, _)| directory.write(name, text))?;
         }
+        let warnings = warnings(&config, &shared.settings);
         let list: Vec<String> = files.iter().map(|(name, _, about)| format!("  {name:<19}{about}\n")).collect();
         let verb = if self.dry_run { "would be written" } else { "is written" };
-        write_out(format!("{directory} {verb}:\n{}\n{}", list.concat(), self.next_steps(&options, installed)))
+        write_out(format!("{directory} {verb}:\n{}\n{warnings}{}", list.concat(), self.next_steps(&options, installed)))
     }
 
     fn check(&self, config: &Config, directory: &Directory) -> Result<(), Problem> {
@@ -264,6 +265,23 @@ impl Secure {
         quorum.chain(sets(options)).chain(format).for_each(|(name, value)| settings.set(name, value));
         Ok(settings)
     }
+}
+
+/// About the authorization settings that the node had before.
+fn warnings(config: &Config, generated: &Properties) -> String {
+    const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+    let kept = generated.get(SUPER_USERS).unwrap_or_default();
+    let before = config.settings.text(SUPER_USERS).map_or("", |users| users.as_str()).split(';').map(str::trim);
+    let dropped = before.filter(|user| !user.is_empty() && !kept.split(';').any(|known| known.trim() == *user));
+    let mut warnings: Vec<String> =
+        dropped.map(|user| format!("Warning: {user} is no longer in {SUPER_USERS}.\n")).collect();
+    if config.settings.boolean(ALLOW_EVERYONE) {
+        warnings.push(format!(
+            "Warning: with {ALLOW_EVERYONE}=true, every user can change ACLs and the password of {ADMIN} until the cluster \
+             resource has an ACL. Remove the setting from {SERVER}.\n"
+        ));
+    }
+    warnings.concat()
 }
 
 fn sets(options: &Options) -> impl Iterator<Item = (&str, &str)> {

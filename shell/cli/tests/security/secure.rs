@@ -100,3 +100,24 @@ fn the_alternate_node_credential_is_accepted_while_it_is_set() {
     node.serve(SERVE);
     node.refuse("vltava topic list --command-config next.properties", "credentials");
 }
+
+#[test]
+fn earlier_authorization_settings_get_a_warning() {
+    let node = Node::new();
+    node.write("old.properties", "allow.everyone.if.no.acl.found=true\nsuper.users=User:admin;User:ops\n");
+    let output = node.run("vltava secure --config old.properties --listen ADDRESS");
+    assert!(output.contains("every user can change ACLs") && output.contains("User:ops is no longer"), "{output}");
+    assert!(!output.contains("User:admin is no longer"), "{output}");
+}
+
+#[test]
+fn a_password_beyond_ascii_is_escaped_for_java() {
+    let mut node = secured();
+    node.serve(SERVE);
+    node.write("password", "řeka🌊");
+    node.run(&format!("vltava user add admin --password-file password {AS_ADMIN}"));
+    node.run("vltava secure rotate admin-password --password-file password secure");
+    assert!(node.read("secure/client.properties").contains(r"\u0159eka\ud83c\udf0a"));
+    assert!(node.read("secure/client.conf").contains("řeka🌊"));
+    node.run(&format!("vltava user list {AS_ADMIN}"));
+}

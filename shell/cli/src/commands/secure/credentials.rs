@@ -100,8 +100,8 @@ pub fn clients(bootstrap: &str, authority: &Path, password: &str) -> (String, St
     let authority = authority.to_string_lossy();
     let librdkafka = format!("{common}sasl.username={ADMIN}\nsasl.password={password}\nssl.ca.location={authority}\n");
     let mut java = Properties(common);
-    java.set(JAAS, &jaas(ADMIN, password));
+    java.set_for_java(JAAS, &jaas(ADMIN, password));
     java.set("ssl.truststore.type", "PEM");
-    java.set("ssl.truststore.location", &authority);
+    java.set_for_java("ssl.truststore.location", &authority);
     (java.0, librdkafka)
 }

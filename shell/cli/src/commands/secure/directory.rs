@@ -79,6 +79,17 @@ impl Properties {
         self.replace(name, Some(value));
     }
 
+    /// Java reads properties as Latin-1, so everything beyond ASCII is escaped.
+    pub fn set_for_java(&mut self, name: &str, value: &str) {
+        let mut entry = Properties::default();
+        entry.set(name, value);
+        self.replace(name, None);
+        self.0.extend(entry.0.encode_utf16().map(|unit| match u8::try_from(unit) {
+            Ok(ascii @ ..0x80) => char::from(ascii).to_string(),
+            _ => format!("\\u{unit:04x}"),
+        }));
+    }
+
     pub fn replace(&mut self, name: &str, new: Option<&str>) {
         self.0 = self.entries().into_iter().filter(|entry| value(entry, name).is_none()).collect();
         if let Some(new) = new {

@@ -91,7 +91,7 @@ fn admin_password(file: &Path, directories: &[Directory]) -> Result<&'static str
             )));
         }
         let (mut java, mut librdkafka) = (directory.properties(JAVA_CLIENT)?, directory.properties(LIBRDKAFKA_CLIENT)?);
-        java.set(JAAS, &credentials::jaas(ADMIN, password));
+        java.set_for_java(JAAS, &credentials::jaas(ADMIN, password));
         librdkafka.set("sasl.password", password);
         files.extend([(directory, JAVA_CLIENT, java), (directory, LIBRDKAFKA_CLIENT, librdkafka)]);
     }
