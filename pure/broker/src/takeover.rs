@@ -2,6 +2,7 @@
 //! from going on with them; and at what its cluster has in a ZooKeeper. Only `begin_from`, `begin_in_zookeeper` and `give_back`
 //! change them.
 
+pub mod formatted;
 pub mod reimport;
 pub mod repair;
 pub(crate) mod tiered;

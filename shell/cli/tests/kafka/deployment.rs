@@ -34,6 +34,29 @@ fn address(file: &str, listener: &str) -> String {
     rest.split([',', '\n']).next().unwrap_or_default().to_owned()
 }
 
+/// `bootstrap.checkpoint` is the output of Kafka 4.3.1 for `--add-scram SCRAM-SHA-256=[name=alice,password=secret]`.
+#[test]
+fn users_from_kafkas_own_format_command_can_authenticate() {
+    let world = World::of_prepared_files(&[NODE], |file| {
+        let directory = file.strip_suffix(".properties").expect("it is named after its directory");
+        std::fs::create_dir_all(directory).expect("it is writable");
+        let identity = format!("version=1\nnode.id=1\ncluster.id={CLUSTER_ID}\n");
+        for (name, bytes) in
+            [("meta.properties", identity.as_bytes()), ("bootstrap.checkpoint", include_bytes!("bootstrap.checkpoint"))]
+        {
+            std::fs::write(format!("{directory}/{name}"), bytes).expect("it is writable");
+        }
+    });
+    let (client, sasl) = (world.file("client.properties"), address(&world.file("0.properties"), "SASL_PLAINTEXT"));
+    let settings =
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.username=alice\nsasl.password=secret";
+    std::fs::write(&client, settings).expect("it is writable");
+    assert_eq!(
+        output(&format!("kafka-cluster cluster-id -b {sasl} -c {client}")),
+        format!("Cluster ID: {CLUSTER_ID}\n")
+    );
+}
+
 #[test]
 fn a_formatted_node_starts_with_its_cluster_id_users_and_release() {
     let format = |file: &str| {

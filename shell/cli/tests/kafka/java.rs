@@ -38,7 +38,7 @@ impl Jvm {
     pub fn new() -> Jvm {
         let temporary = Path::new(env!("CARGO_TARGET_TMPDIR"));
         let jars = std::env::var_os("KAFKA_JARS").map_or(temporary.join("../foreign/java/jars"), PathBuf::from);
-        assert!(jars.is_dir(), "run `cargo xtask conform` once to install Kafka's jars, or set KAFKA_JARS");
+        assert!(jars.is_dir(), "run `cargo xtask test --foreign` once to install Kafka's jars, or set KAFKA_JARS");
         let directory = temporary.join(format!("kafka-tools-{}", std::process::id()));
         let classpath = format!("{}:{}/*", directory.display(), jars.display());
         let mut javac = Command::new("javac");

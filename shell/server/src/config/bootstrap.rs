@@ -1,5 +1,7 @@
 //! Settings that apply when a cluster is created: what `kafka-storage format` has stored, and the first SCRAM users.
 
+mod checkpoint;
+
 use super::given::{Given, from_file};
 use base64ct::{Base64, Encoding};
 use broker::login::{Credential, SaslMechanism};
@@ -22,6 +24,7 @@ pub fn complete(given: &mut Vec<Given>, directories: &[PathBuf]) -> Result<(), S
         }
         given.splice(0..0, stored);
     }
+    given.splice(0..0, checkpoint::scram_users(directories)?);
     for Given { name, value, place } in given {
         if name == SCRAM_USERS || name == "vltava.security.initial.admin" {
             *value = hash_scram_users(value).map_err(|why| format!("{place}: {name}: {why}"))?;
