@@ -13,7 +13,8 @@ use std::process::{Command, Stdio};
 const USAGE: &str = "usage: cargo xtask test [--no-foreign | --foreign]
 
   --no-foreign  leave out the suite with foreign clients (kcat, Java, librdkafka, Python)
-  --foreign     fail where those clients cannot be installed; the default is to say so and go on
+  --foreign     fail where those clients cannot be installed; the default is to say so and go on. Adds the tests that
+                need OpenSSL 3.0 and MIT Kerberos
 
   VLTAVA_FUZZ_SECONDS (10) says how long the fuzzer runs, VLTAVA_COMPARE_SECONDS (60) how long Apache Kafka is asked the same
   as Vltava, which goes with the foreign clients. The simulation runs the same thousand seeds always, and the
@@ -79,10 +80,17 @@ pub fn run(options: &[String]) -> Result<(), String> {
         });
         let tests = "clients restarts mixed kafka takeover secure zookeeper zookeeper_secure";
         let tests: String = tests.split(' ').map(|test| format!("--test {test} ")).collect();
-        let foreign = vec![
+        let has_system_tools = foreign == Foreign::Always;
+        let mut foreign = vec![
             ("foreign clients", cargo(&words(&format!("test --workspace {tests}--no-fail-fast -- --include-ignored")))),
             ("Apache Kafka as the oracle", seconds("vltava-compare", "VLTAVA_COMPARE_SECONDS", 60)?),
         ];
+        if has_system_tools {
+            foreign.push(("key stores", cargo(&words("test --workspace --lib -- --ignored store_tests"))));
+            foreign.push(("Kerberos", cargo(&words("test --workspace --test sasl -- --ignored --skip oracle"))));
+        } else {
+            println!("The key store and Kerberos tests run only with --foreign.");
+        }
         let tally = all(foreign, &mut pass_on);
         let (computed, said) = beside.join().map_err(|_| "the simulation could not be run".to_owned())?;
         said.iter().for_each(|line| pass_on(line));

@@ -16,7 +16,8 @@ struct Room {
 }
 
 /// Names that are rooms of this repository; every other dependency comes from a registry.
-const OWN: &str = "types wire record log quorum metadata coordinator replica broker client server vltava-client";
+const OWN: &str =
+    "types wire record log quorum metadata coordinator replica login keeper broker client server vltava-client";
 
 pub fn check(root: &Path) -> Result<Findings, String> {
     let map = fs::read_to_string(root.join(MAP)).map_err(|error| format!("{MAP}: {error}"))?;

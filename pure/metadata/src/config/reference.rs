@@ -19,8 +19,8 @@ says otherwise. This page is written from the tables that the broker itself uses
 | while it runs, for one broker or for all | `vltava config alter --broker default log.retention.ms=259200000` |
 | for a topic | `vltava config alter --topic rivers retention.ms=259200000` |
 
-Later rows win, and a topic's own setting wins over the brokers'. A name that Kafka does not know is an error that suggests the nearest
-one. `vltava config describe --broker 1 --all` shows what holds and where it comes from.
+Later rows win, and a topic's own setting wins over the brokers'. A likely misspelling is an error that suggests the nearest
+name. `vltava config describe --broker 1 --all` shows what holds and where it comes from.
 ";
 
 /// What a table is headed by, of what it is, and which of its definitions are in it.

@@ -44,7 +44,8 @@ pub fn plan_with_reports(config: &Config) -> Result<Option<Plan>, String> {
 
 pub fn apply(config: &Config, plan: &Plan) -> Result<(), String> {
     if plan.local_offset.is_none() {
-        super::claim(&config.data_dirs).map_err(|why| format!("this broker may still run, so stop it first: {why}"))?;
+        super::claim(&config.data_dirs)
+            .map_err(|why| format!("cannot confirm that no brokers still run here: {why}"))?;
     }
     keeper::rewrite(connect(config)?, &plan.rewrite)
 }

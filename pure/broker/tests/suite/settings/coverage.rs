@@ -20,6 +20,9 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "broker.id node.id listeners log.dir log.dirs metadata.log.dir process.roles controller.listener.names \
          controller.quorum.voters controller.quorum.bootstrap.servers vltava.http.listen vltava.log.format",
     ),
+    (source!("shell/cli/tests/kafka/cases/features.txt"), "vltava.initial.features"),
+    (source!("test/deploy/deployments/apache.yaml"), "vltava.cluster.id"),
+    (source!("test/sim/src/cluster/mod.rs"), "vltava.initial.scram.users"),
     (source!("pure/broker/tests/suite/listeners.rs"), "advertised.listeners inter.broker.listener.name"),
     (source!("pure/broker/tests/suite/logins.rs"), "vltava.audit.events vltava.audit.log"),
     (

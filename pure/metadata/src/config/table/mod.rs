@@ -38,8 +38,7 @@ const CLEANER_RATE: &str = "Not active: compaction is not slowed down.";
 const PURGATORY: &str = "Not active: waiting requests belong to their partition; there is no purgatory to purge.";
 const COORDINATOR_BATCHES: &str = "Not active: a coordinator writes and loads its records in bounded pieces at once.";
 const CLEANER_IO: &str = "Not active: compaction streams segments through buffers of a fixed size.";
-const QUORUM: &str =
-    "Not active: every node is a broker and a controller here, and its quorum does without this setting.";
+const QUORUM: &str = "Not active: Vltava's metadata quorum does not use this setting.";
 const REPLICATION: &str = "Not active: replication does without this setting here.";
 const DIRECTORIES: &str =
     "Not active: a directory that failed is told as soon as there is a controller, and all others get replicas.";
