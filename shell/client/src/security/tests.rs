@@ -400,7 +400,7 @@ async fn certificates_that_sign_themselves_are_trusted_where_they_are_known() {
         let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
         (certificate.pem(), showing(certificate.der().clone(), key))
     };
-    let (pem, broker) = make(&["127.0.0.1"], [2000, 2200]);
+    let (pem, broker) = make(&["127.0.0.1", "kafka.example"], [2000, 2200]);
     let trusting = folder.trusting(&pem, &[]);
     assert_eq!(meet(&broker, &trusting).await.ok(), Some(7));
     said(meet_at("localhost", &broker, &trusting).await, "is for another host");
