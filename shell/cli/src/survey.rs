@@ -23,12 +23,19 @@ impl Survey {
     pub async fn take(session: &Session) -> Result<Survey, Problem> {
         let doing = || session.while_doing("looking at the cluster");
         let roster = session.client.roster().await.map_err(doing())?;
-        let overview = session.client.overview().await.map_err(doing())?;
         // Only a controller knows them, and without one nothing moves.
-        let moving = match session.soon(session.client.reassignments()).await {
-            Err(Error::Unsupported | Error::TimedOut { .. }) => BTreeMap::new(),
-            done => done.map_err(doing())?,
+        let reassignments = async || match session.soon(session.client.reassignments()).await {
+            Err(Error::Unsupported | Error::TimedOut { .. }) => Ok(None),
+            done => done.map(Some).map_err(doing()),
         };
+        // Listed before and after the metadata: a partition whose move starts or ends in between shows its old and new
+        // replicas together, and a plan would take that for its replication factor.
+        let mut moving = reassignments().await?;
+        let overview = session.client.overview().await.map_err(doing())?;
+        if let Some(moving) = &mut moving {
+            moving.extend(reassignments().await?.unwrap_or_default());
+        }
+        let moving = moving.unwrap_or_default();
         let mut survey = Survey { roster, overview, moving, sizes: BTreeMap::new(), silent: Vec::new() };
         let living: Vec<NodeId> = survey.living().into_iter().collect();
         let asked = living.iter().map(|node| session.soon(session.client.broker_sizes(*node)));
