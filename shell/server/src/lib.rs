@@ -22,7 +22,8 @@ mod keeper;
 mod limits;
 mod link;
 mod listen;
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod listen_tests;
 mod metrics;
 mod notices;
