@@ -1,5 +1,7 @@
 //! The socket settings, as the kernel reports them.
 
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 use crate::config::{Config, Options};
 use rustix::net::sockopt;
 use std::net::{TcpListener, TcpStream};
