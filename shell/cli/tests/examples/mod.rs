@@ -40,7 +40,7 @@ fn shell(world: &World, line: &str) -> Command {
     let binary = std::path::Path::new(env!("CARGO_BIN_EXE_vltava"));
     let folder = binary.parent().expect("it lies in a folder").display().to_string();
     let path = format!("{folder}:{}", std::env::var("PATH").unwrap_or_default());
-    let mut shell = Command::new("sh");
+    let mut shell = Command::new("bash");
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("VLTAVA_")) {
         shell.env_remove(name);
     }
