@@ -356,11 +356,11 @@ fn a_dead_leader_is_replaced_at_once() {
         &format!("{begin} cut 3; run 5000; heal; run 2000"),
         expect![[r#"
             3 leads epoch 1 at 73 ms
-            1 leads epoch 2 at 3035 ms
+            2 leads epoch 2 at 3500 ms
             3: this node stops leading: no majority of the voters fetches from it
             3 resigns epoch 1
-            1 leader epoch=2 0..6 hw=6 voters=1,2,3 [a]
-            2 follower epoch=2 0..6 hw=6 voters=1,2,3 [a]
+            1 follower epoch=2 0..6 hw=6 voters=1,2,3 [a]
+            2 leader epoch=2 0..6 hw=6 voters=1,2,3 [a]
             3 follower epoch=2 0..6 hw=6 voters=1,2,3 [a]
         "#]],
     );
@@ -384,11 +384,11 @@ fn what_was_not_committed_gives_way() {
         "start 1 2 3; run 1000; append a; run 1000; cut 3; append lost; run 5000; append b; run 100; heal; run 2000",
         expect![[r#"
             3 leads epoch 1 at 73 ms
-            1 leads epoch 2 at 3035 ms
+            2 leads epoch 2 at 3500 ms
             3: this node stops leading: no majority of the voters fetches from it
             3 resigns epoch 1
-            1 leader epoch=2 0..7 hw=7 voters=1,2,3 [a b]
-            2 follower epoch=2 0..7 hw=7 voters=1,2,3 [a b]
+            1 follower epoch=2 0..7 hw=7 voters=1,2,3 [a b]
+            2 leader epoch=2 0..7 hw=7 voters=1,2,3 [a b]
             3 follower epoch=2 0..7 hw=7 voters=1,2,3 [a b]
         "#]],
     );
