@@ -152,7 +152,8 @@ pub fn explain(error: Error) -> Error {
         }
         rustls::Error::AlertReceived(AlertDescription::CertificateUnknown) => (
             ErrorKind::PermissionDenied,
-            "the broker rejected the certificate in ssl.keystore.location: the broker's log has the cause",
+            "the broker rejected this client's certificate, and its log has the cause. If it does not trust the issuer, \
+             set ssl.keystore.location to one of an authority that it knows",
         ),
         rustls::Error::InvalidCertificate(why) => (
             ErrorKind::PermissionDenied,
