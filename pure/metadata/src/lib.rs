@@ -10,6 +10,7 @@ pub mod config;
 pub mod controller;
 mod delta;
 mod generated;
+mod group_protocol;
 mod image;
 pub mod names;
 mod placement;
@@ -29,5 +30,6 @@ pub use generated::{
     PartitionRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
     UserScramCredentialRecord, register_broker_record,
 };
+pub use group_protocol::GroupProtocol;
 pub use image::{Broker, Endpoint, Image, Inconsistent, LOST, Leadership, Partition, Topic};
 pub use record_version::wire_version;

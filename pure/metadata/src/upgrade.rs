@@ -9,9 +9,9 @@
 use crate::api_error::refuse;
 use crate::config::{LISTENER_PREFIX, METADATA_HOME, Resource, Settings};
 use crate::controller::{Command, SUPPORTED_FEATURES};
-use crate::names::TRANSACTION_STATE;
+use crate::names::{SHARE_GROUP_STATE, TRANSACTION_STATE};
 use crate::snapshot::METADATA_VERSION;
-use crate::{Broker, Image, Record, Refused, cluster_state};
+use crate::{Broker, GroupProtocol, Image, Record, Refused, cluster_state};
 use types::Text;
 
 /// The feature under which levels are registered, described and finalized.
@@ -27,8 +27,8 @@ pub const SECOND_RELEASE: i16 = 2;
 pub const LATEST: i16 = 3;
 
 pub(crate) const TRANSACTION_VERSION: &str = "transaction.version";
-/// The only `metadata.version` that the first release created clusters with.
-const FIRST_METADATA_VERSION: i16 = 30;
+/// The `metadata.version` of a new cluster (4.3-IV0). The first release used no other, and the second none higher.
+pub(crate) const INITIAL_METADATA_VERSION: i16 = 30;
 
 /// Something that nodes below a level cannot read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,16 +47,26 @@ pub const QUOTAS: Capability = Capability { name: "client quotas", level: SECOND
 const LISTENER_CONFIGS: Capability = Capability { name: "dynamic listener configs", level: 3 };
 /// Nodes with a SASL user each would lose their quorum in the middle of a rolling upgrade.
 pub const NODE_PRINCIPALS: Capability = Capability { name: "the restriction of APIs to nodes", level: 3 };
+/// Older releases would ignore the groups' records, and let classic members consume the same partitions.
+pub const GROUP_PROTOCOLS: Capability = Capability { name: "consumer, share and streams groups", level: 3 };
+const KAFKA_4_4_METADATA: Capability = Capability { name: "a metadata.version above 30", level: 3 };
 const KAFKA_RECORDS: Capability = Capability { name: "this metadata record", level: SECOND_RELEASE };
 
 /// Dynamic configs added after the first release. An older controller rejects every change to a resource that has one.
 const CONFIGS: &[Capability] = &[
     Capability { name: METADATA_HOME, level: SECOND_RELEASE },
     Capability { name: "vltava.log.free.bytes.min", level: SECOND_RELEASE },
+    Capability { name: "errors.deadletterqueue.auto.create.topics.enable", level: 3 },
+    Capability { name: "errors.deadletterqueue.copy.record.enable", level: 3 },
+    Capability { name: "errors.deadletterqueue.group.enable", level: 3 },
+    Capability { name: "errors.deadletterqueue.topic.name", level: 3 },
+    Capability { name: "errors.deadletterqueue.topic.name.prefix", level: 3 },
+    Capability { name: "vltava.share.retry.backoff.max.ms", level: 3 },
+    Capability { name: "vltava.share.retry.backoff.ms", level: 3 },
 ];
 
 impl Capability {
-    fn check(self, finalized: i16) -> Result<(), Refused> {
+    pub(crate) fn check(self, finalized: i16) -> Result<(), Refused> {
         let Capability { name, level } = self;
         if level <= finalized {
             return Ok(());
@@ -99,7 +109,7 @@ pub fn finalized_by(record: &Record) -> Option<i16> {
 /// Older releases stored no level, so it is inferred from what they left in the metadata.
 fn is_past_first_release(image: &Image) -> bool {
     let has_newer_metadata = image.feature(TRANSACTION_VERSION).is_some()
-        || image.feature(METADATA_VERSION) != Some(FIRST_METADATA_VERSION)
+        || image.feature(METADATA_VERSION) != Some(INITIAL_METADATA_VERSION)
         || !image.rules().is_empty()
         || !image.quotas().is_empty()
         || image.users().records().next().is_some()
@@ -190,7 +200,19 @@ pub fn check_topic(image: &Image, name: &str) -> Result<(), Refused> {
 }
 
 fn required_by_topic(name: &str) -> Option<Capability> {
-    (name == TRANSACTION_STATE).then_some(TRANSACTIONS)
+    match name {
+        TRANSACTION_STATE => Some(TRANSACTIONS),
+        SHARE_GROUP_STATE => Some(GROUP_PROTOCOLS),
+        _ => None,
+    }
+}
+
+fn required_by_feature(name: &str, level: i16) -> Option<Capability> {
+    match name {
+        TRANSACTION_VERSION => (level > 0).then_some(TRANSACTIONS),
+        METADATA_VERSION => (level > INITIAL_METADATA_VERSION).then_some(KAFKA_4_4_METADATA),
+        _ => GroupProtocol::of_feature(name).filter(|_| level > 0).map(|_| GROUP_PROTOCOLS),
+    }
 }
 
 /// Matched in full, so that a new record type cannot be added without deciding on its level.
@@ -208,11 +230,8 @@ fn required_by(record: &Record) -> Option<Capability> {
             Some(LISTENER_CONFIGS)
         }
         Record::Config(config) => CONFIGS.iter().copied().find(|new| config.value.is_some() && config.name == new.name),
-        Record::FeatureLevel(feature) if feature.name == TRANSACTION_VERSION && feature.feature_level > 0 => {
-            Some(TRANSACTIONS)
-        }
-        Record::FeatureLevel(_)
-        | Record::Partition(_)
+        Record::FeatureLevel(feature) => required_by_feature(&feature.name, feature.feature_level),
+        Record::Partition(_)
         | Record::PartitionChange(_)
         | Record::RemoveTopic(_)
         | Record::RegisterBroker(_)

@@ -285,7 +285,7 @@ impl Definition {
                     [partitionId]:[brokerId],[partitionId]:[brokerId],...";
                 Err(self.refuse(&format!("[{given}]"), &format!("{} must be {shape}", self.name)))
             }
-            (Valid::OffsetReset, Value::Text(text)) if !is_offset_reset(text) => {
+            (Valid::OffsetReset, Value::Text(text)) if super::OffsetReset::parse(text).is_none() => {
                 Err(self.refuse(given, "the strategy must be latest, earliest or by_duration:PnDTnHnMn.nS"))
             }
             (Valid::Counts, Value::Text(text)) => match split(text).find(|pair| !is_count(pair)) {
@@ -339,14 +339,6 @@ fn is_count(pair: &str) -> bool {
     pair.rsplit_once(':').is_some_and(|(host, count)| {
         !host.is_empty() && host.chars().all(is_host) && count.parse::<i32>().is_ok_and(|count| count >= 0)
     })
-}
-
-fn is_offset_reset(text: &str) -> bool {
-    text == "latest"
-        || text == "earliest"
-        || text.strip_prefix("by_duration:P").is_some_and(|rest| {
-            rest.len() > 1 && rest.bytes().all(|symbol| symbol.is_ascii_digit() || b"DTHMS.".contains(&symbol))
-        })
 }
 
 /// A value after it was read by its type.

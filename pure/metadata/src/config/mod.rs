@@ -6,6 +6,7 @@
 mod consistency;
 mod definition;
 mod describe;
+mod group;
 mod listener;
 mod resource;
 mod settings;
@@ -18,6 +19,7 @@ pub(crate) use definition::split;
 pub use definition::{Definition, Kind, Status, UpdateMode, Valid, Value};
 pub(crate) use describe::topic_entries;
 pub use describe::{ConfigEntry, Synonym, describe};
+pub use group::{GroupConfig, Membership, OffsetReset, ShareDelivery};
 pub use listener::{LISTENER_PREFIX, split_listener};
 pub use resource::{Overrides, Resource, ResourceKind, Source};
 pub use settings::Settings;
@@ -44,7 +46,6 @@ const fn ours(name: &'static str, value: &'static str, why: &'static str) -> Our
 /// with fewer replicas where there are fewer brokers.)
 pub const OUR_DEFAULTS: &[OurDefault] = &[
     ours("controller.listener.names", "CONTROLLER", "required in Kafka; a Vltava node starts without configuration"),
-    ours("group.coordinator.rebalance.protocols", "classic", "the other group protocols are not supported"),
     ours(
         "group.initial.rebalance.delay.ms",
         "250",

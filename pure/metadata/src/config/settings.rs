@@ -131,10 +131,11 @@ impl Settings {
 
     /// What was given and has no effect, with the reason: to be said once at the start.
     pub fn inactive(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        self.layers[2].keys().filter_map(|name| match find(ResourceKind::Broker, name)?.status {
+        let inactive = self.layers[2].keys().filter_map(|name| match find(ResourceKind::Broker, name)?.status {
             Status::Active => None,
             Status::NotActive { why } => Some((*name, why)),
-        })
+        });
+        inactive.chain(self.custom_assignors())
     }
 
     /// What this node was given for a setting, and what counts, where that was set for the cluster and is another value.

@@ -1,9 +1,9 @@
 //! Applies and validates AlterConfigs and IncrementalAlterConfigs changes to one resource.
 
 use super::definition::{Definition, UpdateMode, split};
-use super::{Overrides, Resource, ResourceKind, Settings, TopicConfig, find, listener, nearest, topic};
-use crate::Refused;
+use super::{Overrides, Resource, ResourceKind, Settings, TopicConfig, group, listener, nearest, topic};
 use crate::api_error::refuse;
+use crate::{GroupProtocol, Refused};
 use types::{ErrorCode, Text};
 
 /// One step of IncrementalAlterConfigs on one name.
@@ -132,16 +132,27 @@ fn invalid_value(kind: ResourceKind, name: &str) -> ErrorCode {
     }
 }
 
-/// A group's own times stay within the bounds that its broker sets for every group of the kind.
+/// A group's own values stay within the bounds that the broker sets for its protocol.
 fn validate_group(settings: &Settings, values: &Overrides) -> Result<(), Refused> {
     for (name, value) in values {
-        let (Some((kind, rest)), Ok(value)) = (name.split_once('.'), value.parse::<i64>()) else { continue };
-        for (bound, allows) in [("min", i64::le as fn(&i64, &i64) -> bool), ("max", i64::ge)] {
-            let limit = format!("group.{kind}.{bound}.{}", rest.strip_prefix("num.").unwrap_or(rest));
-            if find(ResourceKind::Broker, &limit).is_some() && !allows(&settings.i64(&limit), &value) {
-                let message = format!("{name} is {value}, but {limit} is {}", settings.i64(&limit));
-                return Err(Refused::new(ErrorCode::INVALID_CONFIG, message));
+        let Ok(value) = value.parse::<i64>() else { continue };
+        for (which, allows) in [("min", i64::le as fn(&i64, &i64) -> bool), ("max", i64::ge)] {
+            if let Some(limit) = group::bound(name, which).filter(|limit| !allows(&settings.i64(limit), &value)) {
+                return refuse!(INVALID_CONFIG, "{name} is {value}, but {limit} is {}", settings.i64(limit));
             }
+        }
+    }
+    if values.get("errors.deadletterqueue.topic.name").is_some_and(|topic| topic.starts_with("__")) {
+        return refuse!(INVALID_CONFIG, "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'");
+    }
+    for protocol in GroupProtocol::ALL.map(GroupProtocol::name) {
+        let [session, heartbeat] =
+            ["session.timeout.ms", "heartbeat.interval.ms"].map(|name| format!("{protocol}.{name}"));
+        let effective = |name: &str| {
+            values.get(name).and_then(|own| own.parse().ok()).unwrap_or_else(|| settings.i64(&format!("group.{name}")))
+        };
+        if effective(&session) <= effective(&heartbeat) {
+            return refuse!(INVALID_CONFIG, "{session} must be greater than {heartbeat}");
         }
     }
     Ok(())

@@ -1,15 +1,14 @@
 //! Broker registration, fencing and unregistration, and the allocation of producer id blocks.
 
-use super::features::{self, OF_NEWER_GROUPS};
 use super::partition_change::{Change, Rules, walk};
-use super::{LastStop, ProducerIds, Registration, after, finalize, internal_replication, min_isr, users};
-use crate::Refused;
+use super::{LastStop, ProducerIds, Registration, after, features, finalize, internal_replication, min_isr, users};
 use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::generated::{BrokerRegistrationChangeRecord, ProducerIdsRecord, Record, UnregisterBrokerRecord};
 use crate::image::{Broker, Image, LOST, Partition};
 use crate::snapshot::{METADATA_VERSION, broker_record, feature_record};
 use crate::upgrade;
+use crate::{GroupProtocol, Refused};
 use types::{ErrorCode, NodeId, ProducerId, Text};
 
 /// How many producer ids a broker is given at once.
@@ -88,7 +87,8 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
     if image.feature(METADATA_VERSION).is_some() && broker.is_vltava() {
         upgrade::check_node(&format!("Broker {}", broker.id), broker.supported_level(), image.finalized_level())?;
     }
-    for (name, level) in image.features().filter(|(name, _)| !OF_NEWER_GROUPS.contains(&name.as_str())) {
+    // An older release runs a cluster that Kafka created with these features, and rejects the groups' requests.
+    for (name, level) in image.features().filter(|(name, _)| GroupProtocol::of_feature(name).is_none()) {
         let range = broker.features.iter().find(|(supported, _, _)| supported == name);
         let (low, high) = range.map_or((0, 0), |(_, low, high)| (*low, *high));
         if !(low..=high).contains(&level) {

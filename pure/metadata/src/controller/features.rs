@@ -3,40 +3,37 @@
 use super::elections::{forget_eligible, keep_eligible};
 use super::partition_change::ELIGIBLE_REPLICAS;
 use super::{FeatureUpdate, UpgradeType, finalize, min_isr};
-use crate::Refused;
 use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::generated::Record;
 use crate::image::Image;
 use crate::snapshot::{METADATA_VERSION, feature_record};
 use crate::upgrade;
+use crate::{GroupProtocol, Refused};
 use std::collections::BTreeSet;
 
-/// The level of metadata.version of Kafka 4.3 (4.3-IV0), which our records are written at.
-const METADATA_VERSION_LEVEL: i16 = 30;
+/// The highest level of metadata.version, that of Kafka 4.4.
+const METADATA_VERSION_LEVEL: i16 = 33;
 /// The feature that lets the quorum's voters change while it runs.
 const KRAFT_VERSION: &str = "kraft.version";
 
 /// How producers and brokers agree on transactions (KIP-890). It may go down: what is stored is read by every level.
 const TRANSACTIONS: &str = upgrade::TRANSACTION_VERSION;
 
-/// Features of Kafka's newer groups. A cluster that was Kafka's may have them; brokers that lack such groups do no harm
-/// there, for clients that ask for one are told.
-pub(super) const OF_NEWER_GROUPS: [&str; 3] = ["group.version", "share.version", "streams.version"];
-
-/// Features with the lowest and highest level that a broker supports. A highest level of 0 is a feature that clients
-/// may ask about and that is not there.
+/// Features with the lowest and highest level that a broker supports.
 pub const SUPPORTED_FEATURES: &[(&str, i16, i16)] = &[
     (METADATA_VERSION, 7, METADATA_VERSION_LEVEL),
     (KRAFT_VERSION, 0, 1),
     (ELIGIBLE_REPLICAS, 0, 1),
-    ("group.version", 0, 0),
+    (GroupProtocol::Consumer.feature(), 0, 1),
+    (GroupProtocol::Share.feature(), 0, 2),
+    (GroupProtocol::Streams.feature(), 0, 1),
     (TRANSACTIONS, 0, 2),
     // Kafka's controller accepts a feature that it does not know only if the range includes 0.
     (upgrade::FEATURE, 0, upgrade::LATEST),
 ];
 
-/// The features that a new cluster enables, with their levels.
+/// The features that a new cluster enables, with their levels. They are those of Kafka 4.3, so that it can run the cluster.
 pub(super) fn initial(settings: &Settings) -> impl Iterator<Item = (&'static str, i16)> {
     /// 4.0-IV1, whose partition records are the first to hold eligible leader replicas.
     const ELIGIBLE_REPLICAS_SINCE: i16 = 23;
@@ -44,8 +41,15 @@ pub(super) fn initial(settings: &Settings) -> impl Iterator<Item = (&'static str
         let mut entries = settings.list("vltava.initial.features").iter().rev();
         entries.find_map(|entry| entry.strip_prefix(name)?.strip_prefix('=')?.parse::<i16>().ok())
     };
-    let is_too_old = configured(METADATA_VERSION).is_some_and(|level| level < ELIGIBLE_REPLICAS_SINCE);
-    let levels = SUPPORTED_FEATURES.iter().map(move |(name, _, highest)| (*name, configured(name).unwrap_or(*highest)));
+    let metadata_version = configured(METADATA_VERSION).unwrap_or(upgrade::INITIAL_METADATA_VERSION);
+    let default = move |name: &str, highest: i16| match GroupProtocol::of_feature(name) {
+        Some(protocol) => i16::from(metadata_version >= protocol.default_since()),
+        None if name == METADATA_VERSION => metadata_version,
+        None => highest,
+    };
+    let levels = SUPPORTED_FEATURES.iter();
+    let levels = levels.map(move |(name, _, highest)| (*name, configured(name).unwrap_or(default(name, *highest))));
+    let is_too_old = metadata_version < ELIGIBLE_REPLICAS_SINCE;
     levels.filter(move |(name, level)| {
         *level > 0 && *name != upgrade::FEATURE && !(is_too_old && *name == ELIGIBLE_REPLICAS)
     })
@@ -114,7 +118,9 @@ fn check(image: &Image, update: &FeatureUpdate) -> Result<bool, Refused> {
     if level > current && !upgrades {
         return refuse("Can't downgrade to a newer version.".to_owned());
     }
-    if level < current && ![ELIGIBLE_REPLICAS, TRANSACTIONS].contains(&&**name) {
+    let may_downgrade =
+        [ELIGIBLE_REPLICAS, TRANSACTIONS].contains(&&**name) || GroupProtocol::of_feature(name).is_some();
+    if level < current && !may_downgrade {
         // What is in the metadata log already could not be said in an older version.
         return refuse!(
             INVALID_UPDATE_VERSION,

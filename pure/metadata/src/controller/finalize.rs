@@ -2,9 +2,11 @@
 
 use crate::api_error::refuse;
 use crate::config::Settings;
-use crate::snapshot::feature_record;
-use crate::upgrade::{FEATURE, FIRST_RELEASE, TRANSACTION_VERSION, level_record, local_level, stored_level};
-use crate::{Broker, Image, Record, Refused};
+use crate::snapshot::{METADATA_VERSION, feature_record};
+use crate::upgrade::{
+    FEATURE, FIRST_RELEASE, GROUP_PROTOCOLS, TRANSACTION_VERSION, level_record, local_level, stored_level,
+};
+use crate::{Broker, GroupProtocol, Image, Record, Refused};
 use types::Text;
 
 /// The level of a cluster whose first Vltava broker registers: it is new or was Kafka's, so there is no release to roll back to.
@@ -51,6 +53,14 @@ pub(super) fn finalize(image: &Image, settings: &Settings, level: i16) -> Result
     if current == FIRST_RELEASE {
         // As in a new cluster. It also makes the first release, which knows no levels, refuse its own registration.
         records.push(feature_record(&Text::from_static(TRANSACTION_VERSION), 2));
+    }
+    if GROUP_PROTOCOLS.check(current).is_err() && GROUP_PROTOCOLS.check(level).is_ok() {
+        let metadata_version = image.feature(METADATA_VERSION).unwrap_or(0);
+        let is_due = |protocol: &GroupProtocol| {
+            metadata_version >= protocol.default_since() && image.feature(protocol.feature()).unwrap_or(0) == 0
+        };
+        let due = GroupProtocol::ALL.into_iter().filter(is_due);
+        records.extend(due.map(|protocol| feature_record(&Text::from_static(protocol.feature()), 1)));
     }
     Ok(records)
 }

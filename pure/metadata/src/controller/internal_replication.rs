@@ -4,16 +4,17 @@
 
 use super::Reassignment;
 use crate::config::Settings;
-use crate::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use crate::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use crate::placement::is_usable;
 use crate::{Broker, Image, Record, Topic, cluster_state};
 use std::collections::BTreeMap;
 use types::{NodeId, PartitionIndex, TopicId};
 
 /// Internal topics, and the settings that hold their replication factors.
-const TOPICS: [(&str, &str); 2] = [
+const TOPICS: [(&str, &str); 3] = [
     (CONSUMER_OFFSETS, "offsets.topic.replication.factor"),
     (TRANSACTION_STATE, "transaction.state.log.replication.factor"),
+    (SHARE_GROUP_STATE, "share.coordinator.state.topic.replication.factor"),
 ];
 
 /// With two replicas and `min.insync.replicas=2` the loss of either broker stops writes, so a third broker is awaited.

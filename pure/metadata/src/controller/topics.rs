@@ -74,20 +74,22 @@ struct Internal {
 fn internal(settings: &Settings, name: &Text) -> Option<Internal> {
     // Kafka allows smaller segments here than for other topics; our own must pass the same validation.
     let segment_bytes = |name: &str| Text::from(settings.i64(name).max(1 << 20).to_string());
-    if *name == names::CONSUMER_OFFSETS {
-        let codec = match settings.i64("offsets.topic.compression.codec") {
+    let codec = |name: &str| {
+        Text::from_static(match settings.i64(name) {
             1 => "gzip",
             2 => "snappy",
             3 => "lz4",
             4 => "zstd",
             _ => "producer",
-        };
+        })
+    };
+    if *name == names::CONSUMER_OFFSETS {
         return Some(Internal {
             partitions: "offsets.topic.num.partitions",
             replication_factor: "offsets.topic.replication.factor",
             configs: vec![
                 ("cleanup.policy", Text::from_static("compact")),
-                ("compression.type", Text::from_static(codec)),
+                ("compression.type", codec("offsets.topic.compression.codec")),
                 ("segment.bytes", segment_bytes("offsets.topic.segment.bytes")),
             ],
         });
@@ -102,6 +104,22 @@ fn internal(settings: &Settings, name: &Text) -> Option<Internal> {
                 ("segment.bytes", segment_bytes("transaction.state.log.segment.bytes")),
                 ("unclean.leader.election.enable", Text::from_static("false")),
                 ("min.insync.replicas", Text::from(settings.i64("transaction.state.log.min.isr").to_string())),
+            ],
+        });
+    }
+    if *name == names::SHARE_GROUP_STATE {
+        // Not compacted: the share coordinator deletes the records that its snapshots supersede.
+        return Some(Internal {
+            partitions: "share.coordinator.state.topic.num.partitions",
+            replication_factor: "share.coordinator.state.topic.replication.factor",
+            configs: vec![
+                ("cleanup.policy", Text::from_static("delete")),
+                ("compression.type", codec("share.coordinator.state.topic.compression.codec")),
+                ("segment.bytes", segment_bytes("share.coordinator.state.topic.segment.bytes")),
+                ("min.insync.replicas", Text::from(settings.i64("share.coordinator.state.topic.min.isr").to_string())),
+                ("retention.ms", Text::from_static("-1")),
+                // A broker-wide size limit would delete state that is in use.
+                ("retention.bytes", Text::from_static("-1")),
             ],
         });
     }

@@ -36,8 +36,6 @@ const OAUTH_VALIDATOR: &str = "Not active: Vltava's OAuth token validation does 
 const SECURITY_PLUGIN: &str = "Not active: Java plugins are not supported, and a listener rejects a custom one.";
 const TWO_PHASES: &str = "Not active: two-phase commit (KIP-939) is not supported.";
 const TIERING: &str = "Not active: tiered storage is not supported.";
-const GROUP_PROTOCOLS: &str =
-    "Not active: the consumer (KIP-848), share and streams group protocols are not supported.";
 const CLEANER_RATE: &str = "Not active: compaction is not throttled.";
 const PURGATORY: &str = "Not active: delayed requests are tracked per partition, so there is no purgatory to purge.";
 const COORDINATOR_BATCHES: &str = "Not active: coordinators append without lingering and use built-in buffer limits.";

@@ -17,6 +17,8 @@ pub const TABLE: &[Definition] = &[
     long("delete.retention.ms", "86400000")
         .at_least(0)
         .doc("Time that tombstones are retained after their first compaction."),
+    boolean("errors.deadletterqueue.group.enable", "false")
+        .doc("Allows share groups to write dead letters to this topic."),
     long("file.delete.delay.ms", "60000")
         .at_least(0)
         .doc("Delay before the files of a deleted segment are removed, so that reads in progress can finish."),

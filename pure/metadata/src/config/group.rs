@@ -1,0 +1,258 @@
+//! The effective configuration of one consumer, share or streams group: its own configs over the broker's settings.
+
+use super::{Overrides, Resource, ResourceKind, Settings, Value, find};
+use crate::image::Image;
+use types::Text;
+
+/// What applies to a group id, whichever type the group has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupConfig {
+    pub consumer: Membership,
+    pub share: Membership,
+    pub streams: Membership,
+    pub delivery: ShareDelivery,
+    /// `streams.num.standby.replicas`
+    pub standby_replicas: u32,
+    /// `streams.initial.rebalance.delay.ms`
+    pub initial_rebalance_delay_ms: u32,
+}
+
+/// The timing of one group protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Membership {
+    pub session_timeout_ms: u32,
+    pub heartbeat_interval_ms: u32,
+    pub assignment_interval_ms: u32,
+}
+
+/// How a share group's records are delivered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShareDelivery {
+    pub record_lock_duration_ms: u32,
+    pub delivery_count_limit: i16,
+    pub record_locks_max: u32,
+    pub offset_reset: OffsetReset,
+    pub read_committed: bool,
+    pub renew_enabled: bool,
+    /// The delay before the second delivery, which doubles with each further one. 0 for none.
+    pub retry_backoff_ms: u32,
+    pub retry_backoff_max_ms: u32,
+    pub dead_letter_topic: Option<Text>,
+    /// Whether a dead letter has the key, value and headers of its record.
+    pub dead_letter_copies_record: bool,
+}
+
+/// `share.auto.offset.reset`
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OffsetReset {
+    Earliest,
+    Latest,
+    ByDuration { ms: i64 },
+}
+
+impl GroupConfig {
+    /// `settings` are the broker's, with its dynamic configs applied.
+    #[must_use]
+    pub fn of(image: &Image, settings: &Settings, group: &Text) -> GroupConfig {
+        let own = image.overrides(&Resource::new(ResourceKind::Group, group.clone()));
+        let values = Values { settings, own };
+        macro_rules! membership {
+            ($protocol:literal) => {
+                Membership {
+                    session_timeout_ms: values.number(concat!("group.", $protocol, ".session.timeout.ms")),
+                    heartbeat_interval_ms: values.number(concat!("group.", $protocol, ".heartbeat.interval.ms")),
+                    assignment_interval_ms: values.number(concat!("group.", $protocol, ".assignment.interval.ms")),
+                }
+            };
+        }
+        GroupConfig {
+            consumer: membership!("consumer"),
+            share: membership!("share"),
+            streams: membership!("streams"),
+            delivery: values.delivery(),
+            standby_replicas: values.number("group.streams.num.standby.replicas"),
+            initial_rebalance_delay_ms: values.number("group.streams.initial.rebalance.delay.ms"),
+        }
+    }
+}
+
+struct Values<'a> {
+    settings: &'a Settings,
+    own: Option<&'a Overrides>,
+}
+
+impl Values<'_> {
+    fn delivery(&self) -> ShareDelivery {
+        let text = |name| self.own(name).map(|value| value.text(name).clone());
+        let flag = |name| self.own(name).map(|value| *value.boolean(name));
+        let millis = |name| self.own(name).and_then(|value| u32::try_from(*value.integer(name)).ok());
+        let offset_reset = text("share.auto.offset.reset").and_then(|text| OffsetReset::parse(&text));
+        ShareDelivery {
+            record_lock_duration_ms: self.number("group.share.record.lock.duration.ms"),
+            delivery_count_limit: i16::try_from(self.number("group.share.delivery.count.limit")).unwrap_or(i16::MAX),
+            record_locks_max: self.number("group.share.partition.max.record.locks"),
+            offset_reset: offset_reset.unwrap_or(OffsetReset::Latest),
+            read_committed: text("share.isolation.level").is_some_and(|level| level == "read_committed"),
+            renew_enabled: flag("share.renew.acknowledge.enable").unwrap_or(true),
+            retry_backoff_ms: millis("vltava.share.retry.backoff.ms").unwrap_or(0),
+            retry_backoff_max_ms: millis("vltava.share.retry.backoff.max.ms").unwrap_or(RETRY_BACKOFF_MAX_MS),
+            dead_letter_topic: text("errors.deadletterqueue.topic.name").filter(|name| !name.is_empty()),
+            dead_letter_copies_record: flag("errors.deadletterqueue.copy.record.enable").unwrap_or(false),
+        }
+    }
+
+    /// A stored value that this release cannot parse counts as unset.
+    fn own(&self, name: &str) -> Option<Value> {
+        let stored = self.own?.get(name)?;
+        find(ResourceKind::Group, name)?.parse(stored).ok()
+    }
+
+    /// The group's value for a broker setting. As in Kafka it is clamped, because the bounds may have changed since.
+    fn number(&self, setting: &str) -> u32 {
+        let name = setting.strip_prefix("group.").expect("a broker setting for groups");
+        let value = self.own(name).map_or_else(
+            || self.settings.i64(setting),
+            |own| {
+                let bound = |which| bound(name, which).map(|setting| self.settings.i64(setting));
+                (*own.integer(name)).min(bound("max").unwrap_or(i64::MAX)).max(bound("min").unwrap_or(0))
+            },
+        );
+        u32::try_from(value).expect("validated as a non-negative INT")
+    }
+}
+
+/// The default of `vltava.share.retry.backoff.max.ms`.
+const RETRY_BACKOFF_MAX_MS: u32 = 60_000;
+
+/// The broker setting that is the `min` or `max` of a group config, if there is one.
+pub(super) fn bound(config: &str, which: &str) -> Option<&'static str> {
+    let (protocol, rest) = config.split_once('.')?;
+    let name = format!("group.{protocol}.{which}.{}", rest.strip_prefix("num.").unwrap_or(rest));
+    find(ResourceKind::Broker, &name).map(|definition| definition.name)
+}
+
+impl OffsetReset {
+    pub(super) fn parse(text: &str) -> Option<OffsetReset> {
+        match text {
+            "earliest" => Some(OffsetReset::Earliest),
+            "latest" => Some(OffsetReset::Latest),
+            _ => duration_ms(text.strip_prefix("by_duration:")?).map(|ms| OffsetReset::ByDuration { ms }),
+        }
+    }
+}
+
+/// Parses `PnDTnHnMn.nS` as Java's `Duration` does, in either case, and rejects a negative result.
+fn duration_ms(text: &str) -> Option<i64> {
+    let text = text.to_ascii_uppercase();
+    let (sign, text) = split_sign(&text);
+    let text = text.strip_prefix('P').filter(|rest| !rest.is_empty() && !rest.ends_with('T'))?;
+    let (date, time) = text.split_once('T').unwrap_or((text, ""));
+    let days = sum_units(date, &[('D', 86_400_000)])?;
+    let rest = sum_units(time, &[('H', 3_600_000), ('M', 60_000), ('S', 1_000)])?;
+    days.checked_add(rest)?.checked_mul(sign).filter(|ms| *ms >= 0)
+}
+
+fn sum_units(mut text: &str, units: &[(char, i64)]) -> Option<i64> {
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    let mut sum = 0_i64;
+    for (unit, unit_ms) in units {
+        let Some((number, rest)) = text.split_once(*unit) else { continue };
+        text = rest;
+        let (sign, number) = split_sign(number);
+        let (whole, fraction) = number.split_once(['.', ',']).filter(|_| *unit == 'S').unwrap_or((number, ""));
+        if !is_digits(whole) || !is_digits(fraction) || fraction.len() > 9 {
+            return None;
+        }
+        let fraction_ms: i64 = format!("{fraction:0<3.3}").parse().ok()?;
+        let ms = whole.parse::<i64>().ok()?.checked_mul(*unit_ms)?.checked_add(fraction_ms)?;
+        sum = sum.checked_add(sign * ms)?;
+    }
+    text.is_empty().then_some(sum)
+}
+
+fn split_sign(text: &str) -> (i64, &str) {
+    text.strip_prefix('-').map_or_else(|| (1, text.strip_prefix('+').unwrap_or(text)), |rest| (-1, rest))
+}
+
+/// Each setting that lists assignors, and the built-in ones with the names of Kafka's classes.
+const ASSIGNORS: [(&str, &[(&str, &str)]); 2] = [
+    ("group.consumer.assignors", &[("uniform", "UniformAssignor"), ("range", "RangeAssignor")]),
+    ("group.share.assignors", &[("simple", "SimpleAssignor")]),
+];
+
+fn built_in(known: &[(&'static str, &str)], configured: &str) -> Option<&'static str> {
+    let class = configured.strip_prefix("org.apache.kafka.coordinator.group.assignor.");
+    known.iter().find(|(name, of_kafka)| *name == configured || class == Some(of_kafka)).map(|(name, _)| *name)
+}
+
+impl Settings {
+    /// The names of the assignors that consumer groups may use, the default first. Never empty.
+    #[must_use]
+    pub fn consumer_assignors(&self) -> Vec<&'static str> {
+        let (setting, known) = ASSIGNORS[0];
+        let names: Vec<_> = self.list(setting).iter().filter_map(|configured| built_in(known, configured)).collect();
+        if names.is_empty() { vec![known[0].0] } else { names }
+    }
+
+    /// The settings that name a Java assignor, which cannot be loaded.
+    pub(super) fn custom_assignors(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        let why = "Not active: Java assignors cannot be loaded, so only the built-in ones are used.";
+        let has_custom = |(setting, known): &(&str, &[(&'static str, &str)])| {
+            self.list(setting).iter().any(|configured| built_in(known, configured).is_none())
+        };
+        ASSIGNORS.into_iter().filter(has_custom).map(move |(setting, _)| (setting, why))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::Rng;
+
+    #[test]
+    fn durations_are_parsed_as_in_java() {
+        let valid = [("PT0S", 0), ("p1dt2h3m4.5s", 93_784_500), ("PT1,000999S", 1_000), ("-PT-1M", 60_000)];
+        for (text, ms) in valid.into_iter().chain([("PT1H-30M", 1_800_000), ("+P2D", 172_800_000), ("PT1.S", 1_000)]) {
+            assert_eq!(duration_ms(text), Some(ms), "{text}");
+        }
+        for text in
+            "P PT P1DT P1H PT1D PT1S1M PT1.5M PT.5S P1W -PT1S PT--1S PT1.0123456789S P999999999999999D".split(' ')
+        {
+            assert_eq!(duration_ms(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn seeded_durations_round_trip_and_mutations_do_not_panic() {
+        let mut rng = Rng::new(7);
+        for _ in 0..2_000 {
+            let ms = i64::try_from(rng.next_u64() >> 24).unwrap();
+            let (days, hours, minutes) = (ms / 86_400_000, ms / 3_600_000 % 24, ms / 60_000 % 60);
+            let mut text = format!("P{days}DT{hours}H{minutes}M{}.{:03}S", ms / 1_000 % 60, ms % 1_000);
+            assert_eq!(duration_ms(&text), Some(ms), "{text}");
+            let mut pick = |count: usize| usize::try_from(rng.next_u64() % count as u64).unwrap();
+            text.insert(pick(text.len()), ['-', '+', '.', 'T', 'S', '9', 'é'][pick(7)]);
+            assert!(duration_ms(&text).is_none_or(|ms| ms >= 0), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_stored_value_is_clamped_to_the_brokers_bounds() {
+        let own = [("consumer.session.timeout.ms", "1000"), ("streams.num.standby.replicas", "9")];
+        let own: Overrides = own.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
+        let values = Values { settings: &Settings::default(), own: Some(&own) };
+        assert_eq!(values.number("group.consumer.session.timeout.ms"), 45_000);
+        assert_eq!(values.number("group.streams.num.standby.replicas"), 2);
+        let default = find(ResourceKind::Group, "vltava.share.retry.backoff.max.ms").unwrap().default();
+        assert_eq!(default, Some(&*values.delivery().retry_backoff_max_ms.to_string()));
+    }
+
+    #[test]
+    fn java_assignors_are_reported_and_skipped() {
+        let list = "com.example.Mine,org.apache.kafka.coordinator.group.assignor.RangeAssignor";
+        let settings =
+            Settings::read([("group.consumer.assignors", list), ("group.share.assignors", "simple")]).unwrap();
+        assert_eq!(settings.consumer_assignors(), ["range"]);
+        assert_eq!(settings.inactive().map(|(name, _)| name).collect::<Vec<_>>(), ["group.consumer.assignors"]);
+    }
+}
