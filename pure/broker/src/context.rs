@@ -11,13 +11,14 @@ use crate::interface::operation::{CallId, Outcome, ReplyTo};
 use crate::interface::rpc::Address;
 use crate::interface::security::PeerListener;
 use crate::interface::{Level, LinkId, LogFields, Message, Outbox, Output, Ticket};
+use crate::interface::{share, share_state};
 use log::Disk;
-use metadata::Image;
-use metadata::config::Settings;
+use metadata::config::{GroupConfig, Settings};
+use metadata::{GroupProtocol, Image, Refused};
 use sasl::{Digest, Nonces};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use types::{Instant, NodeId, Now, Rng, ShardId, TopicPartition};
+use types::{Instant, NodeId, Now, Rng, ShardId, Text, TopicPartition};
 
 pub(crate) struct Context<D: Disk> {
     pub me: ShardId,
@@ -63,6 +64,10 @@ pub(crate) enum Deadline {
     CheckpointOnce,
     /// Groups' time-outs.
     Groups,
+    /// A timer of the share coordinator or its clients.
+    ShareState(share_state::Timer),
+    /// A timer of share partitions or sessions.
+    Share(share::Timer),
     /// Transactions' time-outs.
     Transactions,
     /// Retries AddPartitionsToTxn after CONCURRENT_TRANSACTIONS.
@@ -163,6 +168,15 @@ impl<D: Disk> Context<D> {
     pub fn transaction_config(&self) -> coordinator::transaction::Config {
         let version = self.image.feature("transaction.version").unwrap_or(0);
         coordinator::transaction::Config { version, ..self.settings.transaction_config() }
+    }
+
+    /// Fails with a message for the client unless the protocol is enabled.
+    pub fn require_protocol(&self, protocol: GroupProtocol) -> Result<(), Refused> {
+        protocol.require(&self.image, &self.settings.values)
+    }
+
+    pub fn group_config(&self, group: &Text) -> GroupConfig {
+        GroupConfig::of(&self.image, &self.settings.values, group)
     }
 
     /// A number that nothing else on this shard has.

@@ -21,6 +21,7 @@ mod replicas;
 mod replication;
 mod requests;
 mod shard;
+mod share;
 pub mod takeover;
 
 /// Types and crates that appear in the shard interface, for callers that depend only on this crate.

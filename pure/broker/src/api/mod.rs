@@ -1,8 +1,7 @@
 //! Request handlers, usually one file per API key. Each decodes a request, turns it into shard operations and encodes
 //! the response.
 //!
-//! Generated wire types stop here. Only `SERVED` is advertised, and all of it is implemented except the heartbeats of
-//! the newer group protocols, which are rejected.
+//! Generated wire types stop here. Only `SERVED` is advertised.
 
 mod acls;
 mod add_offsets_to_txn;
@@ -19,6 +18,8 @@ mod authorization;
 mod broker_heartbeat;
 mod broker_registration;
 mod client_quotas;
+mod consumer_group_describe;
+mod consumer_group_heartbeat;
 mod create_partitions;
 mod create_topics;
 mod delegation_tokens;
@@ -61,13 +62,20 @@ mod quorum;
 mod request_limits;
 mod sasl;
 mod scram_users;
+mod share_acknowledge;
+mod share_fetch;
+mod share_group_describe;
+mod share_group_heartbeat;
+mod share_offsets;
+mod share_state;
+mod streams_group_describe;
+mod streams_group_heartbeat;
 mod sync_group;
 mod telemetry;
 mod topics;
 mod transactions;
 mod txn_offset_commit;
 mod unregister_broker;
-mod unsupported_groups;
 mod update_features;
 mod write_txn_markers;
 
@@ -173,9 +181,22 @@ serve! {
         (DescribeQuorum, 0, 2) => decoded(describe_quorum::start),
         (AddRaftVoter, 0, 1) => decoded(quorum::start::<D, wire::AddRaftVoterRequest>),
         (RemoveRaftVoter, 0, 0) => decoded(quorum::start::<D, wire::RemoveRaftVoterRequest>),
-        (ConsumerGroupHeartbeat, 0, 1) => decoded(unsupported_groups::start_consumer),
-        (ShareGroupHeartbeat, 1, 1) => decoded(unsupported_groups::start_share),
-        (StreamsGroupHeartbeat, 0, 0) => decoded(unsupported_groups::start_streams),
+        (ConsumerGroupHeartbeat, 0, 1) => decoded(consumer_group_heartbeat::start),
+        (ConsumerGroupDescribe, 0, 1) => decoded(consumer_group_describe::start),
+        (ShareGroupHeartbeat, 1, 1) => decoded(share_group_heartbeat::start),
+        (ShareGroupDescribe, 1, 1) => decoded(share_group_describe::start),
+        (ShareFetch, 1, 2) => decoded(share_fetch::start),
+        (ShareAcknowledge, 1, 2) => decoded(share_acknowledge::start),
+        (InitializeShareGroupState, 0, 0) => decoded(share_state::start_initialize),
+        (ReadShareGroupState, 0, 0) => decoded(share_state::start_read),
+        (WriteShareGroupState, 0, 1) => decoded(share_state::start_write),
+        (DeleteShareGroupState, 0, 0) => decoded(share_state::start_delete),
+        (ReadShareGroupStateSummary, 0, 1) => decoded(share_state::start_read_summary),
+        (StreamsGroupHeartbeat, 0, 0) => decoded(streams_group_heartbeat::start),
+        (StreamsGroupDescribe, 0, 0) => decoded(streams_group_describe::start),
+        (DescribeShareGroupOffsets, 0, 1) => decoded(share_offsets::start_describe),
+        (AlterShareGroupOffsets, 0, 0) => decoded(share_offsets::start_alter),
+        (DeleteShareGroupOffsets, 0, 0) => decoded(share_offsets::start_delete),
     ];
 
     /// What nodes of a cluster ask each other; not advertised, for no client asks it.

@@ -1,7 +1,8 @@
-//! The group and transaction coordinators of a shard.
+//! The group, transaction and share coordinators of a shard.
 
 mod groups;
 mod host;
+pub(crate) mod share_state;
 mod transactions;
 mod txn_markers;
 

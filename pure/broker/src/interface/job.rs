@@ -41,6 +41,7 @@ pub(crate) enum JobFor {
     },
     LoadGroups(TopicPartition),
     LoadTransactions(TopicPartition),
+    LoadShareState(TopicPartition),
     /// For a replica that moves to another directory.
     Move {
         partition: TopicPartition,

@@ -13,6 +13,8 @@ pub(crate) mod node;
 pub(crate) mod operation;
 pub(crate) mod rpc;
 pub(crate) mod security;
+pub(crate) mod share;
+pub(crate) mod share_state;
 
 use crate::interface::audit::AuditEvent;
 pub use crate::interface::job::{Job, JobDone};

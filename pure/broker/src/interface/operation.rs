@@ -1,6 +1,6 @@
 //! The operations that a shard performs, and their outcomes.
 
-use crate::interface::ConnId;
+use crate::interface::{ConnId, share, share_state};
 use coordinator::machine::Producer;
 use coordinator::{group, transaction};
 use log::{Disk, Log};
@@ -87,6 +87,10 @@ pub enum ShardOp {
         partition: PartitionIndex,
         command: Box<transaction::Command>,
     },
+    /// For the share coordinator of a partition of `__share_group_state`.
+    ShareState(Box<share_state::Op>),
+    /// For a share partition or a share session.
+    Share(Box<share::Op>),
     Controller(Box<ControllerOp>),
     /// For the metadata quorum.
     Quorum(Box<quorum::Request>),
@@ -274,6 +278,8 @@ pub enum Outcome<D: Disk> {
     Producers(Vec<(ProducerId, log::Producer)>),
     Group(group::Reply),
     Transaction(transaction::Reply),
+    ShareState(Box<share_state::Reply>),
+    Share(Box<share::Reply<D::File>>),
     Controller(controller::Reply),
     Quorum(Box<quorum::Response>),
     /// None where this node does not lead the quorum.
@@ -330,6 +336,8 @@ impl<D: Disk> Outcome<D> {
             | Outcome::Producers(_)
             | Outcome::Group(_)
             | Outcome::Transaction(_)
+            | Outcome::ShareState(_)
+            | Outcome::Share(_)
             | Outcome::Unverified { .. }
             | Outcome::Quorum(_)
             | Outcome::QuorumView(_)

@@ -27,6 +27,10 @@ pub(crate) const FULL_TAG: u32 = 10_000;
 /// Selects the connection to a node, so that slow requests do not delay urgent ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RpcChannel {
+    /// Reads and writes of share state.
+    ShareState,
+    /// Writes to dead-letter topics.
+    DeadLetters,
     /// Fetches of the metadata log.
     Metadata,
     /// Votes and leader announcements.

@@ -4,13 +4,14 @@ use crate::context::Context;
 use crate::interface::metrics::{ClusterMetrics, HealthIssue};
 use crate::membership::Membership;
 use log::Disk;
-use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use types::{PartitionIndex, TopicPartition};
 
 /// Each internal topic, its users, and the setting for its replication factor.
-const INTERNAL_TOPICS: [(&str, &str, &str); 2] = [
+const INTERNAL_TOPICS: [(&str, &str, &str); 3] = [
     (CONSUMER_OFFSETS, "consumer groups", "offsets.topic.replication.factor"),
     (TRANSACTION_STATE, "transactions", "transaction.state.log.replication.factor"),
+    (SHARE_GROUP_STATE, "share groups", "share.coordinator.state.topic.replication.factor"),
 ];
 
 impl<D: Disk> Membership<D> {

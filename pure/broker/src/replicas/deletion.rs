@@ -10,7 +10,7 @@ use crate::replicas::partitions::State;
 use crate::replicas::{Event, Replicas};
 use log::Disk;
 use metadata::Topic;
-use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use metadata::names;
 use types::{ErrorCode, PartitionIndex, Text, TopicPartition};
 
 impl<D: Disk> Replicas<D> {
@@ -49,7 +49,7 @@ impl<D: Disk> Replicas<D> {
             }
         }
         self.touch(partition);
-        if matches!(&**topic, CONSUMER_OFFSETS | TRANSACTION_STATE) {
+        if names::is_internal(topic) {
             self.events.push(Event::Coordinates { partition, leads: false });
         }
         let found = Found { directory: hosted.directory, folder: folder(topic, partition.partition) };

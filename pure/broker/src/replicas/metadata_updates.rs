@@ -7,7 +7,7 @@ use coordinator::group::DeletedTopic;
 use log::checkpoint::decode_partition_metadata;
 use log::{Disk, DiskError, ErrorKind};
 use metadata::config::ResourceKind;
-use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use metadata::names;
 use metadata::{Delta, Topic, TopicChange};
 use replica::{Following, Leadership};
 use std::collections::BTreeSet;
@@ -146,7 +146,7 @@ impl<D: Disk> Replicas<D> {
     /// A coordinator lives where its partition is led.
     fn coordinate(&mut self, context: &mut Context<D>, partition: TopicPartition, led: bool, leads: bool) {
         let name = context.image.topic(partition.topic).map(|topic| &*topic.name);
-        if led != leads && matches!(name, Some(CONSUMER_OFFSETS | TRANSACTION_STATE)) {
+        if led != leads && name.is_some_and(names::is_internal) {
             self.events.push(Event::Coordinates { partition, leads });
         }
     }

@@ -11,7 +11,7 @@ use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::Step;
 use log::Disk;
-use metadata::names::CONSUMER_OFFSETS;
+use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE};
 use types::{NodeId, ShardId, TopicPartition};
 use wire::Call;
 
@@ -30,9 +30,10 @@ impl<D: Disk> Shard<D> {
                     self.groups.end_transaction(partition.partition, producer, commit)
                 }
                 replicas::Event::Fired { waiter, code } => {
-                    let (context, replicas) = (&mut self.context, &mut self.replicas);
-                    if !self.groups.host().fired(context, replicas, waiter, code) {
-                        self.transactions.fired(context, replicas, waiter, code);
+                    if !self.groups.host().fired(&mut self.context, &mut self.replicas, waiter, code)
+                        && !self.share_state_fired(waiter, code)
+                    {
+                        self.transactions.fired(&mut self.context, &mut self.replicas, waiter, code);
                     }
                 }
                 replicas::Event::DirectoryFailed => {
@@ -47,14 +48,16 @@ impl<D: Disk> Shard<D> {
     fn coordinate(&mut self, partition: TopicPartition, leads: bool) {
         let (context, replicas) = (&mut self.context, &mut self.replicas);
         // Of a topic that is deleted nothing is known but its id.
-        let offsets = context.image.topic(partition.topic).map(|topic| *topic.name == *CONSUMER_OFFSETS);
-        match (offsets, leads) {
-            (Some(true), true) => self.groups.begin(context, replicas, partition),
-            (Some(true), false) => self.groups.host().unhost(context, partition.partition),
-            (Some(false), leads) => self.transactions.lead(context, replicas, partition, leads),
+        let topic = context.image.topic(partition.topic).map(|topic| topic.name.clone());
+        match (topic.as_deref(), leads) {
+            (Some(CONSUMER_OFFSETS), true) => self.groups.begin(context, replicas, partition),
+            (Some(CONSUMER_OFFSETS), false) => self.groups.host().unhost(context, partition.partition),
+            (Some(SHARE_GROUP_STATE), leads) => self.lead_share_state(partition, leads),
+            (Some(_), leads) => self.transactions.lead(context, replicas, partition, leads),
             (None, _) => {
                 self.groups.host().unhost_deleted(context);
                 self.transactions.host().unhost_deleted(context);
+                self.unhost_deleted_share_state();
             }
         }
     }

@@ -57,6 +57,9 @@ impl<D: Disk> Shard<D> {
         if !deleted.is_empty() {
             self.groups.forget_offsets(&mut self.context, &mut self.replicas, &deleted);
         }
+        self.groups_image_changed(&last, delta);
+        self.share_state_image_changed(&last, delta);
+        self.shares_image_changed(&last, delta);
     }
 
     /// The settings under the dynamic configurations of the image.

@@ -28,6 +28,7 @@ impl<D: Disk> Shard<D> {
             (JobFor::LoadTransactions(partition), JobDone::Read(read)) => {
                 self.transactions.was_read(&mut self.context, &mut self.replicas, partition, read)
             }
+            (JobFor::LoadShareState(partition), JobDone::Read(read)) => self.share_state_was_read(partition, read),
             (JobFor::Move { partition, id }, JobDone::Read(read)) => {
                 self.replicas.move_read(&mut self.context, partition, id, read)
             }

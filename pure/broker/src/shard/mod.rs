@@ -5,13 +5,17 @@
 
 mod events;
 mod forwarding;
+mod groups;
 mod health;
 mod image;
 mod internal_requests;
 mod jobs;
 pub(crate) mod requests;
+pub(crate) mod share;
+pub(crate) mod share_state;
 
 use crate::context::{Context, Deadline};
+use crate::coordinators::share_state::ShareState;
 use crate::coordinators::{Groups, Transactions};
 use crate::health::Health;
 use crate::interface::audit::AuditFilter;
@@ -31,6 +35,7 @@ use crate::requests::peers::Peers;
 use crate::requests::quotas::Quotas;
 use crate::requests::sasl_authentication::SaslSessions;
 use crate::shard::requests::Api;
+use crate::share::Shares;
 use log::Disk;
 use metadata::Image;
 use metadata::acl::Authorizer;
@@ -57,6 +62,8 @@ pub struct Shard<D: Disk> {
     pub(crate) replication: Replication,
     pub(crate) groups: Groups,
     pub(crate) transactions: Transactions<D>,
+    pub(crate) share_state: ShareState<D>,
+    pub(crate) shares: Shares<D>,
     pub(crate) membership: Membership<D>,
     pub(crate) health: Health,
 }
@@ -98,6 +105,8 @@ impl<D: Disk> Shard<D> {
             replication: Replication::default(),
             groups: Groups::default(),
             transactions: Transactions::default(),
+            share_state: ShareState::default(),
+            shares: Shares::default(),
             membership: parts.membership,
             health: Health::default(),
         }
@@ -178,11 +187,12 @@ impl<D: Disk> Shard<D> {
             self.route_transaction_events();
             let fired = self.replicas.fire_waiters(&mut self.context);
             self.route_replica_events();
+            let routed = self.route_group_effects() | self.route_share_events() | self.route_share_state_events();
             self.drive_replication();
             self.prefetch_producer_ids();
             let has_events =
                 self.replicas.has_events() || self.membership.has_events() || self.transactions.has_events();
-            if !fired && !has_events && self.context.done.is_empty() && !self.connections.has_ready() {
+            if !fired && !routed && !has_events && self.context.done.is_empty() && !self.connections.has_ready() {
                 break;
             }
             for (to, outcome) in std::mem::take(&mut self.context.done) {
@@ -200,6 +210,7 @@ impl<D: Disk> Shard<D> {
                     let (context, replicas) = (&mut self.context, &mut self.replicas);
                     if !self.groups.host().give_up_committing(context, replicas, waiter)
                         && !self.transactions.host().give_up_committing(context, replicas, waiter)
+                        && !self.share_state_timed_out(waiter)
                     {
                         self.replicas.give_up(&mut self.context, waiter);
                     }
@@ -209,6 +220,8 @@ impl<D: Disk> Shard<D> {
                 Deadline::Checkpoint => self.checkpoint(),
                 Deadline::CheckpointOnce => self.checkpoint_once(),
                 Deadline::Groups => self.groups.host().tick(&mut self.context, &mut self.replicas),
+                Deadline::ShareState(timer) => self.share_state_timer(timer),
+                Deadline::Share(timer) => self.share_timer(timer),
                 Deadline::Transactions => self.transactions.tick(&mut self.context, &mut self.replicas),
                 Deadline::TransactionsAgain => self.transactions.ask_again(&mut self.context),
                 Deadline::Markers => self.transactions.mark_again(&mut self.context, &mut self.replicas),
@@ -259,7 +272,10 @@ impl<D: Disk> Shard<D> {
         match message {
             Message::Call { call, works: shard_ops } => self.serve(from, call, shard_ops),
             Message::Return { call, outcomes } => self.returned(call, outcomes),
-            Message::Cancel { call } => self.replicas.forget_waits_of(&mut self.context, from, call),
+            Message::Cancel { call } => {
+                self.cancel_share_call(from, call);
+                self.replicas.forget_waits_of(&mut self.context, from, call);
+            }
             Message::Image { image, delta, number } => {
                 self.apply_image(image, &delta);
                 self.context.send_to_shard(from, Message::ImageSeen { number });
@@ -284,6 +300,8 @@ impl<D: Disk> Shard<D> {
             ShardOp::Partition { partition, .. } => partition.shard(self.context.node.shards),
             ShardOp::Group { partition, .. } => self.owner_of(CONSUMER_OFFSETS, *partition),
             ShardOp::Transaction { partition, .. } => self.owner_of(TRANSACTION_STATE, *partition),
+            ShardOp::ShareState(op) => self.share_state_owner(op),
+            ShardOp::Share(op) => self.share_owner(op),
             ShardOp::Controller(_) | ShardOp::Quorum(_) | ShardOp::DescribeQuorum => ShardId(0),
             ShardOp::Sizes { shard }
             | ShardOp::Checkpoint { shard }
@@ -313,6 +331,8 @@ impl<D: Disk> Shard<D> {
             ShardOp::Transaction { partition, command } => {
                 self.transactions.perform(&mut self.context, &mut self.replicas, partition, *command, to)
             }
+            ShardOp::ShareState(op) => self.perform_share_state(*op, to),
+            ShardOp::Share(op) => self.perform_share(*op, to),
             ShardOp::Controller(shard_op) => self.membership.perform_controller(&mut self.context, *shard_op, to),
             ShardOp::Quorum(request) => self.membership.perform_quorum(&mut self.context, *request, to),
             ShardOp::DescribeQuorum => Some(self.membership.describe_quorum(&self.context)),

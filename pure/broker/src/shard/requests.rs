@@ -167,6 +167,7 @@ impl<D: Disk> Shard<D> {
     pub(crate) fn closed(&mut self, connection: ConnId) {
         self.sasl_sessions.close(connection);
         self.policies.close(connection);
+        self.close_share_sessions(connection);
         self.health.unauthenticated.closed(connection);
         let Some(ClosedConnection { calls, heartbeats }) = self.connections.close(connection) else {
             return;

@@ -1,6 +1,9 @@
 //! Fails if an active setting has no case.
 
-use super::{coordinators, pairs, quorum, replication, requests, storage};
+use super::{
+    consumer_groups, coordinators, pairs, quorum, replication, requests, share_groups, share_partitions, storage,
+    streams_groups,
+};
 use metadata::config::{ResourceKind, Status, definitions};
 
 /// Prefixes of the security settings. `shell/server/tests/tls/effects/mod.rs` has their cases and the same check.
@@ -45,7 +48,17 @@ fn is_covered_elsewhere(name: &str) -> bool {
 
 #[test]
 fn every_active_setting_has_a_case() {
-    let cases = [coordinators::cases(), quorum::cases(), replication::cases(), requests::cases(), storage::cases()];
+    let cases = [
+        consumer_groups::cases(),
+        share_groups::cases(),
+        share_partitions::cases(),
+        streams_groups::cases(),
+        coordinators::cases(),
+        quorum::cases(),
+        replication::cases(),
+        requests::cases(),
+        storage::cases(),
+    ];
     let covered: Vec<&str> = cases.iter().flatten().flat_map(|case| pairs(case.settings)).map(|pair| pair.0).collect();
     let kinds = [ResourceKind::Broker, ResourceKind::Topic, ResourceKind::Group, ResourceKind::ClientMetrics];
     let active =

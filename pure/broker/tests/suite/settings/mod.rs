@@ -10,13 +10,17 @@ macro_rules! message {
     };
 }
 
+mod consumer_groups;
 mod coordinators;
 mod coverage;
 mod fixture;
 mod quorum;
 mod replication;
 mod requests;
+mod share_groups;
+mod share_partitions;
 mod storage;
+mod streams_groups;
 
 use fixture::Fixture;
 use metadata::config::{ResourceKind, UpdateMode, find};
@@ -46,6 +50,8 @@ enum Scope {
     EachBroker,
     ClusterDefault,
     Topic,
+    /// The group `g`.
+    Group,
     Subscription,
 }
 
@@ -59,6 +65,7 @@ fn scopes(name: &str) -> Vec<Scope> {
         Some(UpdateMode::ClusterWide) => vec![Scope::File, Scope::EachBroker, Scope::ClusterDefault],
     };
     scopes.extend(find(ResourceKind::Topic, name).map(|_| Scope::Topic));
+    scopes.extend(find(ResourceKind::Group, name).map(|_| Scope::Group));
     scopes.extend(find(ResourceKind::ClientMetrics, name).map(|_| Scope::Subscription));
     assert!(!scopes.is_empty(), "{name} is not a setting");
     scopes
@@ -89,6 +96,7 @@ impl Case {
                 }
                 Scope::ClusterDefault => fixture.alter(ResourceKind::Broker, "", pair),
                 Scope::Topic => fixture.alter(ResourceKind::Topic, "t", pair),
+                Scope::Group => fixture.alter(ResourceKind::Group, "g", pair),
                 Scope::Subscription => fixture.alter(ResourceKind::ClientMetrics, "all", pair),
             }
         }

@@ -1,0 +1,12 @@
+//! The effects of the settings of share partitions.
+
+use super::{Case, check};
+
+pub fn cases() -> Vec<Case> {
+    Vec::new()
+}
+
+#[test]
+fn settings_have_their_effects() {
+    check(&cases());
+}
