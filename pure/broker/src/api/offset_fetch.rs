@@ -118,7 +118,9 @@ fn translate<D: Disk>(
         }
         known
     });
-    (OffsetFetch { group: group.group_id.detached(), requires_stable, topics }, refused)
+    let has_member = group.member_id.is_some() || group.member_epoch >= 0;
+    let member = has_member.then(|| (group.member_id.clone().unwrap_or_default().detached(), group.member_epoch));
+    (OffsetFetch { group: group.group_id.detached(), member, requires_stable, topics }, refused)
 }
 
 fn refused_topic(topic: &OffsetFetchRequestTopics, error_code: ErrorCode) -> OffsetFetchResponseTopics {

@@ -124,6 +124,8 @@ impl HealthIssue {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupMetrics {
     pub group: Text,
+    /// `classic`, `consumer`, `share` or `streams`.
+    pub kind: &'static str,
     pub state: &'static str,
     pub members: usize,
     /// What the group has committed; the lag is the partition's high watermark less this.

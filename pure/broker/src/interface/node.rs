@@ -99,6 +99,7 @@ impl EffectiveSettings {
                 .unwrap_or(usize::MAX),
             offsets_retention_ms: self.values.i64("offsets.retention.minutes").saturating_mul(60_000),
             offsets_retention_check_interval_ms: self.unsigned("offsets.retention.check.interval.ms").max(1),
+            fast_rebalance: self.values.boolean("vltava.group.fast.rebalance.enable"),
             ..coordinator::group::Config::default()
         }
     }

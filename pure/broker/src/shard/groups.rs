@@ -7,8 +7,15 @@ use metadata::{Delta, Image};
 impl<D: Disk> Shard<D> {
     /// Returns whether there was anything to do.
     pub(crate) fn route_group_effects(&mut self) -> bool {
-        false
+        let effects = self.groups.host().take_effects();
+        let has_effects = !effects.is_empty();
+        for (partition, effect) in effects {
+            self.run_share_effect(partition, effect);
+        }
+        has_effects
     }
 
-    pub(crate) fn groups_image_changed(&mut self, _last: &Image, _delta: &Delta) {}
+    pub(crate) fn groups_image_changed(&mut self, last: &Image, delta: &Delta) {
+        self.groups.image_changed(&self.context, last, delta);
+    }
 }

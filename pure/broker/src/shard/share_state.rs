@@ -17,6 +17,10 @@ impl<D: Disk> Shard<D> {
         match op {}
     }
 
+    pub(crate) fn run_share_effect(&mut self, _: types::PartitionIndex, effect: coordinator::group::share::Wish) {
+        match effect {}
+    }
+
     pub(crate) fn share_state_timer(&mut self, timer: Timer) {
         match timer {}
     }

@@ -1,31 +1,32 @@
 //! ListGroups, DescribeGroups and DeleteGroups.
 
-use super::command::{Described, DescribedMember, ListGroups, Listed};
+use super::command::{DeleteGroups, Described, DescribedMember, ListGroups, Listed, Reply};
 use super::state::{Group, Member, State};
-use super::{Record, records};
+use super::{Groups, Record, Step, Token};
 use bytes::Bytes;
 use types::{ErrorCode, Text};
 
-/// The type of all groups of this coordinator.
-const GROUP_TYPE: &str = "classic";
-
 pub(super) fn list<'a>(groups: impl Iterator<Item = &'a Group>, filter: &ListGroups) -> Vec<Listed> {
     let passes = |wanted: &[Text], name: &str| wanted.is_empty() || wanted.iter().any(|w| w.eq_ignore_ascii_case(name));
-    if !passes(&filter.types, GROUP_TYPE) {
-        return Vec::new();
-    }
     let listed = |group: &Group| Listed {
         group: group.id.clone(),
-        protocol_type: group.protocol_type.clone().unwrap_or_default(),
-        state: group.state().name(),
-        group_type: GROUP_TYPE,
+        protocol_type: match &group.modern {
+            Some(modern) => Text::from_static(modern.group_type().name()),
+            None => group.protocol_type.clone().unwrap_or_default(),
+        },
+        state: group.state_name(),
+        group_type: group.group_type().name(),
     };
-    groups.filter(|group| passes(&filter.states, group.state().name())).map(listed).collect()
+    let groups = groups.filter(|group| passes(&filter.types, group.group_type().name()));
+    groups.filter(|group| passes(&filter.states, group.state_name())).map(listed).collect()
 }
 
 /// Subscriptions are shown where the protocol stands.
 pub(super) fn describe(id: Text, group: Option<&Group>, knows_group_id_not_found: bool) -> Described {
-    let Some(group) = group else { return unknown(id, knows_group_id_not_found) };
+    let Some(group) = group else { return unknown(id, knows_group_id_not_found, "not found") };
+    if group.modern.is_some() {
+        return unknown(id, knows_group_id_not_found, "is not a classic group");
+    }
     let protocol = group.protocol.clone().filter(|_| group.state() == State::Stable);
     let described = |(id, member): (&Text, &Member)| DescribedMember {
         member: id.clone(),
@@ -47,10 +48,10 @@ pub(super) fn describe(id: Text, group: Option<&Group>, knows_group_id_not_found
     }
 }
 
-fn unknown(id: Text, is_error: bool) -> Described {
+fn unknown(id: Text, is_error: bool, reason: &str) -> Described {
     Described {
         error: if is_error { ErrorCode::GROUP_ID_NOT_FOUND } else { ErrorCode::NONE },
-        message: is_error.then(|| format!("Group {id} not found.")),
+        message: is_error.then(|| format!("Group {id} {reason}.")),
         group: id,
         state: State::Dead.name(),
         protocol_type: Text::default(),
@@ -59,14 +60,20 @@ fn unknown(id: Text, is_error: bool) -> Described {
     }
 }
 
+pub(super) fn delete_groups(groups: &Groups, step: &mut Step, token: Token, command: DeleteGroups) {
+    let records = &mut step.out.records;
+    let deleted = command.groups.into_iter().map(|id| (id.clone(), delete(groups.get(&id), records))).collect();
+    step.answer_when_stored(token, Reply::DeleteGroups(deleted));
+}
+
 /// Tombstones of a group without members and of all its offsets.
 pub(super) fn delete(group: Option<&Group>, into: &mut Vec<Record>) -> ErrorCode {
     match group {
         None => ErrorCode::GROUP_ID_NOT_FOUND,
-        Some(group) if group.state() != State::Empty => ErrorCode::NON_EMPTY_GROUP,
+        Some(group) if !group.is_empty() => ErrorCode::NON_EMPTY_GROUP,
         Some(group) => {
             group.delete_offsets(into);
-            into.push(records::group_tombstone(&group.id));
+            group.tombstones(into);
             ErrorCode::NONE
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! The broker's `api` modules translate version differences into named flags or empty values.
 
+use super::{consumer, share, streams};
 use crate::machine::{Producer, as_coordinator_error};
 use bytes::Bytes;
 use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, Uuid};
@@ -26,6 +27,9 @@ pub enum Command {
     ListGroups(ListGroups),
     DescribeGroups(DescribeGroups),
     DeleteGroups(DeleteGroups),
+    Consumer(consumer::Command),
+    Share(share::Command),
+    Streams(streams::Command),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +44,29 @@ pub enum Reply {
     ListGroups(Vec<Listed>),
     DescribeGroups(Vec<Described>),
     DeleteGroups(Vec<(Text, ErrorCode)>),
+    Consumer(consumer::Reply),
+    Share(share::Reply),
+    Streams(streams::Reply),
+}
+
+/// An error code with the message for the response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    pub code: ErrorCode,
+    pub message: Option<String>,
+}
+
+impl Failure {
+    #[must_use]
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Failure {
+        Failure { code, message: Some(message.into()) }
+    }
+}
+
+impl From<ErrorCode> for Failure {
+    fn from(code: ErrorCode) -> Failure {
+        Failure { code, message: None }
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -174,6 +201,7 @@ pub struct OffsetCommit {
     /// Versions 2 to 4 may ask for a retention of their own.
     pub retention_ms: Option<i64>,
     /// Version 9: a generation of an unknown group is GROUP_ID_NOT_FOUND, before it is ILLEGAL_GENERATION.
+    /// Members of consumer and streams groups must use at least this version.
     pub knows_group_id_not_found: bool,
     /// The transaction that the offsets belong to: they count when it is committed.
     pub transaction: Option<Producer>,
@@ -215,6 +243,8 @@ pub struct TopicErrors {
 #[derive(Clone, Debug, Default)]
 pub struct OffsetFetch {
     pub group: Text,
+    /// Version 9: the member id and member epoch, unless both are unset.
+    pub member: Option<(Text, i32)>,
     /// An offset that an open transaction is about to change is refused.
     pub requires_stable: bool,
     /// All topics of the group where `None`.
@@ -344,6 +374,9 @@ impl Reply {
                 groups.iter_mut().filter(|group| group.1.is_ok()).for_each(|group| group.1 = error);
                 Reply::DeleteGroups(groups)
             }
+            Reply::Consumer(reply) => Reply::Consumer(reply.failed(error)),
+            Reply::Share(reply) => Reply::Share(reply.failed(error)),
+            Reply::Streams(reply) => Reply::Streams(reply.failed(error)),
             read @ (Reply::ListGroups(_) | Reply::DescribeGroups(_)) => read,
         }
     }

@@ -22,5 +22,7 @@ with_defaults! {
         pub new_member_join_timeout_ms: u64 = 300_000,
         /// `max.message.bytes` of `__consumer_offsets`: no batch is larger.
         pub message_bytes_max: usize = 1_048_588,
+        /// `vltava.group.fast.rebalance.enable`
+        pub fast_rebalance: bool = true,
     }
 }

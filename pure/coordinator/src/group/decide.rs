@@ -2,12 +2,11 @@
 
 use super::command::{Command, Join, JoinReply, LeaveReply, OffsetDeleteReply, OffsetFetchReply, Reply, SyncReply};
 use super::state::Group;
-use super::{Config, Step, Token, Undo, admin, leave, offsets, records};
-use std::collections::BTreeMap;
+use super::{Config, GroupType, Groups, Step, Token, Undo, admin, consumer, leave, offsets, records, share, streams};
 use types::limits::{GROUP_PROTOCOLS_MAX, GROUP_TEXT_BYTES_MAX, GROUPS_PER_PARTITION_MAX};
 use types::{ErrorCode, Text};
 
-pub(super) fn decide(groups: &mut BTreeMap<Text, Group>, step: &mut Step, token: Token, command: Command) {
+pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command: Command) {
     match command {
         Command::Join(command) => join(groups, step, token, command),
         Command::Sync(command) => match groups.get_mut(&command.group) {
@@ -48,17 +47,28 @@ pub(super) fn decide(groups: &mut BTreeMap<Text, Group>, step: &mut Step, token:
             step.answer_when_stored(token, Reply::DescribeGroups(described));
         }
         Command::DeleteGroups(command) => {
-            let records = &mut step.out.records;
-            let delete = |id: Text| (id.clone(), admin::delete(groups.get(&id), records));
-            let deleted = command.groups.into_iter().map(delete).collect();
-            step.answer_when_stored(token, Reply::DeleteGroups(deleted));
+            let is_share = |id: &Text| groups.get(id).is_some_and(|group| group.group_type() == GroupType::Share);
+            if command.groups.iter().any(is_share) {
+                share::delete_groups(groups, step, token, command);
+            } else {
+                admin::delete_groups(groups, step, token, command);
+            }
         }
+        Command::Consumer(command) => consumer::decide(groups, step, token, command),
+        Command::Share(command) => share::decide(groups, step, token, command),
+        Command::Streams(command) => streams::decide(groups, step, token, command),
     }
 }
 
 /// A join may make the group; that is stored, so that every later record finds it.
-fn join(groups: &mut BTreeMap<Text, Group>, step: &mut Step, token: Token, join: Join) {
-    let is_new = !groups.contains_key(&join.group);
+fn join(groups: &mut Groups, step: &mut Step, token: Token, join: Join) {
+    let existing = groups.get(&join.group);
+    let modern = existing.filter(|group| group.modern.is_some());
+    if modern.is_some_and(|group| !group.is_empty() || group.group_type() == GroupType::Share) {
+        let reply = JoinReply::refused(Text::default(), ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+        return step.answer(token, Reply::Join(reply));
+    }
+    let is_new = existing.is_none() || modern.is_some();
     if let Some(error) = refuse_join(step.config, &join, is_new, groups.len()) {
         return step.answer(token, Reply::Join(JoinReply::refused(join.member, error)));
     }
@@ -69,10 +79,15 @@ fn join(groups: &mut BTreeMap<Text, Group>, step: &mut Step, token: Token, join:
         return;
     }
     if group.members().is_empty() && group.pending.is_empty() {
-        groups.remove(&id);
+        if group.modern.is_none() {
+            groups.remove(&id);
+        }
         return;
     }
     assert!(step.out.records.is_empty(), "a group's first rebalance takes time");
+    if let Some(replaced) = &group.modern {
+        replaced.tombstones(&mut step.out.records);
+    }
     step.out.records.push(records::new_group(&id, step.now.wall));
     step.out.undo.push(Undo::Created(id));
     let known_by_its_record = std::mem::take(&mut step.out.now_replies);
@@ -109,6 +124,7 @@ pub(super) fn is_group_id_refused(command: &Command) -> bool {
         Command::OffsetCommit(command) => (&command.group, true),
         Command::OffsetFetch(command) => (&command.group, true),
         Command::ListGroups(_) | Command::DescribeGroups(_) | Command::DeleteGroups(_) => return false,
+        Command::Consumer(_) | Command::Share(_) | Command::Streams(_) => return false,
     };
     group.len() > GROUP_TEXT_BYTES_MAX || (group.is_empty() && !may_be_empty)
 }
@@ -125,5 +141,6 @@ pub(super) fn refuse(command: Command, error: ErrorCode) -> Reply {
         Command::ListGroups(_) | Command::DescribeGroups(_) | Command::DeleteGroups(_) => {
             unreachable!("these name no single group")
         }
+        Command::Consumer(_) | Command::Share(_) | Command::Streams(_) => unreachable!("these validate their group id"),
     }
 }

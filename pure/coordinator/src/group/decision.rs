@@ -1,9 +1,10 @@
 //! The context and the result of one group coordinator step.
 
+use super::cluster::Metadata;
 use super::command::Reply;
-use super::state::Member;
-use super::timers::Timers;
-use super::{Config, Coordinator, Token};
+use super::state::{Member, milliseconds};
+use super::timers::{Timer, Timers};
+use super::{Config, Coordinator, Token, share};
 use crate::machine::{self, Note};
 use types::{Now, Rng, Text};
 
@@ -19,12 +20,16 @@ pub enum Undo {
     Assigned(Text),
     /// A static member was given a new id.
     Replaced { group: Text, new: Text, old: Text, member: Box<Member> },
+    /// The timers of a modern group may have expired or been cancelled.
+    Timers(Text),
 }
 
 /// What the phases of a group work with.
 pub(super) struct Step<'a> {
     pub now: Now,
     pub config: &'a Config,
+    pub metadata: &'a mut Metadata,
+    pub share: &'a mut share::Pending,
     pub timers: &'a mut Timers,
     pub rng: &'a mut Rng,
     pub out: &'a mut Decision,
@@ -37,6 +42,11 @@ impl Step<'_> {
 
     pub fn answer_when_stored(&mut self, token: Token, reply: Reply) {
         self.out.replies.push((token, reply));
+    }
+
+    /// Starts or restarts a timer.
+    pub fn start_timer(&mut self, timer: Timer, timeout_ms: i32) {
+        self.timers.set(timer, self.now.at.plus_ms(milliseconds(timeout_ms)));
     }
 
     pub fn note(&mut self, group: &Text, what: String) {

@@ -1,9 +1,9 @@
 //! Expires offsets after their retention time (KIP-211), and deletes groups without offsets or members.
 
 use super::state::{Group, State};
-use super::{Config, Record, Step, Timer, records};
+use super::{Config, GroupType, Groups, Record, Step, Timer};
 use crate::machine::Note;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Bound;
 use types::{Text, Timestamp};
 
@@ -31,7 +31,7 @@ pub(super) struct Expiry {
 }
 
 /// Visits groups from where the last look ended; ends offsets, and groups that have neither offsets nor members.
-pub(super) fn expire(groups: &BTreeMap<Text, Group>, step: &mut Step, expiry: &mut Expiry) {
+pub(super) fn expire(groups: &Groups, step: &mut Step, expiry: &mut Expiry) {
     let from = expiry.until.take().map_or(Bound::Unbounded, Bound::Excluded);
     for (visited, (id, group)) in groups.range((from, Bound::Unbounded)).enumerate() {
         if visited >= EXPIRY_GROUPS_MAX || step.out.records.len() >= EXPIRED_RECORDS_MAX {
@@ -48,9 +48,9 @@ pub(super) fn expire(groups: &BTreeMap<Text, Group>, step: &mut Step, expiry: &m
             }
             expiry.remembered.push_back(Expired { group: id.clone(), at: step.now.wall, offsets });
         }
-        if has_none_left && group.state() == State::Empty && group.pending.is_empty() {
+        if has_none_left && group.is_empty() && group.pending.is_empty() {
             step.note(id, "deleted, because it has no members and no offsets".to_owned());
-            step.out.records.push(records::group_tombstone(id));
+            group.tombstones(&mut step.out.records);
         }
         expiry.until = Some(id.clone());
     }
@@ -61,6 +61,10 @@ pub(super) fn expire(groups: &BTreeMap<Text, Group>, step: &mut Step, expiry: &m
 impl Group {
     /// Tombstones of what its retention has ended for; true where no offset is left after that.
     pub fn expire_offsets(&self, config: &Config, now: Timestamp, into: &mut Vec<Record>) -> bool {
+        if self.group_type() == GroupType::Share {
+            return false;
+        }
+        // As for a modern group, retention then counts from each commit.
         let is_simple = self.protocol_type.is_none();
         let is_empty = self.state() == State::Empty;
         let is_known = self.state() == State::Stable && self.uses_consumer_protocol() && self.subscribed.is_some();

@@ -1,25 +1,32 @@
-//! The group coordinator for one partition of `__consumer_offsets`, using the classic protocol.
+//! The group coordinator for one partition of `__consumer_offsets`: classic, consumer, share and streams groups.
 //!
 //! Manages membership, generations, assignments, committed offsets and their timeouts. Independent of API versions,
 //! connections and storage; `machine.rs` describes how the broker drives it.
 
 mod admin;
+pub mod cluster;
 pub mod command;
 mod config;
+pub mod consumer;
 mod decide;
 mod decision;
 mod expiry;
 mod join;
 mod leave;
+mod modern;
 mod offsets;
 mod pending_offsets;
 mod records;
+mod replay;
+pub mod share;
 mod state;
+pub mod streams;
 mod subscription;
 mod sync;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod timing;
 mod views;
 
 pub use crate::machine::{Corrupt, Note, Record, Token};
@@ -27,22 +34,25 @@ pub use command::{Command, Generation, Reply};
 pub use config::Config;
 pub use decision::{Decision, Undo};
 pub use expiry::Expired;
+pub use modern::GroupType;
 pub use state::State;
 pub use views::GroupView;
 
 use crate::machine::{Machine, as_coordinator_error};
+use cluster::{Cluster, ClusterChange, Metadata};
 use command::{JoinReply, SyncReply};
 use decision::Step;
 use expiry::Expiry;
-use records::Key;
 use state::Group;
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
+use std::sync::Arc;
 use timers::{Timer, Timers};
 use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset, PartitionIndex, ProducerId, Rng, Text, Uuid};
 
 /// Time-outs that one `tick` ends before other work goes on.
 const TIMERS_PER_TICK_MAX: usize = 1_000;
+
+type Groups = BTreeMap<Text, Group>;
 
 #[derive(Clone, Debug)]
 pub struct DeletedTopic {
@@ -50,7 +60,7 @@ pub struct DeletedTopic {
     pub id: Uuid,
 }
 
-/// For metrics.
+/// For metrics. The states are those of classic groups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     pub empty: usize,
@@ -63,7 +73,13 @@ pub struct Counts {
 
 pub struct Coordinator {
     config: Config,
-    groups: BTreeMap<Text, Group>,
+    metadata: Metadata,
+    groups: Groups,
+    /// Tombstones for modern groups that another type replaced without deleting them.
+    superseded: BTreeMap<Text, Vec<Record>>,
+    share: share::Pending,
+    /// The time of the latest decision.
+    decided_at: Instant,
     timers: Timers,
     rng: Rng,
     is_loaded: bool,
@@ -77,10 +93,14 @@ pub struct Coordinator {
 impl Coordinator {
     /// `rng` makes member ids: its seed must not be guessable.
     #[must_use]
-    pub fn new(config: Config, rng: Rng) -> Coordinator {
+    pub fn new(config: Config, cluster: Arc<dyn Cluster>, rng: Rng) -> Coordinator {
         Coordinator {
             config,
+            metadata: Metadata::new(cluster),
             groups: BTreeMap::new(),
+            superseded: BTreeMap::new(),
+            share: share::Pending::default(),
+            decided_at: Instant(0),
             timers: Timers::default(),
             rng,
             is_loaded: false,
@@ -95,6 +115,11 @@ impl Coordinator {
         self.config = config;
     }
 
+    /// The metadata or the settings have changed. Groups notice it with their next heartbeat.
+    pub fn update_cluster(&mut self, cluster: Arc<dyn Cluster>, change: &ClusterChange) {
+        self.metadata.update(cluster, change);
+    }
+
     /// The next moment at which `tick` has something to do.
     #[must_use]
     pub fn next_wake(&self) -> Option<Instant> {
@@ -106,20 +131,25 @@ impl Coordinator {
         assert!(!self.is_loaded, "loaded once");
         self.is_loaded = true;
         self.timers.set(Timer::Retention, now.at.plus_ms(self.config.offsets_retention_check_interval_ms));
+        let cleanup = self.delete_superseded();
         self.run(now, |groups, step| {
+            step.out.records = cleanup;
             for group in groups.values_mut() {
-                let ids: Vec<Text> = group.members().keys().cloned().collect();
-                ids.iter().for_each(|id| group.touch(step, id));
+                if let Some(modern) = &group.modern {
+                    modern.start_timers(step);
+                }
+                group.start_sessions(step.timers, now.at);
                 if group.members().len() > step.config.max_size {
                     group.prepare_rebalance(step, "it has more members than group.max.size");
                 }
             }
+            share::loaded(groups, step);
         })
     }
 
     /// The partition went elsewhere: everybody who waits looks for the new coordinator.
     pub fn unloaded(&mut self) -> Vec<(Token, Reply)> {
-        let mut replies = Vec::new();
+        let mut replies = self.share.unloaded();
         for group in self.groups.values_mut() {
             take_waiting(group, ErrorCode::NOT_COORDINATOR, &mut replies);
         }
@@ -143,7 +173,11 @@ impl Coordinator {
         let decision = self.run(now, |groups, step| {
             for _ in 0..TIMERS_PER_TICK_MAX {
                 let Some(timer) = step.timers.pop(now.at) else { break };
+                let modern_group = timer.modern_group().cloned();
                 match timer {
+                    Timer::Consumer { group, timer } => consumer::timer_expired(groups, step, &group, timer),
+                    Timer::Share { group, timer } => share::timer_expired(groups, step, &group, timer),
+                    Timer::Streams { group, timer } => streams::timer_expired(groups, step, &group, timer),
                     // Deletes on replay alone, so nothing is decided after it before that.
                     Timer::Retention => return expiry::expire(groups, step, &mut expiry),
                     Timer::Join { group } => on(groups, &group, |group| group.join_timed_out(step)),
@@ -151,6 +185,10 @@ impl Coordinator {
                     Timer::Session { group, member } => {
                         on(groups, &group, |group| group.session_timed_out(step, &member));
                     }
+                }
+                // A modern group changes on replay, so its next timer must not run before that.
+                if let Some(group) = modern_group.filter(|_| !step.out.records.is_empty()) {
+                    return step.out.undo.push(Undo::Timers(group));
                 }
             }
         });
@@ -164,13 +202,14 @@ impl Coordinator {
             for group in groups.values() {
                 topics.iter().for_each(|topic| group.delete_topic(topic, &mut step.out.records));
             }
+            share::topics_deleted(groups, step, topics);
         })
     }
 
     /// The records of a decision could not be appended: what it changed is undone and its replies become refusals.
     #[must_use]
     pub fn failed(&mut self, now: Now, decision: Decision, append: ErrorCode) -> Decision {
-        assert_eq!(self.unreplayed, decision.records.len(), "a batch is stored as a whole or not at all");
+        assert_eq!(self.unreplayed, decision.records.len(), "the appended records were replayed");
         self.unreplayed = 0;
         self.run(now, |groups, step| {
             let refused = decision.replies.into_iter().map(|(token, reply)| (token, reply.refused(append)));
@@ -182,9 +221,18 @@ impl Coordinator {
                         on(groups, &group, |group| group.restore_static_member(step, &new, &old, *member));
                     }
                     Undo::Created(id) => {
-                        let mut group = groups.remove(&id).expect("made by this decision");
-                        cancel_timers(step.timers, &group);
-                        take_waiting(&mut group, as_coordinator_error(append), &mut step.out.now_replies);
+                        let group = groups.get_mut(&id).expect("made by this decision");
+                        cancel_timers(step.timers, group);
+                        take_waiting(group, as_coordinator_error(append), &mut step.out.now_replies);
+                        group.replace_membership(Group::new(&id));
+                        if group.modern.is_none() && group.offsets.is_empty() {
+                            groups.remove(&id);
+                        }
+                    }
+                    Undo::Timers(id) => {
+                        if let Some(modern) = groups.get(&id).and_then(|group| group.modern.as_ref()) {
+                            modern.start_timers(step);
+                        }
                     }
                 }
             }
@@ -209,73 +257,20 @@ impl Coordinator {
         }
     }
 
-    fn run(&mut self, now: Now, work: impl FnOnce(&mut BTreeMap<Text, Group>, &mut Step)) -> Decision {
+    fn run(&mut self, now: Now, work: impl FnOnce(&mut Groups, &mut Step)) -> Decision {
         assert_eq!(self.unreplayed, 0, "the records of the last decision come first");
         let mut out = Decision::default();
-        let Coordinator { config, groups, timers, rng, .. } = self;
-        work(groups, &mut Step { now, config, timers, rng, out: &mut out });
+        self.decided_at = now.at;
+        let Coordinator { config, metadata, groups, share, timers, rng, .. } = self;
+        work(groups, &mut Step { now, config, metadata, share, timers, rng, out: &mut out });
         self.unreplayed = out.records.len();
         out
-    }
-
-    /// Applies a record of the log: at start each of it, later what was decided here. Records of other kinds of groups
-    /// are passed over.
-    pub fn replay(&mut self, key: &bytes::Bytes, value: Option<&bytes::Bytes>) -> Result<(), Corrupt> {
-        self.replay_of(None, key, value)
-    }
-
-    /// As `replay`; the offsets of an open transaction count when it is committed.
-    pub fn replay_of(
-        &mut self,
-        transaction: Option<ProducerId>,
-        key: &bytes::Bytes,
-        value: Option<&bytes::Bytes>,
-    ) -> Result<(), Corrupt> {
-        if self.is_loaded {
-            self.unreplayed = self.unreplayed.checked_sub(1).expect("after loading only decided records are replayed");
-        }
-        match (records::read_key(key)?, value) {
-            (Key::Offset { group, topic, partition }, Some(value)) => {
-                let committed = records::read_offset(value)?;
-                if let Some(producer) = transaction {
-                    self.transactions.entry(producer).or_default().insert(group.clone());
-                }
-                let group = self.groups.entry(group).or_insert_with_key(Group::new);
-                match transaction {
-                    Some(producer) => group.hold_offset(producer, topic, partition, committed),
-                    None => group.set_offset(topic, partition, committed),
-                }
-            }
-            (Key::Offset { group, topic, partition }, None) => {
-                on(&mut self.groups, &group, |group| group.remove_offset(&topic, partition));
-            }
-            // A living group knows more than its record.
-            (Key::Group(id), Some(_)) if self.is_loaded => assert!(self.groups.contains_key(&id)),
-            (Key::Group(id), Some(value)) => {
-                let read = records::read_group(&id, value)?;
-                self.groups.entry(id).or_insert_with_key(Group::new).replace_membership(read);
-            }
-            (Key::Group(id), None) => self.remove(&id),
-            (Key::Other, _) => {}
-        }
-        Ok(())
     }
 
     /// The transaction of this producer has ended: its offsets count now, or never.
     pub fn end_transaction(&mut self, producer: ProducerId, commit: bool) {
         for id in self.transactions.remove(&producer).unwrap_or_default() {
             on(&mut self.groups, &id, |group| group.end_transaction(producer, commit));
-        }
-    }
-
-    /// A group ends with its tombstone; offsets that have none make a group of offsets alone.
-    fn remove(&mut self, id: &Text) {
-        let Some(mut group) = self.groups.remove(id) else { return };
-        assert!(!self.is_loaded || group.members().is_empty(), "group {id}: only an empty group is deleted");
-        cancel_timers(&mut self.timers, &group);
-        if !group.offsets.is_empty() {
-            group.replace_membership(Group::new(id));
-            self.groups.insert(id.clone(), group);
         }
     }
 
@@ -298,13 +293,14 @@ impl Coordinator {
         let mut counts = Counts::default();
         for group in self.groups.values() {
             match group.state() {
+                _ if group.modern.is_some() => {}
                 State::Empty => counts.empty += 1,
                 State::PreparingRebalance => counts.preparing_rebalance += 1,
                 State::CompletingRebalance => counts.completing_rebalance += 1,
                 State::Stable => counts.stable += 1,
                 State::Dead => unreachable!("a dead group is not in the map"),
             }
-            counts.members += group.members().len();
+            counts.members += group.member_count();
             counts.offsets += group.offsets.values().map(BTreeMap::len).sum::<usize>();
         }
         counts
@@ -317,8 +313,8 @@ impl Machine for Coordinator {
     type Command = Command;
     type Reply = Reply;
     type Undo = Undo;
-    type Next = Infallible;
-    type Wish = Infallible;
+    type Next = share::Next;
+    type Wish = share::Wish;
 
     fn next_wake(&self) -> Option<Instant> {
         self.next_wake()
@@ -353,8 +349,8 @@ impl Machine for Coordinator {
         self.tick(now)
     }
 
-    fn go_on(&mut self, _now: Now, next: Infallible) -> Decision {
-        match next {}
+    fn go_on(&mut self, now: Now, next: share::Next) -> Decision {
+        self.run(now, |groups, step| share::go_on(groups, step, next))
     }
 
     fn failed(&mut self, now: Now, decision: Decision, append: ErrorCode) -> Decision {
@@ -366,7 +362,7 @@ impl Machine for Coordinator {
     }
 }
 
-fn on(groups: &mut BTreeMap<Text, Group>, id: &Text, work: impl FnOnce(&mut Group)) {
+fn on(groups: &mut Groups, id: &Text, work: impl FnOnce(&mut Group)) {
     if let Some(group) = groups.get_mut(id) {
         work(group);
     }

@@ -6,7 +6,7 @@ use super::command::{
     OffsetDeleteReply, OffsetFetch, OffsetFetchReply, TopicErrors,
 };
 use super::state::{Committed, Group, State};
-use super::{Record, Step, records};
+use super::{GroupType, Record, Step, records};
 use types::limits::{GROUP_TEXT_BYTES_MAX, TOPIC_NAME_BYTES_MAX};
 use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, Timestamp};
 
@@ -14,6 +14,10 @@ use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, Timestamp};
 /// offsets alone, for consumers that assign partitions themselves and for administrators.
 pub(super) fn commit(step: &mut Step, group: Option<&mut Group>, commit: OffsetCommit) -> OffsetCommitReply {
     let allowed = match &group {
+        Some(Group { modern: Some(modern), .. }) => match modern.validate_commit(step, &commit) {
+            Err(ErrorCode::STALE_MEMBER_EPOCH) if commit.transaction.is_some() => Err(ErrorCode::ILLEGAL_GENERATION),
+            result => result,
+        },
         Some(group) => group.validate_commit(&commit),
         None if commit.generation < Generation(0) => Ok(()),
         None if commit.knows_group_id_not_found => Err(ErrorCode::GROUP_ID_NOT_FOUND),
@@ -81,6 +85,11 @@ pub(super) fn answer_all(topics: &[CommitTopic], error: ErrorCode) -> OffsetComm
 
 /// What is committed; -1 where nothing is, be it that the group is unknown.
 pub(super) fn fetch(group: Option<&Group>, fetch: OffsetFetch) -> OffsetFetchReply {
+    match group.and_then(|group| group.modern.as_ref()).map(|modern| modern.validate_fetch(&fetch)) {
+        // Kafka treats a group that cannot have offsets like an unknown one.
+        None | Some(Ok(()) | Err(ErrorCode::GROUP_ID_NOT_FOUND)) => {}
+        Some(Err(error)) => return OffsetFetchReply { error, topics: Vec::new() },
+    }
     let mut topics = match fetch.topics {
         Some(topics) => topics.into_iter().map(|topic| fetch_topic(group, topic)).collect(),
         None => group.map(fetch_all).unwrap_or_default(),
@@ -129,6 +138,7 @@ fn fetched(partition: PartitionIndex, committed: Option<&Committed>) -> FetchedP
 /// Topics that members of a consumer group read keep their offsets; of another kind of group nobody can tell.
 pub(super) fn delete(step: &mut Step, group: Option<&Group>, delete: OffsetDelete) -> OffsetDeleteReply {
     let refused = |error| OffsetDeleteReply { error, topics: Vec::new() };
+    let group = group.filter(|group| group.group_type() != GroupType::Share);
     let Some(group) = group else { return refused(ErrorCode::GROUP_ID_NOT_FOUND) };
     if group.state() != State::Empty && !group.uses_consumer_protocol() {
         return refused(ErrorCode::NON_EMPTY_GROUP);
@@ -146,9 +156,14 @@ pub(super) fn delete(step: &mut Step, group: Option<&Group>, delete: OffsetDelet
 }
 
 impl Group {
-    /// Tombstones of all offsets.
+    /// Tombstones of all offsets, including those of open transactions.
     pub fn delete_offsets(&self, into: &mut Vec<Record>) {
         self.delete_offsets_where(into, |_, _, _| true);
+        for (topic, partition) in self.pending_offsets.partitions() {
+            if !self.offsets.get(topic).is_some_and(|offsets| offsets.contains_key(partition)) {
+                into.push(records::offset_tombstone(&self.id, topic, *partition));
+            }
+        }
     }
 
     pub fn delete_offsets_where(

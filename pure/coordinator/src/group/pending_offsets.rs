@@ -31,6 +31,15 @@ impl PendingOffsets {
         self.offsets.is_empty()
     }
 
+    pub fn partitions(&self) -> impl Iterator<Item = &Place> {
+        self.offsets.keys()
+    }
+
+    /// Whether committing some transaction would still change an offset.
+    pub fn can_take_effect(&self) -> bool {
+        self.offsets.values().flat_map(BTreeMap::values).any(|waiting| !waiting.superseded)
+    }
+
     pub fn hold(&mut self, producer: ProducerId, place: Place, committed: Committed) {
         self.count += 1;
         let waiting = Waiting { committed, order: self.count, superseded: false };

@@ -1,6 +1,7 @@
 //! Encodes `__consumer_offsets` records in the versions that Kafka 4.3 writes, and decodes all that it reads.
 
 use super::command::Generation;
+use super::modern::RecordType;
 use super::state::{Committed, Group, Member};
 use crate::generated::group_metadata_value::MemberMetadata;
 use crate::generated::{
@@ -30,7 +31,11 @@ pub(super) enum Key {
         partition: PartitionIndex,
     },
     Group(Text),
-    /// Of a kind of group that this coordinator does not serve yet.
+    Modern {
+        group: Text,
+        record_type: RecordType,
+    },
+    /// Of a type that Kafka has retired or added later.
     Other,
 }
 
@@ -111,7 +116,11 @@ pub(super) fn read_key(key: &Bytes) -> Result<Key, Corrupt> {
             Key::Offset { group: key.group.detached(), topic: key.topic.detached(), partition }
         }
         GroupMetadataKey::KEY => Key::Group(GroupMetadataKey::decode(&mut reader, 0)?.group.detached()),
-        _ => return Ok(Key::Other),
+        number => {
+            let Some(record_type) = RecordType::of(number) else { return Ok(Key::Other) };
+            // Every key starts with the group id. The group's protocol decodes the rest.
+            return Ok(Key::Modern { group: reader.text(false)?.detached(), record_type });
+        }
     };
     reader.finish()?;
     Ok(key)
@@ -233,6 +242,7 @@ mod tests {
             "group g has a duplicate member id or instance id: m"
         );
         assert!(read_key(&bytes("00010001670001740000000300")).is_err());
-        assert!(matches!(read_key(&bytes("0003000167")), Ok(Key::Other)));
+        assert!(matches!(read_key(&bytes("0003000167")), Ok(Key::Modern { .. })));
+        assert!(matches!(read_key(&bytes("0063000167")), Ok(Key::Other)));
     }
 }

@@ -3,12 +3,13 @@
 //! Timers, records and replies are handled in `join.rs`, `sync.rs` and `leave.rs`.
 
 use super::command::{Generation, JoinedMember};
+use super::modern::Protocol;
 use super::pending_offsets::PendingOffsets;
 use super::subscription;
-use super::{Timer, Token};
+use super::{Timer, Timers, Token};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Text, Timestamp, Uuid};
+use types::{Instant, LeaderEpoch, Offset, PartitionIndex, ProducerId, Text, Timestamp, Uuid};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
@@ -102,6 +103,8 @@ pub(super) struct InitialDelay {
 #[derive(Debug)]
 pub(super) struct Group {
     pub id: Text,
+    /// Set for a consumer, share or streams group, whose classic state is that of an empty group.
+    pub modern: Option<Box<dyn Protocol>>,
     state: State,
     /// When the state was entered; unknown for a group made of offsets alone.
     pub since: Option<Timestamp>,
@@ -134,6 +137,7 @@ impl Group {
     pub fn new(id: &Text) -> Group {
         Group {
             id: id.detached(),
+            modern: None,
             state: State::Empty,
             since: None,
             generation: Generation(0),
@@ -353,6 +357,9 @@ impl Group {
 
     /// Where the topics are not known, a consumer group counts as subscribed to all.
     pub fn is_subscribed(&self, topic: &Text) -> bool {
+        if let Some(modern) = &self.modern {
+            return modern.is_subscribed(topic);
+        }
         self.subscribed.as_ref().map_or(self.uses_consumer_protocol(), |topics| topics.contains(topic))
     }
 
@@ -394,10 +401,21 @@ impl Group {
         }
     }
 
-    /// Takes everything but the offsets from `other`: what a metadata record replaces.
+    /// Takes the classic state from `other`: what a metadata record replaces.
     pub fn replace_membership(&mut self, other: Group) {
         let (offsets, pending_offsets) = (std::mem::take(&mut self.offsets), std::mem::take(&mut self.pending_offsets));
-        *self = Group { offsets, pending_offsets, ..other };
+        *self = Group { offsets, pending_offsets, modern: self.modern.take(), ..other };
+    }
+
+    /// Whether it has classic state, as opposed to only offsets.
+    pub fn is_active_classic(&self) -> bool {
+        self.since.is_some() || self.protocol_type.is_some() || !self.pending.is_empty()
+    }
+
+    pub fn start_sessions(&self, timers: &mut Timers, now: Instant) {
+        for (id, member) in &self.members {
+            timers.set(self.session(id), now.plus_ms(milliseconds(member.session_timeout_ms)));
+        }
     }
 
     pub fn session(&self, member: &Text) -> Timer {

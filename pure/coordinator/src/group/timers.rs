@@ -1,5 +1,6 @@
 //! The group coordinator's timers, ordered by deadline.
 
+use super::{consumer, share, streams};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, Text};
 
@@ -8,11 +9,39 @@ pub(super) enum Timer {
     /// The look for expired offsets and groups.
     Retention,
     /// The end of a group's join phase, or of one step of its initial delay.
-    Join { group: Text },
+    Join {
+        group: Text,
+    },
     /// The end of a group's sync phase.
-    Sync { group: Text },
+    Sync {
+        group: Text,
+    },
     /// A member was not heard of, be it pending or joined.
-    Session { group: Text, member: Text },
+    Session {
+        group: Text,
+        member: Text,
+    },
+    Consumer {
+        group: Text,
+        timer: consumer::Timer,
+    },
+    Share {
+        group: Text,
+        timer: share::Timer,
+    },
+    Streams {
+        group: Text,
+        timer: streams::Timer,
+    },
+}
+
+impl Timer {
+    pub(super) fn modern_group(&self) -> Option<&Text> {
+        match self {
+            Timer::Consumer { group, .. } | Timer::Share { group, .. } | Timer::Streams { group, .. } => Some(group),
+            Timer::Retention | Timer::Join { .. } | Timer::Sync { .. } | Timer::Session { .. } => None,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -37,7 +66,6 @@ impl Timers {
         }
     }
 
-    #[cfg(test)]
     pub(super) fn is_set(&self, timer: &Timer) -> bool {
         self.due.contains_key(timer)
     }

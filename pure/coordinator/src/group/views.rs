@@ -1,7 +1,7 @@
 //! Read-only views of groups, for metrics.
 
-use super::Coordinator;
 use super::state::Group;
+use super::{Coordinator, GroupType};
 use types::{Offset, PartitionIndex, Text};
 
 /// One group at one moment.
@@ -17,13 +17,18 @@ impl<'a> GroupView<'a> {
     }
 
     #[must_use]
+    pub fn group_type(&self) -> GroupType {
+        self.group.group_type()
+    }
+
+    #[must_use]
     pub fn state(&self) -> &'static str {
-        self.group.state().name()
+        self.group.state_name()
     }
 
     #[must_use]
     pub fn members(&self) -> usize {
-        self.group.members().len()
+        self.group.member_count()
     }
 
     /// What it has committed.

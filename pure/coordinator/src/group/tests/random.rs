@@ -7,6 +7,7 @@ use crate::group::command::{
     CommitPartition, CommitTopic, DeleteGroups, Heartbeat, Join, Leave, Leaver, OffsetCommit, OffsetDelete, Sync,
 };
 use crate::group::records::{Key, read_key, read_offset};
+use crate::group::tests::fixture::TestCluster;
 use crate::group::*;
 use bytes::Bytes;
 use types::{LeaderEpoch, Timestamp};
@@ -78,7 +79,7 @@ impl World {
             generation: Generation::NONE,
             ..Client::default()
         };
-        let mut coordinator = Coordinator::new(config.clone(), Rng::new(seed ^ 0xff));
+        let mut coordinator = Coordinator::new(config.clone(), TestCluster::shared(), Rng::new(seed ^ 0xff));
         let now = Now { at: Instant(0), wall: Timestamp(1_000_000) };
         let nothing = coordinator.loaded(now);
         assert!(nothing.records.is_empty());
@@ -254,7 +255,7 @@ impl World {
             }
             (Key::Group(id), None) => self.assignments.retain(|(group, _), _| *group != id),
             (Key::Group(_), Some(_)) => {}
-            (Key::Other, _) => unreachable!(),
+            (Key::Modern { .. } | Key::Other, _) => unreachable!(),
         }
     }
 
@@ -302,7 +303,7 @@ impl World {
     }
 
     fn replayed<'a>(&self, log: impl Iterator<Item = &'a Record>) -> Coordinator {
-        let mut coordinator = Coordinator::new(self.config.clone(), Rng::new(self.next_token));
+        let mut coordinator = Coordinator::new(self.config.clone(), TestCluster::shared(), Rng::new(self.next_token));
         log.for_each(|record| coordinator.replay(&record.key, record.value.as_ref()).unwrap());
         coordinator
     }

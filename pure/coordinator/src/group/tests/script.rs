@@ -8,6 +8,7 @@ use crate::group::command::{
     Join, JoinReply, Leave, Leaver, ListGroups, OffsetCommit, OffsetDelete, OffsetFetch, Sync,
 };
 use crate::group::records::{Key, read_group, read_key, read_offset};
+use crate::group::tests::fixture::TestCluster;
 use crate::group::*;
 use bytes::{BufMut, Bytes, BytesMut};
 use expect_test::Expect;
@@ -83,7 +84,7 @@ impl World {
     fn new() -> World {
         let config = Config { offsets_retention_check_interval_ms: 60_000, ..Config::default() };
         let mut world = World {
-            coordinator: Coordinator::new(config.clone(), Rng::new(1)),
+            coordinator: Coordinator::new(config.clone(), TestCluster::shared(), Rng::new(1)),
             config,
             now: Now { at: Instant(0), wall: Timestamp(1_000_000) },
             log: Vec::new(),
@@ -198,7 +199,8 @@ impl World {
 
     fn crash(&mut self) {
         self.waiting.clear();
-        self.coordinator = Coordinator::new(self.config.clone(), Rng::new(self.next_token + 100));
+        self.coordinator =
+            Coordinator::new(self.config.clone(), TestCluster::shared(), Rng::new(self.next_token + 100));
         for record in &self.log {
             self.coordinator.replay(&record.key, record.value.as_ref()).unwrap();
         }
@@ -273,7 +275,7 @@ impl World {
             "fetch" => {
                 let one = |(name, at)| FetchTopic { name, id: uuid(line.number("id", 0)), partitions: vec![at] };
                 let topics = (!line.has("*")).then(|| partitions.map(one).collect());
-                Command::OffsetFetch(OffsetFetch { group, requires_stable: false, topics })
+                Command::OffsetFetch(OffsetFetch { group, member: None, requires_stable: false, topics })
             }
             "list" => Command::ListGroups(ListGroups { states: texts("states"), types: texts("types") }),
             "describe" => {
@@ -319,6 +321,7 @@ impl World {
     fn hear(&mut self, token: Token, reply: &Reply) {
         let name = self.waiting.remove(&token).expect("each request is answered once");
         let text = match reply {
+            Reply::Consumer(_) | Reply::Share(_) | Reply::Streams(_) => unreachable!("scripts are classic"),
             Reply::Join(reply) => self.joined(reply),
             Reply::Sync(reply) => {
                 let assignment = String::from_utf8_lossy(&reply.assignment);
@@ -408,7 +411,7 @@ impl World {
                     format!("{id} generation={} type={kind} members=[{members}]", group.generation.0)
                 }
                 (Key::Group(id), None) => format!("{id} deleted"),
-                (Key::Other, _) => "other".to_owned(),
+                (Key::Modern { .. } | Key::Other, _) => "other".to_owned(),
             };
             self.say(format!("record {line}"));
             self.log.push(record);

@@ -71,7 +71,8 @@ mod tests {
         let (topic, partition) = (Text::from("orders"), PartitionIndex(0));
         let one = PartitionMetrics { topic: topic.clone(), high_watermark: Offset(end), ..PartitionMetrics::default() };
         let committed = vec![(topic, partition, Offset(committed))];
-        let group = GroupMetrics { group: Text::from("billing"), state: "Stable", members: 1, committed };
+        let group =
+            GroupMetrics { group: Text::from("billing"), kind: "classic", state: "Stable", members: 1, committed };
         MetricsSnapshot { partitions: vec![one], groups: vec![group], ..MetricsSnapshot::default() }
     }
 

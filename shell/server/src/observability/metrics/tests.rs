@@ -21,6 +21,7 @@ fn fixture() -> (Vec<MetricsSnapshot>, Process) {
     });
     let mut other = MetricsSnapshot { connections: 1, ..MetricsSnapshot::default() };
     other.groups.push(GroupMetrics {
+        kind: "classic",
         group: Text::from("billing"),
         state: "Stable",
         members: 3,

@@ -1,16 +1,26 @@
 //! The group coordinators of one shard: one for each partition of `__consumer_offsets` that it leads.
 
+mod cluster;
+mod consumer_config;
+mod share_config;
+mod streams_config;
+
 use crate::context::{Context, Deadline};
 use crate::coordinators::host::{Host, HostedCoordinator, partition_of, place};
 use crate::interface::job::JobFor;
 use crate::interface::metrics::{GroupMetrics, HealthIssue};
 use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
 use crate::replicas::Replicas;
+use cluster::Snapshot;
+use coordinator::group::cluster::{Cluster, ClusterChange};
 use coordinator::group::command::{Command, OffsetCommit, Reply};
 use coordinator::group::{Coordinator, DeletedTopic, Expired, GroupView};
 use coordinator::machine::Producer;
 use log::{Admission, Disk};
+use metadata::config::Settings;
 use metadata::names::CONSUMER_OFFSETS;
+use metadata::{Delta, Image};
+use std::sync::Arc;
 use types::{ErrorCode, PartitionIndex, ProducerId, Rng, TopicPartition};
 
 /// For how long it is told that a group's offsets have expired.
@@ -19,6 +29,8 @@ const EXPIRED_TOLD_MS: i64 = 24 * 60 * 60 * 1000;
 #[derive(Default)]
 pub(crate) struct Groups {
     host: Host<Coordinator>,
+    /// A copy of the broker's settings that snapshots share.
+    settings: Option<Arc<Settings>>,
 }
 
 impl HostedCoordinator for Coordinator {
@@ -102,7 +114,7 @@ impl Groups {
         partition: TopicPartition,
     ) {
         let rng = Rng::new(context.rng.next_u64());
-        let machine = Coordinator::new(context.settings.group_config(), rng);
+        let machine = Coordinator::new(context.settings.group_config(), self.snapshot(context), rng);
         self.host.host(context, replicas, partition, machine);
     }
 
@@ -121,6 +133,8 @@ impl Groups {
         replicas: &mut Replicas<D>,
         topics: &[DeletedTopic],
     ) {
+        let deleted = topics.iter().map(|topic| topic.name.clone()).collect();
+        self.update_cluster(context, &ClusterChange { topics: deleted, ..ClusterChange::default() });
         let now = context.now;
         self.host.tell_all(context, replicas, |machine| machine.topics_deleted(now, topics));
     }
@@ -129,6 +143,24 @@ impl Groups {
     pub(crate) fn configure<D: Disk>(&mut self, context: &Context<D>) {
         let config = context.settings.group_config();
         self.host.machines_mut().for_each(|machine| machine.configure(config.clone()));
+        self.settings = None;
+        self.update_cluster(context, &ClusterChange::default());
+    }
+
+    pub(crate) fn image_changed<D: Disk>(&mut self, context: &Context<D>, last: &Image, delta: &Delta) {
+        if self.host.machines().next().is_some() {
+            self.update_cluster(context, &cluster::change(last, &context.image, delta));
+        }
+    }
+
+    fn update_cluster<D: Disk>(&mut self, context: &Context<D>, change: &ClusterChange) {
+        let cluster = self.snapshot(context);
+        self.host.machines_mut().for_each(|machine| machine.update_cluster(cluster.clone(), change));
+    }
+
+    fn snapshot<D: Disk>(&mut self, context: &Context<D>) -> Arc<dyn Cluster> {
+        let settings = self.settings.get_or_insert_with(|| Arc::new(context.settings.values.clone())).clone();
+        Arc::new(Snapshot { image: context.image.clone(), settings })
     }
 
     pub(crate) fn metrics(&self) -> Vec<GroupMetrics> {
@@ -149,6 +181,7 @@ impl Groups {
 fn metrics(machine: &Coordinator) -> Vec<GroupMetrics> {
     let figure = |view: GroupView<'_>| GroupMetrics {
         group: view.id().clone(),
+        kind: view.group_type().name(),
         state: view.state(),
         members: view.members(),
         committed: view.committed().map(|(topic, index, offset)| (topic.clone(), index, offset)).collect(),

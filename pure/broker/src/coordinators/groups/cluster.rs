@@ -1,0 +1,74 @@
+//! The group coordinators' view of the metadata image and the broker's settings.
+
+use super::{consumer_config, share_config, streams_config};
+use coordinator::group::cluster::{Cluster, ClusterChange, Topic};
+use coordinator::group::{consumer, share, streams};
+use metadata::config::{GroupConfig, Settings};
+use metadata::{Delta, Image, TopicChange};
+use std::sync::Arc;
+use types::{PartitionIndex, Text, TopicPartition, Uuid};
+
+pub(super) struct Snapshot {
+    pub image: Arc<Image>,
+    pub settings: Arc<Settings>,
+}
+
+impl Snapshot {
+    fn group_config(&self, group: &str) -> GroupConfig {
+        GroupConfig::of(&self.image, &self.settings, &group.into())
+    }
+}
+
+impl Cluster for Snapshot {
+    fn topic(&self, name: &str) -> Option<Topic> {
+        self.image.topic_by_name(name).map(|found| topic(found))
+    }
+
+    fn topic_by_id(&self, id: Uuid) -> Option<Topic> {
+        self.image.topic(id).map(|found| topic(found))
+    }
+
+    fn topic_names<'a>(&'a self, first: &'a str) -> Box<dyn Iterator<Item = &'a Text> + 'a> {
+        Box::new(self.image.topics_from(first).map(|topic| &topic.name))
+    }
+
+    fn racks(&self, topic: Uuid, partition: PartitionIndex) -> Vec<Text> {
+        let replicas = self.image.partition(TopicPartition { topic, partition }).into_iter().flat_map(|p| &p.replicas);
+        replicas.filter_map(|replica| self.image.broker(*replica)?.rack.clone()).collect()
+    }
+
+    fn consumer_config(&self, group: &str) -> consumer::Config {
+        consumer_config::of(&self.settings, &self.group_config(group))
+    }
+
+    fn share_config(&self, group: &str) -> share::Config {
+        share_config::of(&self.settings, &self.group_config(group))
+    }
+
+    fn streams_config(&self, group: &str) -> streams::Config {
+        streams_config::of(&self.settings, &self.group_config(group))
+    }
+}
+
+fn topic(topic: &metadata::Topic) -> Topic {
+    Topic { name: topic.name.clone(), id: topic.id, partitions: topic.partition_count() }
+}
+
+/// What `delta` changes for groups. Leader and ISR changes do not matter to them.
+pub(super) fn change(last: &Image, image: &Image, delta: &Delta) -> ClusterChange {
+    let mut change = ClusterChange::default();
+    for (id, topic_change) in &delta.topics {
+        let is_relevant = match topic_change {
+            TopicChange::Created | TopicChange::Deleted(_) => true,
+            TopicChange::Changed(partitions) => partitions.iter().any(|partition| {
+                let at = TopicPartition { topic: *id, partition: *partition };
+                last.partition(at).map(|p| &p.replicas) != image.partition(at).map(|p| &p.replicas)
+            }),
+        };
+        change.topics.extend(image.topic(*id).or(last.topic(*id)).filter(|_| is_relevant).map(|t| t.name.clone()));
+        change.has_new_topics |= *topic_change == TopicChange::Created;
+    }
+    let rack = |image: &Image, broker| image.broker(broker).and_then(|broker| broker.rack.clone());
+    change.racks = delta.brokers.iter().any(|broker| rack(last, *broker) != rack(image, *broker));
+    change
+}

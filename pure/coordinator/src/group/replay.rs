@@ -1,0 +1,131 @@
+//! Applies the records of `__consumer_offsets` to the groups.
+//!
+//! Releases without modern groups ignored their records, so a log can hold a classic group after a modern one with the
+//! same id that was never deleted. The later one wins, and the records of the other are deleted after loading.
+
+use super::modern::RecordType;
+use super::records::{self, Key};
+use super::state::Group;
+use super::{Coordinator, Corrupt, Record, cancel_timers, on};
+use bytes::Bytes;
+use types::codec::Reader;
+use types::{ProducerId, Text};
+
+impl Coordinator {
+    /// Applies a record: while loading each one in the log, afterwards those that this coordinator produced.
+    pub fn replay(&mut self, key: &Bytes, value: Option<&Bytes>) -> Result<(), Corrupt> {
+        self.replay_of(None, key, value)
+    }
+
+    /// As `replay`. The offsets of an open transaction take effect when it commits.
+    pub fn replay_of(
+        &mut self,
+        transaction: Option<ProducerId>,
+        key: &Bytes,
+        value: Option<&Bytes>,
+    ) -> Result<(), Corrupt> {
+        if self.is_loaded {
+            self.unreplayed = self.unreplayed.checked_sub(1).expect("after loading only decided records are replayed");
+        }
+        match (records::read_key(key)?, value) {
+            (Key::Offset { group, topic, partition }, Some(value)) => {
+                let committed = records::read_offset(value)?;
+                if let Some(producer) = transaction {
+                    self.transactions.entry(producer).or_default().insert(group.clone());
+                }
+                let group = self.groups.entry(group).or_insert_with_key(Group::new);
+                match transaction {
+                    Some(producer) => group.hold_offset(producer, topic, partition, committed),
+                    None => group.set_offset(topic, partition, committed),
+                }
+            }
+            (Key::Offset { group, topic, partition }, None) => {
+                on(&mut self.groups, &group, |group| group.remove_offset(&topic, partition));
+            }
+            // A live classic group is ahead of its record.
+            (Key::Group(id), Some(_))
+                if self.is_loaded && self.groups.get(&id).is_some_and(Group::is_active_classic) => {}
+            (Key::Group(id), Some(value)) => {
+                let read = records::read_group(&id, value)?;
+                self.supersede(&id);
+                let group = self.groups.entry(id).or_insert_with_key(Group::new);
+                group.replace_membership(read);
+                if self.is_loaded {
+                    group.start_sessions(&mut self.timers, self.decided_at);
+                }
+            }
+            (Key::Group(id), None) => self.remove_classic(&id),
+            (Key::Modern { group, record_type }, value) => self.replay_modern(&group, record_type, key, value)?,
+            (Key::Other, _) => {}
+        }
+        Ok(())
+    }
+
+    fn replay_modern(
+        &mut self,
+        id: &Text,
+        record_type: RecordType,
+        key: &Bytes,
+        value: Option<&Bytes>,
+    ) -> Result<(), Corrupt> {
+        if let Some(tombstones) = self.superseded.get_mut(id) {
+            tombstones.retain(|tombstone| tombstone.key != key);
+        }
+        if self.groups.get(id).is_none_or(|group| group.group_type() != record_type.group_type) {
+            if value.is_none() {
+                return Ok(());
+            }
+            self.supersede(id);
+            self.remove_classic(id);
+            self.groups.entry(id.clone()).or_insert_with_key(Group::new).modern = Some((record_type.new_group)(id));
+        }
+        let group = self.groups.get_mut(id).expect("it was found or created above");
+        if value.is_none() && record_type.is_metadata {
+            group.modern = None;
+            self.remove_if_unused(id);
+            return Ok(());
+        }
+        let modern = group.modern.as_mut().expect("its type is that of the record");
+        modern.replay(record_type.number, &mut Reader::new(key.slice(2..)), value)
+    }
+
+    /// Drops a modern group that a group of another type replaces, and remembers its tombstones.
+    fn supersede(&mut self, id: &Text) {
+        let Some(modern) = self.groups.get_mut(id).and_then(|group| group.modern.take()) else { return };
+        modern.tombstones(self.superseded.entry(id.clone()).or_default());
+    }
+
+    /// Records that delete superseded groups, which would otherwise reappear once compaction removes the classic one.
+    pub(super) fn delete_superseded(&mut self) -> Vec<Record> {
+        let mut out = Vec::new();
+        for (id, tombstones) in std::mem::take(&mut self.superseded) {
+            let group = self.groups.get(&id);
+            if tombstones.is_empty() || group.is_some_and(|group| group.modern.is_some()) {
+                continue;
+            }
+            // Kafka fails to load a modern group's tombstone while a classic group has the id.
+            out.push(records::group_tombstone(&id));
+            out.extend(tombstones);
+            out.extend(group.filter(|group| group.is_active_classic()).map(records::group_metadata));
+        }
+        out
+    }
+
+    /// Offsets without a tombstone of their own outlive the group.
+    fn remove_classic(&mut self, id: &Text) {
+        let Some(group) = self.groups.get_mut(id) else { return };
+        cancel_timers(&mut self.timers, group);
+        group.replace_membership(Group::new(id));
+        self.remove_if_unused(id);
+    }
+
+    fn remove_if_unused(&mut self, id: &Text) {
+        let is_used = |group: &Group| {
+            let has_offsets = !group.offsets.is_empty() || group.pending_offsets.can_take_effect();
+            has_offsets || group.modern.is_some() || group.is_active_classic()
+        };
+        if !self.groups.get(id).is_some_and(is_used) {
+            self.groups.remove(id);
+        }
+    }
+}
