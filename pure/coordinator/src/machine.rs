@@ -14,7 +14,7 @@
 use bytes::Bytes;
 use std::fmt;
 use types::codec::DecodeError;
-use types::{ErrorCode, Instant, LeaderEpoch, Now, ProducerEpoch, ProducerId, Text};
+use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset, ProducerEpoch, ProducerId, Text};
 
 /// Names a request that waits for its answer; chosen by the broker.
 pub type Token = u64;
@@ -34,6 +34,9 @@ pub trait Machine: Sized {
 
     /// The next moment at which `tick` has something to do.
     fn next_wake(&self) -> Option<Instant>;
+
+    /// The records that are replayed next belong to the batch at this offset.
+    fn begin_batch(&mut self, _base_offset: Offset) {}
 
     /// Applies a record of the log: at start each of it, later what was decided here. One of a transaction counts when
     /// that is committed.
