@@ -4,7 +4,7 @@
 //!
 //! 1. On becoming the partition's leader: `replay` for each record in the log, then `loaded`.
 //! 2. `decide` for each request, and `tick` when `next_wake` is due. The broker appends the decision's records, in one
-//!    batch if they fit (those of one request always do). It then calls `replay` for each, or `failed` with only the
+//!    batch if they fit or belong to a transaction. It then calls `replay` for each, or `failed` with only the
 //!    records that were not appended. No other decision may come in between.
 //! 3. `now_replies` and `wishes` are sent immediately. `replies` are sent once everything appended so far is committed,
 //!    followed by `go_on` for each entry of `next`. If the commit fails, the partition is unloaded and `refused`

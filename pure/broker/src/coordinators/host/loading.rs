@@ -128,6 +128,7 @@ impl<M: HostedCoordinator> Host<M> {
                 break;
             };
             next = header.last_offset().next();
+            hosted.machine.begin_batch(header.base_offset);
             let (is_control, producer) = (header.attributes.is_control(), header.producer_id);
             let of = header.attributes.is_transactional().then_some(producer);
             let mut records = record::records(batch, types::limits::DECOMPRESSED_BATCH_BYTES_MAX)

@@ -3,6 +3,7 @@
 //! Their records are appended and replicated like any others, and a reply is sent once the state that it reflects is
 //! committed.
 
+mod batches;
 mod loading;
 
 use crate::context::{Context, Deadline};
@@ -11,11 +12,10 @@ use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::job::JobFor;
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::replicas::Replicas;
+use batches::append_batch;
 use coordinator::Machine;
-use coordinator::machine::{Decision, Producer, Token};
+use coordinator::machine::{Decision, Record, Token};
 use log::Disk;
-use record::{Builder, Template};
-use replica::{Acks, Origin};
 use std::collections::{BTreeMap, VecDeque};
 use types::{ErrorCode, Instant, NodeId, Offset, PartitionIndex, TopicPartition};
 
@@ -25,6 +25,8 @@ pub(crate) trait HostedCoordinator: Machine {
     const TOPIC: &'static str;
     /// When its time-outs are due.
     const DUE: Deadline;
+    /// The setting that limits how long a reply waits for its records to be committed.
+    const COMMIT_TIMEOUT: &'static str = "offsets.commit.timeout.ms";
 
     fn reading(partition: TopicPartition) -> JobFor;
 
@@ -190,18 +192,12 @@ impl<M: HostedCoordinator> Host<M> {
         context: &mut Context<D>,
         replicas: &mut Replicas<D>,
         partition: PartitionIndex,
-        decision: Decision<M>,
+        mut decision: Decision<M>,
     ) -> VecDeque<M::Next> {
-        let decision = match self.append(context, replicas, partition, &decision) {
-            Ok(()) => {
-                self.replay_decided(partition, &decision);
-                decision
-            }
-            Err(code) => {
-                let hosted = self.hosted.get_mut(&partition).expect("it has just decided");
-                hosted.machine.failed(context.now, decision, code)
-            }
-        };
+        if let Err(code) = self.store(context, replicas, partition, &mut decision) {
+            let hosted = self.hosted.get_mut(&partition).expect("it has just decided");
+            decision = hosted.machine.failed(context.now, decision, code);
+        }
         for note in decision.notes {
             let level = if note.is_news { Level::Info } else { Level::Debug };
             context.log(level, format!("{} {}: {}", M::KIND, note.of, note.what));
@@ -211,48 +207,34 @@ impl<M: HostedCoordinator> Host<M> {
         self.wait_until_committed(context, replicas, partition, decision.replies, decision.next)
     }
 
-    fn replay_decided(&mut self, partition: PartitionIndex, decision: &Decision<M>) {
-        let hosted = self.hosted.get_mut(&partition).expect("it has just decided");
-        let of = decision.producer.map(|producer| producer.id);
-        for record in &decision.records {
-            hosted
-                .machine
-                .replay(of, &record.key, record.value.as_ref())
-                .expect("what was just encoded can be decoded");
-        }
-    }
-
-    fn append<D: Disk>(
+    /// Appends and replays the records of a decision. After an error, it holds only those that were not appended.
+    fn store<D: Disk>(
         &mut self,
         context: &mut Context<D>,
         replicas: &mut Replicas<D>,
-        partition: PartitionIndex,
-        decision: &Decision<M>,
+        index: PartitionIndex,
+        decision: &mut Decision<M>,
     ) -> Result<(), ErrorCode> {
-        if decision.records.is_empty() {
-            return Ok(());
-        }
-        let partition = place::<M, D>(context, partition).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-        let template = match decision.producer {
-            Some(Producer { id, epoch }) => {
-                Template { producer_id: id, producer_epoch: epoch, transactional: true, ..Template::default() }
+        let machine = &mut self.hosted.get_mut(&index).expect("it has just decided").machine;
+        let (of, mut stored) = (decision.producer.map(|producer| producer.id), 0);
+        while stored < decision.records.len() {
+            let rest = &decision.records[stored..];
+            let partition = place::<M, D>(context, index).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            match partition.and_then(|partition| append_batch(context, replicas, partition, decision.producer, rest)) {
+                Ok((base_offset, count)) => {
+                    machine.begin_batch(base_offset);
+                    for Record { key, value } in &rest[..count] {
+                        machine.replay(of, key, value.as_ref()).expect("what was just encoded can be decoded");
+                    }
+                    stored += count;
+                }
+                Err(code) => {
+                    decision.records.drain(..stored);
+                    return Err(code);
+                }
             }
-            None => Template::default(),
-        };
-        let compression = replicas.leader(partition).and_then(|replica| replica.log()?.config().compression);
-        let (codec, level) = compression.unwrap_or((template.codec, template.level));
-        let mut builder = Builder::new(Template { codec, level, ..template });
-        for record in &decision.records {
-            builder.append(context.now.wall, Some(&record.key), record.value.as_deref(), &[]);
         }
-        let now = context.now;
-        if replicas.is_held(partition) {
-            return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
-        }
-        let replica = replicas.leader(partition).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-        let appended = replica.append(now, builder.finish(), Origin::Coordinator, Acks::All);
-        replicas.touch(partition);
-        appended.map(|_| ()).map_err(|rejected| rejected.code)
+        Ok(())
     }
 
     /// Keeps replies back until everything appended so far is committed, and what the machine goes on with then; returns the
@@ -286,7 +268,7 @@ impl<M: HostedCoordinator> Host<M> {
         }
         if !replies.is_empty() {
             let waiter = context.next_id();
-            let deadline = context.now.at.plus_ms(context.settings.unsigned("offsets.commit.timeout.ms"));
+            let deadline = context.now.at.plus_ms(context.settings.unsigned(M::COMMIT_TIMEOUT));
             replica.wait_committed(end, waiter);
             self.committing.insert(waiter, Committing { partition: tp, deadline, replies });
             context.set_timer(deadline, Deadline::Waiter(waiter));
@@ -353,7 +335,8 @@ impl<M: HostedCoordinator> Host<M> {
         }
     }
 
-    fn schedule<D: Disk>(&mut self, context: &mut Context<D>, partition: PartitionIndex) {
+    /// Sets the timer for the machine's `next_wake`.
+    pub(super) fn schedule<D: Disk>(&mut self, context: &mut Context<D>, partition: PartitionIndex) {
         let next = self.hosted.get(&partition).and_then(|hosted| hosted.machine.next_wake());
         if let Some(at) = next.filter(|at| self.wake.is_none_or(|wake| *at < wake)) {
             context.reset_timer(&mut self.wake, at, M::DUE);
