@@ -1,4 +1,4 @@
-//! FindCoordinator 0 to 6: the coordinator of a group or a transactional id.
+//! FindCoordinator 0 to 6: the coordinator of a group, a transactional id or a share partition.
 //!
 //! 1 has key types, 3 is flexible, 4 asks for several keys at once (KIP-699), 5 and 6 belong to transactions and share
 //! groups. The topic that holds them is created when it is first asked for.
@@ -6,30 +6,30 @@
 use super::authorization::Caller;
 use super::transactions::with_topic;
 use super::{Disk, Request, Shard, Step};
-use crate::coordinators::{Groups, Transactions};
+use crate::coordinators::{Groups, Transactions, share_state};
 use ::metadata::acl::{Operation, ResourceType};
-use ::metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
-use ::metadata::upgrade;
-use types::{ErrorCode, Text};
+use ::metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
+use ::metadata::{GroupProtocol, Refused, upgrade};
+use coordinator::share_state::Key;
+use types::{ErrorCode, Text, TopicPartition};
 use wire::find_coordinator_response::Coordinator;
 use wire::{FindCoordinatorRequest, FindCoordinatorResponse};
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
+const SHARE: i8 = 2;
+const SHARE_VERSION_MIN: i16 = 6;
 
 pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: FindCoordinatorRequest) -> Step<D> {
     let keys = if request.version >= 4 { asked.coordinator_keys } else { vec![asked.key] };
     let key_type = asked.key_type;
-    let (topic, resource) = match key_type {
-        GROUP => (CONSUMER_OFFSETS, ResourceType::Group),
-        TRANSACTION => (TRANSACTION_STATE, ResourceType::TransactionalId),
-        _ => {
-            shard.connections.log_unsupported(&mut shard.context, &request, "share groups");
-            return answer(shard, &request, key_type, keys, ErrorCode::INVALID_REQUEST);
-        }
+    let topic = match key_type {
+        GROUP => CONSUMER_OFFSETS,
+        TRANSACTION => TRANSACTION_STATE,
+        SHARE => SHARE_GROUP_STATE,
+        _ => return answer(shard, &request, key_type, keys, ErrorCode::INVALID_REQUEST),
     };
-    let caller = Caller::of(shard, &request);
-    if keys.iter().all(|key| caller.may(shard, Operation::Describe, resource, key).is_err()) {
+    if keys.iter().all(|key| locate(shard, &request, key_type, key).is_err()) {
         return answer(shard, &request, key_type, keys, ErrorCode::COORDINATOR_NOT_AVAILABLE);
     }
     with_topic(shard, topic, move |shard, code| {
@@ -80,19 +80,10 @@ fn coordinator<D: Disk>(
         error_message: (!message.is_empty()).then(|| Text::from(message)),
         ..Default::default()
     };
-    let (partition, resource) = match key_type {
-        GROUP => (Groups::partition(&shard.context, &key), ResourceType::Group),
-        TRANSACTION => (Transactions::partition(&shard.context, &key), ResourceType::TransactionalId),
-        _ => return refused(ErrorCode::INVALID_REQUEST, "this broker does not support share groups yet"),
+    let partition = match locate(shard, request, key_type, &key) {
+        Ok(partition) => partition,
+        Err(Refused { code, message }) => return refused(code, &message),
     };
-    if let Err(code) = Caller::of(shard, request).may(shard, Operation::Describe, resource, &key) {
-        return refused(code, "");
-    }
-    if key_type == TRANSACTION
-        && let Err(gated) = shard.context.image.require(upgrade::TRANSACTIONS)
-    {
-        return refused(gated.code, &gated.message);
-    }
     let leader = partition.and_then(|partition| shard.context.image.partition(partition));
     let Some(leader) = leader.and_then(|partition| partition.leader) else {
         return refused(failure, "the coordinator's internal topic is being created, or its partition has no leader");
@@ -109,5 +100,36 @@ fn coordinator<D: Disk>(
         None => {
             refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the coordinator's broker is offline or lacks this listener")
         }
+    }
+}
+
+/// Authorizes and validates a key. Returns its partition of the internal topic, if that topic exists.
+fn locate<D: Disk>(
+    shard: &Shard<D>,
+    request: &Request,
+    key_type: i8,
+    key: &Text,
+) -> Result<Option<TopicPartition>, Refused> {
+    let (caller, context) = (Caller::of(shard, request), &shard.context);
+    let denied = |code| Refused::new(code, String::new());
+    let invalid = |message: &str| Refused::new(ErrorCode::INVALID_REQUEST, message.to_owned());
+    match key_type {
+        GROUP => {
+            caller.may(shard, Operation::Describe, ResourceType::Group, key).map_err(denied)?;
+            Ok(Groups::partition(context, key))
+        }
+        TRANSACTION => {
+            caller.may(shard, Operation::Describe, ResourceType::TransactionalId, key).map_err(denied)?;
+            context.image.require(upgrade::TRANSACTIONS)?;
+            Ok(Transactions::partition(context, key))
+        }
+        SHARE if request.version >= SHARE_VERSION_MIN => {
+            caller.may_on_cluster(shard, Operation::ClusterAction).map_err(denied)?;
+            let key = Key::parse(key).ok_or_else(|| invalid("the key must have the form groupId:topicId:partition"))?;
+            context.require_protocol(GroupProtocol::Share)?;
+            Ok(share_state::partition(context, &key))
+        }
+        SHARE => Err(invalid("the key type of share partitions requires version 6")),
+        _ => Err(invalid("unknown key type")),
     }
 }

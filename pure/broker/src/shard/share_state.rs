@@ -1,50 +1,162 @@
-//! Connects the share coordinators to the shard's other modules.
+//! Connects the share coordinators and their persister to the shard's other modules.
 
-use crate::interface::operation::{Outcome, ReplyTo};
-use crate::interface::share_state::{Op, Timer};
+use crate::coordinators::share_state::{Action, call_op, reply_of, rpc};
+use crate::interface::operation::{ControllerOp, Outcome, PartitionOp, ReplyTo, ShardOp};
+use crate::interface::share_state::{self, Op, Timer};
 use crate::shard::Shard;
+use crate::shard::internal_requests::INTERNAL;
+use crate::shard::requests::Step;
 use bytes::Bytes;
+use coordinator::share_state::{Command, Reply};
 use log::Disk;
-use metadata::{Delta, Image};
-use types::{ErrorCode, ShardId, TopicPartition};
+use metadata::names::SHARE_GROUP_STATE;
+use metadata::{Delta, Image, TopicChange};
+use types::{ErrorCode, NodeId, ShardId, Text, TopicPartition};
 
 impl<D: Disk> Shard<D> {
+    /// Runs a command on its share coordinator, wherever that is. `then` runs once, after this call has returned.
+    /// After COORDINATOR_NOT_AVAILABLE the command may or may not have taken effect.
+    pub(crate) fn call_share_state(
+        &mut self,
+        command: Command,
+        then: impl FnOnce(&mut Shard<D>, Reply) + Send + 'static,
+    ) {
+        self.run_internal(call_op(command), |shard, outcome| then(shard, reply_of(outcome)));
+    }
+
+    fn run_internal(&mut self, op: ShardOp, then: impl FnOnce(&mut Shard<D>, Outcome<D>) + Send + 'static) {
+        let step = Step::one(op, |shard, outcome| {
+            then(shard, outcome);
+            Step::Silent
+        });
+        self.run(INTERNAL, step);
+    }
+
     pub(crate) fn share_state_owner(&self, op: &Op) -> ShardId {
-        match *op {}
+        match op {
+            Op::Local { partition, .. } => self.owner_of(SHARE_GROUP_STATE, *partition),
+            Op::Call(_) | Op::EndOffsets { .. } => self.context.me,
+        }
     }
 
-    pub(crate) fn perform_share_state(&mut self, op: Op, _to: ReplyTo) -> Option<Outcome<D>> {
-        match op {}
+    pub(crate) fn perform_share_state(&mut self, op: Op, to: ReplyTo) -> Option<Outcome<D>> {
+        match op {
+            Op::Local { partition, command } => {
+                self.share_state.perform(&mut self.context, &mut self.replicas, partition, command, to)
+            }
+            Op::Call(command) => {
+                self.share_state.persister.submit(self.context.now.at, command, to);
+                None
+            }
+            Op::EndOffsets { leader, partitions } => self.request_end_offsets(leader, &partitions, to),
+        }
     }
 
-    pub(crate) fn run_share_effect(&mut self, _: types::PartitionIndex, effect: coordinator::group::share::Wish) {
-        match effect {}
+    fn request_end_offsets(
+        &mut self,
+        leader: NodeId,
+        partitions: &[TopicPartition],
+        to: ReplyTo,
+    ) -> Option<Outcome<D>> {
+        let Some(address) = self.context.broker_address(leader) else {
+            return Some(Outcome::refused(ErrorCode::LEADER_NOT_AVAILABLE, ""));
+        };
+        let name = |topic| self.context.image.topic(topic).map(|topic| topic.name.clone()).unwrap_or_default();
+        let named: Vec<(Text, i32)> = partitions.iter().map(|one| (name(one.topic), one.partition.0)).collect();
+        let encoded = rpc::encode_end_offsets(&self.context, &address, &named);
+        let then = Box::new(move |shard: &mut Shard<D>, response| {
+            let reply = share_state::Reply::EndOffsets(rpc::decode_end_offsets(&named, response));
+            shard.context.done.push((to, Outcome::ShareState(Box::new(reply))));
+        });
+        self.peers.send_rpc(&mut self.context, encoded, then);
+        None
     }
 
     pub(crate) fn share_state_timer(&mut self, timer: Timer) {
-        match timer {}
+        match timer {
+            Timer::Coordinators => self.share_state.host.tick(&mut self.context, &mut self.replicas),
+            Timer::Retry => self.share_state.persister.end_backoffs(self.context.now.at),
+            Timer::Prune => {
+                for (partition, before) in self.share_state.pruning.take_flushed(&mut self.context, &mut self.replicas)
+                {
+                    // After a failure the next interval tries again.
+                    self.run_internal(
+                        ShardOp::Partition { partition, op: PartitionOp::DeleteRecords { before } },
+                        |_, _| {},
+                    );
+                }
+            }
+        }
     }
 
     /// Returns whether there was anything to do.
     pub(crate) fn route_share_state_events(&mut self) -> bool {
-        false
+        let had_effects = self.share_state.run_effects(&mut self.context, &mut self.replicas);
+        if !self.share_state.persister.has_work() {
+            return had_effects;
+        }
+        while let Some(action) = self.share_state.persister.next_action(&mut self.context) {
+            self.run_persister_action(action);
+        }
+        true
     }
 
-    pub(crate) fn share_state_image_changed(&mut self, _last: &Image, _delta: &Delta) {}
+    fn run_persister_action(&mut self, action: Action) {
+        match action {
+            Action::CreateTopic => {
+                let create = ControllerOp::AutoCreate(vec![Text::from_static(SHARE_GROUP_STATE)]);
+                self.run_internal(ShardOp::Controller(Box::new(create)), |shard, _| {
+                    shard.share_state.persister.topic_requested();
+                });
+            }
+            Action::Local { partition, call } => {
+                let op = Op::Local { partition, command: call.command.clone() };
+                self.run_internal(ShardOp::ShareState(Box::new(op)), |shard, outcome| {
+                    shard.share_state.persister.complete(&mut shard.context, call, reply_of(outcome));
+                });
+            }
+            Action::Send { to, route, calls } => {
+                let encoded = rpc::encode(&self.context, &to, route.kind, &route.group, &calls);
+                let then = Box::new(move |shard: &mut Shard<D>, response| {
+                    let replies = rpc::decode(route.kind, calls, response);
+                    shard.share_state.persister.complete_request(&mut shard.context, &route, replies);
+                });
+                self.peers.send_rpc(&mut self.context, encoded, then);
+            }
+        }
+    }
 
-    pub(crate) fn lead_share_state(&mut self, _partition: TopicPartition, _leads: bool) {}
+    pub(crate) fn share_state_image_changed(&mut self, _last: &Image, delta: &Delta) {
+        if !delta.configs.is_empty() {
+            self.share_state.configure(&self.context);
+        }
+        if delta.topics.values().any(|change| matches!(change, TopicChange::Deleted(_))) {
+            self.share_state.remove_deleted_topics(&mut self.context, &mut self.replicas);
+        }
+    }
 
-    pub(crate) fn unhost_deleted_share_state(&mut self) {}
+    pub(crate) fn lead_share_state(&mut self, partition: TopicPartition, leads: bool) {
+        self.share_state.lead(&mut self.context, &mut self.replicas, partition, leads);
+    }
 
-    pub(crate) fn share_state_was_read(&mut self, _partition: TopicPartition, _read: Result<Bytes, log::DiskError>) {}
+    pub(crate) fn unhost_deleted_share_state(&mut self) {
+        self.share_state.host.unhost_deleted(&mut self.context);
+    }
 
-    /// Returns whether the waiter was a share coordinator's.
-    pub(crate) fn share_state_fired(&mut self, _waiter: u64, _code: ErrorCode) -> bool {
-        false
+    pub(crate) fn share_state_was_read(&mut self, partition: TopicPartition, read: Result<Bytes, log::DiskError>) {
+        self.share_state.host.was_read(&mut self.context, &mut self.replicas, partition, read);
     }
 
     /// Returns whether the waiter was a share coordinator's.
-    pub(crate) fn share_state_timed_out(&mut self, _waiter: u64) -> bool {
-        false
+    pub(crate) fn share_state_fired(&mut self, waiter: u64, code: ErrorCode) -> bool {
+        self.share_state.host.fired(&mut self.context, &mut self.replicas, waiter, code)
+    }
+
+    /// Returns whether the waiter was a share coordinator's.
+    pub(crate) fn share_state_timed_out(&mut self, waiter: u64) -> bool {
+        self.share_state.host.give_up_committing(&mut self.context, &mut self.replicas, waiter)
+    }
+    pub(crate) fn run_share_effect(&mut self, _: types::PartitionIndex, effect: coordinator::group::share::Wish) {
+        match effect {}
     }
 }

@@ -22,7 +22,8 @@ impl Entry {
     pub fn new(mut snapshot: Snapshot, log_offset: Offset) -> Entry {
         let state = &mut snapshot.state;
         state.batches = batches::normalize(&state.batches, state.start_offset);
-        let (leader_epoch_max, initial_offset) = (state.leader_epoch, (snapshot.epoch == 0).then_some(state.start_offset));
+        let (leader_epoch_max, initial_offset) =
+            (state.leader_epoch, (snapshot.epoch == 0).then_some(state.start_offset));
         Entry { leader_epoch_max, initial_offset, current: snapshot, updates: 0, log_offset }
     }
 

@@ -78,7 +78,9 @@ impl Coordinator {
             maintenance.cold_snapshots_at = now.at.plus_ms(interval_ms);
             if self.config.has_retention || !self.entries.values().all(Entry::is_cold) {
                 let is_old = |entry: &Entry| now.wall.0.abs_diff(entry.current.written_at.0) >= interval_ms;
-                maintenance.cold.extend(self.entries.iter().filter(|(_, entry)| is_old(entry)).map(|(key, _)| key.clone()));
+                maintenance
+                    .cold
+                    .extend(self.entries.iter().filter(|(_, entry)| is_old(entry)).map(|(key, _)| key.clone()));
             }
         }
         if maintenance.write_at > now.at {

@@ -106,7 +106,10 @@ impl Machine for Coordinator {
             // The snapshot was pruned, so a later snapshot or a tombstone follows, unless retention removed it.
             (Change::Update { snapshot_epoch, delta }, None) => {
                 let never = Timestamp(0);
-                self.insert(&key, Snapshot { epoch: snapshot_epoch, created_at: never, written_at: never, state: delta });
+                self.insert(
+                    &key,
+                    Snapshot { epoch: snapshot_epoch, created_at: never, written_at: never, state: delta },
+                );
             }
             (Change::Snapshot(snapshot), entry) => {
                 match entry {

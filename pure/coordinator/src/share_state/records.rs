@@ -25,7 +25,10 @@ pub(super) struct Snapshot {
 pub(super) enum Change {
     Snapshot(Snapshot),
     /// An update has no state epoch.
-    Update { snapshot_epoch: i32, delta: State },
+    Update {
+        snapshot_epoch: i32,
+        delta: State,
+    },
     Tombstone,
 }
 

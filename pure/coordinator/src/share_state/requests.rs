@@ -48,7 +48,8 @@ impl Coordinator {
         }
         let epoch = match self.entries.get(key) {
             None if self.entries.len() >= SHARE_PARTITIONS_MAX => {
-                let message = format!("The share coordinator has reached its limit of {SHARE_PARTITIONS_MAX} partitions.");
+                let message =
+                    format!("The share coordinator has reached its limit of {SHARE_PARTITIONS_MAX} partitions.");
                 return Err(Failure::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
             }
             None => 0,
@@ -59,7 +60,13 @@ impl Coordinator {
         Ok((None, Some(records::snapshot(key, &Snapshot { epoch, created_at: now, written_at: now, state }))))
     }
 
-    fn read(&self, now: Timestamp, key: &Key, entry: &Entry, leader_epoch: LeaderEpoch) -> (Option<State>, Option<Record>) {
+    fn read(
+        &self,
+        now: Timestamp,
+        key: &Key,
+        entry: &Entry,
+        leader_epoch: LeaderEpoch,
+    ) -> (Option<State>, Option<Record>) {
         let state = entry.state();
         let is_new_leader = leader_epoch != LeaderEpoch::NONE && leader_epoch != state.leader_epoch;
         let record =

@@ -120,12 +120,18 @@ fn batch(first: i64, last: i64, delivery_state: i8, delivery_count: i16) -> Stat
 
 /// Runs steps such as `write a epoch=1 start=0 0..4/2x1`, where a batch is `first..last/state x count`.
 fn check(script: &str, expected: Expect) {
-    let config = Config { updates_per_snapshot: 2, prune_interval_ms: 1_000, cold_snapshot_interval_ms: 900, ..Config::default() };
+    let config = Config {
+        updates_per_snapshot: 2,
+        prune_interval_ms: 1_000,
+        cold_snapshot_interval_ms: 900,
+        ..Config::default()
+    };
     let mut fixture = Fixture::new(config);
     let mut out = String::new();
     for step in script.split(';').map(str::trim) {
         let words: Vec<&str> = step.split(' ').collect();
-        let value = |name: &str| words.iter().find_map(|word| word.strip_prefix(name)?.parse::<i32>().ok()).unwrap_or(-1);
+        let value =
+            |name: &str| words.iter().find_map(|word| word.strip_prefix(name)?.parse::<i32>().ok()).unwrap_or(-1);
         let key = key(words.get(1).map_or(0, |topic| topic.as_bytes()[0]));
         let (state_epoch, leader_epoch) = (value("epoch="), LeaderEpoch(value("leader=")));
         let start_offset = Offset(value("start=").into());
@@ -134,7 +140,13 @@ fn check(script: &str, expected: Expect) {
             "read" => Op::Read { leader_epoch },
             "write" => {
                 let batches = words.iter().filter_map(|word| parse_batch(word)).collect();
-                Op::Write(State { state_epoch, leader_epoch, start_offset, delivery_complete_count: value("done="), batches })
+                Op::Write(State {
+                    state_epoch,
+                    leader_epoch,
+                    start_offset,
+                    delivery_complete_count: value("done="),
+                    batches,
+                })
             }
             "delete" => Op::Delete,
             "summary" => Op::Summarize,
@@ -145,7 +157,9 @@ fn check(script: &str, expected: Expect) {
                     "drop-topic" => fixture.deleted_topics.push(key.partition.topic),
                     "check-topics" => fixture.check_topics(),
                     "toggle-appends" => fixture.fails_appends ^= true,
-                    "retention" => fixture.coordinator.configure(Config { has_retention: true, ..fixture.config.clone() }),
+                    "retention" => {
+                        fixture.coordinator.configure(Config { has_retention: true, ..fixture.config.clone() })
+                    }
                     "log" => writeln!(out, "log: {}", fixture.show_log()).unwrap(),
                     _ => panic!("unknown step {step}"),
                 }
@@ -178,7 +192,10 @@ fn show(state: &State) -> String {
 
 #[test]
 fn state_must_be_initialized_first() {
-    check("read a; write a start=0; summary a; delete a; log; init a epoch=2; read a; init b start=7; summary b", expect![[r#""#]]);
+    check(
+        "read a; write a start=0; summary a; delete a; log; init a epoch=2; read a; init b start=7; summary b",
+        expect![[r#""#]],
+    );
 }
 
 #[test]
@@ -297,7 +314,8 @@ fn random_write(rng: &mut Rng, model: &mut Model) -> State {
     let mut batches = Vec::new();
     for _ in 0..below(5) {
         let first = (model.0 + i64::from(below(30)) - 5).max(0);
-        let batch = batch(first, first + i64::from(below(8)), [0, 2, 3, 4][usize::try_from(below(4)).unwrap()], below(3));
+        let batch =
+            batch(first, first + i64::from(below(8)), [0, 2, 3, 4][usize::try_from(below(4)).unwrap()], below(3));
         for offset in first..=batch.last_offset.0 {
             let rank = model.1.entry(offset).or_insert((-1, 0));
             *rank = (*rank).max((batch.delivery_count, batch.delivery_state));
@@ -305,12 +323,19 @@ fn random_write(rng: &mut Rng, model: &mut Model) -> State {
         batches.push(batch);
     }
     model.1 = model.1.split_off(&model.0);
-    State { state_epoch: -1, leader_epoch: LeaderEpoch::NONE, start_offset: Offset(start), delivery_complete_count: 0, batches }
+    State {
+        state_epoch: -1,
+        leader_epoch: LeaderEpoch::NONE,
+        start_offset: Offset(start),
+        delivery_complete_count: 0,
+        batches,
+    }
 }
 
 fn per_offset(state: &State) -> Model {
     for pair in state.batches.windows(2) {
-        let is_same = (pair[0].delivery_count, pair[0].delivery_state) == (pair[1].delivery_count, pair[1].delivery_state);
+        let is_same =
+            (pair[0].delivery_count, pair[0].delivery_state) == (pair[1].delivery_count, pair[1].delivery_state);
         assert!(pair[1].first_offset.minus(pair[0].last_offset) > i64::from(is_same), "not merged: {pair:?}");
     }
     let offsets = |batch: &StateBatch| {
@@ -345,8 +370,13 @@ fn random_requests_match_a_model_and_survive_pruning() {
                     models.remove(&key);
                 }
                 (2, _) => fixture.reload(),
-                (3, model) => assert_eq!(fixture.call(&key, Op::Read { leader_epoch: LeaderEpoch(epoch) }).is_ok(), model.is_some()),
-                (4.., Some(model)) => assert_eq!(fixture.call(&key, Op::Write(random_write(&mut rng, model))), Ok(None)),
+                (3, model) => assert_eq!(
+                    fixture.call(&key, Op::Read { leader_epoch: LeaderEpoch(epoch) }).is_ok(),
+                    model.is_some()
+                ),
+                (4.., Some(model)) => {
+                    assert_eq!(fixture.call(&key, Op::Write(random_write(&mut rng, model))), Ok(None))
+                }
             }
             fixture.wait(rng.below(40));
             let live: BTreeMap<Key, Model> =

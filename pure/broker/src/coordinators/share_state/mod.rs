@@ -1,12 +1,155 @@
-//! The share coordinators of one shard.
+//! The share coordinators of one shard, one for each partition of `__share_group_state` that it leads, and the
+//! persister through which the shard reaches any share coordinator.
 
+mod persister;
+mod pruning;
+pub(crate) mod rpc;
+
+pub(crate) use persister::{Action, Call};
+
+use crate::context::{Context, Deadline};
+use crate::coordinators::host::{Host, HostedCoordinator, partition_of, place};
+use crate::interface::job::JobFor;
+use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
+use crate::interface::share_state::{Op, Reply, Timer};
+use crate::replicas::Replicas;
+use coordinator::share_state::{self, Command, Config, Coordinator, Effect, Failure, Key, Request};
 use log::Disk;
+use metadata::config::{Overrides, Resource, TopicConfig};
+use metadata::names::SHARE_GROUP_STATE;
+use persister::Persister;
+use pruning::Pruning;
 use std::marker::PhantomData;
+use types::{PartitionIndex, Text, TopicPartition};
 
-pub(crate) struct ShareState<D: Disk>(PhantomData<D>);
+pub(crate) struct ShareState<D: Disk> {
+    pub host: Host<Coordinator>,
+    pub persister: Persister,
+    pub pruning: Pruning,
+    disk: PhantomData<D>,
+}
+
+impl HostedCoordinator for Coordinator {
+    const TOPIC: &'static str = SHARE_GROUP_STATE;
+    const DUE: Deadline = Deadline::ShareState(Timer::Coordinators);
+    const COMMIT_TIMEOUT: &'static str = "share.coordinator.write.timeout.ms";
+
+    fn reading(partition: TopicPartition) -> JobFor {
+        JobFor::LoadShareState(partition)
+    }
+
+    fn outcome<D: Disk>(reply: share_state::Reply) -> Outcome<D> {
+        Outcome::ShareState(Box::new(Reply::State(reply)))
+    }
+}
 
 impl<D: Disk> Default for ShareState<D> {
     fn default() -> Self {
-        ShareState(PhantomData)
+        let (persister, pruning) = (Persister::default(), Pruning::default());
+        ShareState { host: Host::default(), persister, pruning, disk: PhantomData }
+    }
+}
+
+impl<D: Disk> ShareState<D> {
+    pub(crate) fn perform(
+        &mut self,
+        context: &mut Context<D>,
+        replicas: &mut Replicas<D>,
+        partition: PartitionIndex,
+        command: Command,
+        to: ReplyTo,
+    ) -> Option<Outcome<D>> {
+        let partition_exists = context.image.partition(command.key.partition).is_some();
+        self.host.perform(context, replicas, partition, Request { command, partition_exists }, to)
+    }
+
+    /// This shard has gained or lost the leadership of a partition of `__share_group_state`.
+    pub(crate) fn lead(
+        &mut self,
+        context: &mut Context<D>,
+        replicas: &mut Replicas<D>,
+        partition: TopicPartition,
+        leads: bool,
+    ) {
+        self.pruning.cancel(partition);
+        match leads {
+            true => self.host.host(context, replicas, partition, Coordinator::new(config(context))),
+            false => self.host.unhost(context, partition.partition),
+        }
+    }
+
+    /// Returns whether the coordinators had any effects.
+    pub(crate) fn run_effects(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) -> bool {
+        let effects = self.host.take_effects();
+        for (index, effect) in &effects {
+            let Some(machine) = self.host.active(*index) else { continue };
+            match effect {
+                Effect::CheckTopics => {
+                    machine.remove_deleted_topics(|topic| context.image.topic(topic).is_some());
+                    self.host.schedule(context, *index);
+                }
+                Effect::Prune(prune) => {
+                    if let Some(partition) = place::<Coordinator, D>(context, *index) {
+                        self.pruning.start(context, replicas, partition, prune.before);
+                    }
+                }
+            }
+        }
+        !effects.is_empty()
+    }
+
+    pub(crate) fn remove_deleted_topics(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) {
+        let image = context.image.clone();
+        self.host.tell_all(context, replicas, |machine| {
+            machine.remove_deleted_topics(|topic| image.topic(topic).is_some());
+            share_state::Decision::default()
+        });
+    }
+
+    /// The configs of the broker or of the topic may have changed.
+    pub(crate) fn configure(&mut self, context: &Context<D>) {
+        let mut current = None;
+        for machine in self.host.machines_mut() {
+            machine.configure(current.get_or_insert_with(|| config(context)).clone());
+        }
+    }
+}
+
+/// The partition of `__share_group_state` that holds a share partition's state, if the topic exists.
+pub(crate) fn partition<D: Disk>(context: &Context<D>, key: &Key) -> Option<TopicPartition> {
+    partition_of(context, SHARE_GROUP_STATE, &key.to_string())
+}
+
+/// An operation that reaches the command's coordinator on any node. Its outcome is for [`reply_of`].
+pub(crate) fn call_op(command: Command) -> ShardOp {
+    ShardOp::ShareState(Box::new(Op::Call(command)))
+}
+
+pub(crate) fn reply_of<D: Disk>(outcome: Outcome<D>) -> share_state::Reply {
+    match outcome {
+        Outcome::ShareState(reply) => match *reply {
+            Reply::State(reply) => reply,
+            Reply::EndOffsets(_) => unreachable!("the operation was a command"),
+        },
+        other => {
+            let (code, message) = other.into_answer();
+            Err(Failure { code, message })
+        }
+    }
+}
+
+/// The topic can have any configs: an operator may have created it, or a release without share groups.
+fn config<D: Disk>(context: &Context<D>) -> Config {
+    let settings = &context.settings;
+    let overrides = context.image.overrides(&Resource::topic(Text::from_static(SHARE_GROUP_STATE)));
+    let topic = TopicConfig::effective(&settings.values, overrides.unwrap_or(&Overrides::new()));
+    let updates = settings.unsigned("share.coordinator.snapshot.update.records.per.snapshot");
+    Config {
+        // Compaction would keep only the last of a share partition's updates.
+        updates_per_snapshot: if topic.cleanup_policy.compact { 0 } else { u32::try_from(updates).unwrap_or(0) },
+        prune_interval_ms: settings.unsigned("share.coordinator.state.topic.prune.interval.ms").max(1),
+        cold_snapshot_interval_ms: settings.unsigned("share.coordinator.cold.partition.snapshot.interval.ms").max(1),
+        message_bytes_max: usize::try_from(topic.max_message_bytes).unwrap_or(0),
+        has_retention: topic.cleanup_policy.delete && topic.retention_ms >= 0,
     }
 }
