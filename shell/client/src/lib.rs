@@ -57,6 +57,7 @@ pub use client::admin::{
     LogDir, NewTopic, OffsetAt, Overview, PartitionResults, PatternFilter, Quorum, QuorumReplica, Reassignment,
     Refused, Registered, ReplicaSize, Resource, Roster, TransactionState, VoterListener,
 };
+pub use client::admin::{GroupDescription, GroupType, MemberDescription, ShareOffset, Subtopology, Tasks, Topology};
 pub use client::{
     Acks, Assignment, Assignor, Broker, Codec, Consumed, ConsumedRecord, ConsumerMetrics, ConsumerOptions, ErrorCode,
     ErrorGroup, GroupMetadata, GroupOptions, GroupProtocol, LeaderEpoch, Member, Members, NodeId, Offset,

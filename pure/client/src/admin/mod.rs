@@ -4,12 +4,14 @@ mod acls;
 mod api_versions;
 mod brokers;
 mod configs;
+mod descriptions;
 mod groups;
 mod offsets;
 mod quorum;
 mod reassignments;
 mod records;
 mod request;
+mod share_offsets;
 mod topics;
 mod transactions;
 mod variants;
@@ -24,6 +26,9 @@ pub use brokers::{
     ReplicaSize, Roster, UnregisterBroker, UpdateFeatures,
 };
 pub use configs::{AlterConfigs, Config, ConfigChange, ConfigSource, DescribeConfigs, ListConfigResources, Resource};
+pub use descriptions::{
+    DescribeGroupOfType, GroupDescription, GroupType, MemberDescription, Subtopology, Tasks, Topology,
+};
 pub(crate) use groups::coordinator;
 pub use groups::{
     DeleteGroup, DescribeConsumerGroup, DescribeGroup, FindCoordinator, Group, GroupMember, ListGroups, ListedGroup,
@@ -35,6 +40,7 @@ pub use reassignments::{AlterReassignments, AlterReplicaLogDirs, ElectLeaders, L
 pub use records::{ActiveProducer, DeleteRecords, DescribeProducers};
 pub use request::{AdminRequest, PartitionResults, Refused};
 pub(crate) use request::{by_topic, indexes_by_topic, spot};
+pub use share_offsets::{AlterShareOffsets, DeleteShareOffsets, ListShareOffsets, ShareOffset};
 pub use topics::{
     CreatePartitions, CreateTopic, DeleteTopic, DescribeEligible, DescribeTopics, Eligible, NewTopic, Overview,
 };

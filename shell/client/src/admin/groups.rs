@@ -1,9 +1,9 @@
-//! Administration of consumer groups and their committed offsets.
+//! Administration of groups and their committed offsets.
 
 use super::Client;
 use crate::error::Error;
 use client::admin::*;
-use client::{NodeId, Offset, Target, Text, TopicPartition};
+use client::{ErrorCode, NodeId, Offset, Target, Text, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Client {
@@ -16,13 +16,53 @@ impl Client {
         Ok(groups.into_iter().collect())
     }
 
-    /// Describes a classic or KIP-848 group and its members.
+    /// Lists the groups of these types, sorted by id.
+    pub async fn groups_of_type(&self, types: &[GroupType]) -> Result<Vec<ListedGroup>, Error> {
+        // Brokers before Kafka 3.8 cannot filter by type.
+        let mut groups = self.groups().await?;
+        groups.retain(|group| group.group_type().is_some_and(|group_type| types.contains(&group_type)));
+        Ok(groups)
+    }
+
+    /// Describes a group of any type.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] with `GROUP_ID_NOT_FOUND` if it does not exist.
+    pub async fn describe_group(&self, id: impl Into<Text>) -> Result<GroupDescription, Error> {
+        self.describe_group_of_type(id, GroupType::ALL).await
+    }
+
+    /// Describes a group that has one of these types, with one request for each type that it tries.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] with `GROUP_ID_NOT_FOUND` if it does not exist or has another type. That is also the result
+    /// for a type that the cluster does not support.
+    pub async fn describe_group_of_type(
+        &self,
+        id: impl Into<Text>,
+        types: &[GroupType],
+    ) -> Result<GroupDescription, Error> {
+        let id = id.into();
+        for group_type in types {
+            match self.call_coordinator(&id, DescribeGroupOfType(*group_type, id.clone())).await {
+                Err(Error::Unsupported) => {}
+                Err(Error::Refused(Refused {
+                    code: ErrorCode::GROUP_ID_NOT_FOUND | ErrorCode::UNSUPPORTED_VERSION,
+                    ..
+                })) => {}
+                result => return result,
+            }
+        }
+        Err(Error::of_code(ErrorCode::GROUP_ID_NOT_FOUND))
+    }
+
+    /// Describes a classic or KIP-848 group and its members. [`Client::describe_group`] covers all types.
     ///
     /// # Errors
     /// [`Error::Refused`] with `GROUP_ID_NOT_FOUND` if it does not exist.
     pub async fn group(&self, id: impl Into<Text>) -> Result<Group, Error> {
         let id = id.into();
-        let unknown = Error::of_code(client::ErrorCode::GROUP_ID_NOT_FOUND);
+        let unknown = Error::of_code(ErrorCode::GROUP_ID_NOT_FOUND);
         match self.call_coordinator(&id, DescribeGroup(id.clone())).await {
             // Older brokers have no error for that.
             Ok(group) if group.state != "Dead" => return Ok(group),
@@ -31,13 +71,14 @@ impl Client {
         }
         match self.call_coordinator(&id, DescribeConsumerGroup(id.clone())).await {
             // Kafka 3.9 with ZooKeeper advertises the request, but does not serve it.
-            Err(error) if error.code() == Some(client::ErrorCode::UNSUPPORTED_VERSION) => Err(unknown),
+            Err(error) if error.code() == Some(ErrorCode::UNSUPPORTED_VERSION) => Err(unknown),
             Err(Error::Unsupported) => Err(unknown),
             other => other,
         }
     }
 
-    /// Returns a group's committed offsets for partitions that still exist.
+    /// Returns a group's committed offsets for partitions that still exist. Classic, consumer and streams groups commit
+    /// offsets; for share groups, see [`Client::share_offsets`].
     pub async fn committed_offsets(&self, group: impl Into<Text>) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
         self.committed_offsets_of(group.into(), false).await
     }
@@ -97,7 +138,7 @@ impl Client {
         self.call(Target::Any, FindCoordinator(group.into())).await
     }
 
-    /// Deletes a group and its offsets.
+    /// Deletes a group of any type and its offsets.
     ///
     /// # Errors
     /// [`Error::Refused`] with `NON_EMPTY_GROUP` while it has members, or `GROUP_ID_NOT_FOUND`.

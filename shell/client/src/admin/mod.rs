@@ -7,6 +7,7 @@ mod cluster;
 mod configs;
 mod groups;
 mod records;
+mod share_groups;
 mod tools;
 mod topics;
 mod transactions;
