@@ -21,9 +21,9 @@ for pattern in usr/bin/% usr/bin/%.sh opt/kafka/bin/%.sh opt/bitnami/kafka/bin/%
     install -D "$here/kafka-server-start" "$directory/kafka-server-start$suffix"
     # A tool that Vltava does not have says what to use instead.
     for tool in acls broker-api-versions client-metrics cluster configs console-consumer console-producer \
-        consumer-groups consumer-perf-test delegation-tokens delete-records dump-log features get-offsets groups \
-        leader-election log-dirs metadata-quorum producer-perf-test reassign-partitions run-class server-stop \
-        storage topics transactions; do
+        console-share-consumer consumer-groups consumer-perf-test delegation-tokens delete-records dump-log features \
+        get-offsets groups leader-election log-dirs metadata-quorum producer-perf-test reassign-partitions run-class \
+        server-stop share-groups storage streams-groups topics transactions; do
         ln -s /usr/local/bin/vltava "$directory/kafka-$tool$suffix"
     done
 done

@@ -21,7 +21,6 @@ mod coordinator_records;
 mod election;
 mod features;
 mod formatter;
-mod group_reset;
 mod groups;
 mod json_input;
 mod line_reader;
@@ -42,7 +41,7 @@ use crate::error::{CliError, nearest};
 use crate::output::write_out;
 use arguments::{Arguments, Tool};
 
-const TOOLS: [&Tool; 19] = [
+const TOOLS: [&Tool; 22] = [
     &acls::TOOL,
     &cluster::API_VERSIONS,
     &cluster::TOOL,
@@ -53,6 +52,9 @@ const TOOLS: [&Tool; 19] = [
     &election::TOOL,
     &features::TOOL,
     &groups::TOOL,
+    &groups::consumer::TOOL,
+    &groups::share::TOOL,
+    &groups::streams::TOOL,
     &log_dirs::TOOL,
     &offsets::DELETE_RECORDS,
     &offsets::GET_OFFSETS,
@@ -65,10 +67,9 @@ const TOOLS: [&Tool; 19] = [
 ];
 
 /// Tools that are not provided, and what replaces them.
-const OTHERS: [(&str, &str); 6] = [
+const OTHERS: [(&str, &str); 5] = [
     ("kafka-server-start", "`vltava serve --config server.properties` starts a broker"),
     ("kafka-server-stop", "SIGTERM stops a broker cleanly"),
-    ("kafka-groups", "`vltava group list` lists groups"),
     ("kafka-client-metrics", "`vltava config alter --client-metrics NAME` sets subscriptions"),
     ("kafka-run-class", "Java classes cannot be run, except for GetOffsetShell"),
     ("kafka-dump-log", "use Kafka's own tool, which can read Vltava's segment files"),

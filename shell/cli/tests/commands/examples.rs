@@ -68,6 +68,7 @@ fn every_example_works() {
         world.run(&format!("topic create {topic}"));
     }
     world.run("produce orders.new < first");
+    world.run("config alter --group workers errors.deadletterqueue.topic.name=dlq.jobs");
     let all = examples();
     assert!(all.len() > 50, "{all:?}");
     for example in all {

@@ -83,7 +83,8 @@ impl Upgrade {
 }
 
 impl Levels {
-    /// None for a broker that is not Vltava. Releases without the gate are recognized by their other features.
+    /// None for a broker that is not Vltava. Releases without the gate advertise `group.version` with only level 0,
+    /// which Kafka never does.
     fn of(described: &Features) -> Option<Levels> {
         if let Some(gate) = described.features.get(FEATURE) {
             return Some(Levels { supported: gate.supported.1, finalized: Some(gate.level) });

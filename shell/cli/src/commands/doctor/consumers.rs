@@ -1,14 +1,17 @@
-//! Checks for problems that affect consumers of a healthy cluster: long-running transactions, and records that were
-//! deleted before a group consumed them.
+//! Checks for problems that affect consumers of a healthy cluster: long-running transactions, streams groups that are
+//! not ready, and records that were deleted before a group consumed them.
 
 use super::advice::Finding;
-use crate::commands::group::{committed_by, groups};
+use crate::commands::group::dead_letters::POSITION_GROUP_PREFIX;
+use crate::commands::group::groups;
+use crate::commands::group::offsets::{GroupOffsets, Position, Positions, positions_of};
 use crate::commands::topic::known_offsets;
 use crate::error::CliError;
 use crate::output::{name, some};
 use crate::session::Session;
-use std::collections::BTreeMap;
-use vltava_client::{Offset, OffsetAt, Spot, Text, Topic};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use vltava_client::{ListedGroup, Offset, OffsetAt, Spot, Text, Topic};
 
 /// Readers of what is committed should not have to wait for a transaction for longer.
 const OPEN_MS_MAX: i64 = 10 * 60 * 1000;
@@ -29,19 +32,23 @@ pub async fn examine(session: &Session, topics: &[Topic]) -> Result<Vec<Finding>
         );
         findings.push(Finding::problem(format!("transaction {}", open.id), what).fix(fix));
     }
-    let groups = groups(session, &[], &[]).await?;
-    let read: Vec<BTreeMap<Spot, Offset>> =
-        committed_by(session, &groups).await.into_iter().map(Result::unwrap_or_default).collect();
-    let mut starts = BTreeMap::new();
-    for topic in topics.iter().filter(|topic| read.iter().flatten().any(|((name, _), _)| *name == topic.name)) {
-        starts.extend(known_offsets(session, topic, OffsetAt::Earliest).await);
+    let mut groups = groups(session, &[], &[]).await?;
+    // Dead letters are expected to expire without being sent back.
+    groups.retain(|group| !group.id.starts_with(POSITION_GROUP_PREFIX));
+    for group in groups.iter().filter(|group| group.state == "NotReady") {
+        let what = "it assigns no tasks, because its topics are missing or have mismatched partition counts";
+        let fix = "create its source topics; the application's log names the cause";
+        findings.push(Finding::note(format!("group {}", group.id), what).fix(fix));
     }
-    for (group, committed) in groups.iter().zip(&read) {
-        let lost = |(spot, offset): (&Spot, &Offset)| {
-            let missed = starts.get(spot).copied().flatten()?.minus(*offset);
-            (missed > 0).then(|| (name(spot), missed))
-        };
-        let lost: Vec<(String, i64)> = committed.iter().filter_map(lost).collect();
+    let positions = positions_of(session, &groups).await;
+    let retained = retained(session, topics, &positions).await;
+    for (group, positions) in groups.iter().zip(&positions) {
+        if missed(group, positions, &retained).is_empty() {
+            continue;
+        }
+        // A streams group commits and then purges its repartition topics, so the first reading may be stale.
+        let positions = positions_of(session, std::slice::from_ref(group)).await.pop().unwrap_or_default();
+        let lost = missed(group, &positions, &retained);
         if !lost.is_empty() {
             let count: i64 = lost.iter().map(|(_, missed)| missed).sum();
             let names = some(lost.into_iter().map(|(name, _)| name));
@@ -51,4 +58,32 @@ pub async fn examine(session: &Session, topics: &[Topic]) -> Result<Vec<Finding>
         }
     }
     Ok(findings)
+}
+
+/// The log start and end offsets of the topics that the groups consume.
+async fn retained(session: &Session, topics: &[Topic], positions: &[Positions]) -> BTreeMap<Spot, Range<Offset>> {
+    let consumed: BTreeSet<&Text> = positions.iter().flatten().map(|((topic, _), _)| topic).collect();
+    let mut retained = BTreeMap::new();
+    for topic in topics.iter().filter(|topic| consumed.contains(&topic.name)) {
+        let starts = known_offsets(session, topic, OffsetAt::Earliest).await;
+        for (spot, end) in known_offsets(session, topic, OffsetAt::Latest).await {
+            let range = starts.get(&spot).copied().flatten().zip(end);
+            retained.extend(range.map(|(start, end)| (spot, start..end)));
+        }
+    }
+    retained
+}
+
+/// For each partition, the records that were deleted ahead of the group.
+fn missed(group: &ListedGroup, positions: &Positions, retained: &BTreeMap<Spot, Range<Offset>>) -> Vec<(String, i64)> {
+    let missed = |(spot, position): (&Spot, &Position)| {
+        let Range { start, end } = retained.get(spot)?;
+        let mut missed = start.minus(position.offset?);
+        if GroupOffsets::of_listed(group).is_share {
+            // Records after the start offset may be complete. Only lag beyond the retained records is certainly lost.
+            missed = missed.min(position.lag?.saturating_sub(end.minus(*start)));
+        }
+        (missed > 0).then(|| (name(spot), missed))
+    };
+    positions.iter().filter_map(missed).collect()
 }

@@ -1,14 +1,16 @@
-//! Checks the topics that hold consumer offsets and transaction state: cleanup policy and replication factor.
+//! Checks the topics that hold consumer offsets, transaction state and share state: cleanup policy and replication factor.
 
 use super::advice::Finding;
 use crate::session::Session;
 use vltava_client::{Config, Overview, Resource, Text};
 
 /// Each topic, what it holds, and the broker setting for its replication factor.
-const TOPICS: [(&str, &str, &str); 2] = [
+const TOPICS: [(&str, &str, &str); 3] = [
     ("__consumer_offsets", "committed offsets", "offsets.topic.replication.factor"),
     ("__transaction_state", "transaction state", "transaction.state.log.replication.factor"),
+    (SHARE_STATE, "share group state", "share.coordinator.state.topic.replication.factor"),
 ];
+const SHARE_STATE: &str = "__share_group_state";
 /// Kafka's default, and the smallest cluster that survives the loss of any node.
 const DEFAULT_FACTOR: usize = 3;
 
@@ -21,7 +23,9 @@ pub async fn examine(session: &Session, overview: &Overview) -> Vec<Finding> {
         let Some(topic) = overview.topics.iter().find(|topic| topic.name == name) else { continue };
         let about = format!("topic {name}");
         let configs = describe(Resource::Topic(topic.name.clone())).await;
-        if let Some(policy) = value(&configs, "cleanup.policy").filter(|policy| policy.contains("delete")) {
+        if name == SHARE_STATE {
+            findings.extend(share_state_cleanup(&configs));
+        } else if let Some(policy) = value(&configs, "cleanup.policy").filter(|policy| policy.contains("delete")) {
             let what = format!("it has cleanup.policy={policy}, so retention deletes {content} still in use");
             let fix = format!(
                 "run `vltava topic alter {name} --config cleanup.policy=compact`, and do not add partitions; see \"Repair an \
@@ -42,6 +46,24 @@ pub async fn examine(session: &Session, overview: &Overview) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Share state is stored as snapshots and updates that the coordinator prunes itself. Compaction would drop updates, and
+/// retention would drop both.
+fn share_state_cleanup(configs: &[Config]) -> Option<Finding> {
+    let safe = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
+    let is_unsafe =
+        |name: &str, found: &str| if name == "cleanup.policy" { found.contains("compact") } else { found != "-1" };
+    let (mut found, mut options) = (Vec::new(), String::new());
+    for (name, wanted) in safe {
+        if let Some(value) = value(configs, name).filter(|value| is_unsafe(name, value)) {
+            found.push(format!("{name}={value}"));
+            options += &format!(" --config {name}={wanted}");
+        }
+    }
+    let what = format!("it has {}, so the broker deletes share group state still in use", found.join(" and "));
+    let fix = format!("run `vltava topic alter {SHARE_STATE}{options}`");
+    (!found.is_empty()).then(|| Finding::problem(format!("topic {SHARE_STATE}"), what).fix(fix))
 }
 
 fn value<'a>(configs: &'a [Config], name: &str) -> Option<&'a str> {

@@ -1,5 +1,7 @@
-//! `vltava group`: lists, describes and deletes consumer groups, their members and their committed offsets.
+//! `vltava group`: lists, describes and deletes groups of all types, their members and their offsets.
 
+pub mod dead_letters;
+pub mod offsets;
 pub mod progress;
 pub mod reset;
 
@@ -7,19 +9,17 @@ use super::topic::known_offsets;
 use crate::error::{CliError, nearest};
 use crate::output::{name, some};
 use crate::selectors::{PartitionSelector, spots};
-use crate::session::{DryRun, Session, all};
+use crate::session::{DryRun, Session};
 use crate::table::{Table, count};
 use clap::Args;
+use offsets::{GroupOffsets, Positions, positions_of};
 use progress::Progress;
 use serde_json::json;
-use std::collections::BTreeMap;
-use vltava_client::{Error, ErrorCode, Group as Known, ListedGroup, Offset, OffsetAt, Spot, Text};
-
-/// Groups that are asked about at once.
-const AT_ONCE: usize = 50;
+use std::collections::{BTreeMap, BTreeSet};
+use vltava_client::{ErrorCode, GroupDescription, GroupType, ListedGroup, OffsetAt, Spot, Text};
 
 actions! {
-    /// Manage consumer groups and their offsets.
+    /// Manage consumer, share and streams groups.
     Group {
         List(List),
         Describe(Describe),
@@ -27,6 +27,7 @@ actions! {
         DeleteOffsets(DeleteOffsets),
         RemoveMembers(RemoveMembers),
         Delete(Delete),
+        DeadLetters(dead_letters::DeadLetters),
     }
 }
 
@@ -36,16 +37,17 @@ struct List {
     /// Filter by state, such as Stable or Empty; may be repeated
     #[arg(long, value_name = "STATE", value_delimiter = ',')]
     state: Vec<String>,
-    /// Filter by group type, such as classic or consumer; may be repeated
+    /// Filter by group type: classic, consumer, share or streams; may be repeated
     #[arg(long, value_name = "TYPE", value_delimiter = ',')]
     r#type: Vec<String>,
 }
 
-/// Show members, assignments, committed offsets and consumer lag.
+/// Show members, assignments, offsets and lag.
 #[derive(Debug, Args)]
 #[command(
     after_help = "COMMITTED is the offset at which the group resumes, END is the partition's end offset, and LAG \
-is the difference.
+is the difference. A share group has START instead: all earlier records are complete, and LAG counts the later ones \
+that are not. Tasks of a streams group are written SUBTOPOLOGY_PARTITION.
 
 Examples:
   vltava group describe readers
@@ -61,6 +63,8 @@ struct Describe {
 }
 
 /// Delete a group's offsets for topics that it is not subscribed to.
+///
+/// A share group must have no members, and its offsets are deleted for whole topics.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   vltava group delete-offsets readers rivers --dry-run
@@ -75,7 +79,7 @@ struct DeleteOffsets {
     mode: DryRun,
 }
 
-/// Remove members from a group; running consumers will rejoin.
+/// Remove members from a consumer group; running consumers will rejoin.
 #[derive(Debug, Args)]
 struct RemoveMembers {
     /// The group id
@@ -93,7 +97,7 @@ struct RemoveMembers {
     mode: DryRun,
 }
 
-/// Delete empty groups and their committed offsets.
+/// Delete empty groups and their offsets.
 #[derive(Debug, Args)]
 struct Delete {
     /// Group ids
@@ -103,57 +107,49 @@ struct Delete {
     mode: DryRun,
 }
 
-/// The groups in one of these states and of one of these protocols, where any are named.
+/// The groups in one of these states and of one of these types. An empty filter matches all.
 pub async fn groups(session: &Session, states: &[String], kinds: &[String]) -> Result<Vec<ListedGroup>, CliError> {
     let is_among =
         |given: &[String], is: &str| given.is_empty() || given.iter().any(|one| one.eq_ignore_ascii_case(is));
     let mut groups = session.request("listing groups", session.client.groups()).await?;
-    groups.retain(|group| is_among(states, &group.state) && is_among(kinds, &group.kind));
+    groups.retain(|group| is_among(states, &group.state) && is_among(kinds, type_name(group)));
     Ok(groups)
+}
+
+fn type_name(group: &ListedGroup) -> &str {
+    group.group_type().map_or(&group.kind, |group_type| group_type.name())
 }
 
 impl List {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         let groups = groups(session, &self.state, &self.r#type).await?;
         let lags = lags(session, &groups).await?;
-        let mut table = Table::new("group, state, protocol, >lag, -type");
+        let mut table = Table::new("group, state, protocol, >lag, -type, -group_type");
         for (group, lag) in groups.iter().zip(lags) {
-            table.row(json!([group.id, group.state, group.kind, lag, group.protocol_type]));
+            table.row(json!([group.id, group.state, group.kind, lag, group.protocol_type, type_name(group)]));
         }
         session.show(&table, "no groups found")
     }
 }
 
-/// What each group has committed, where its coordinator tells that soon.
-pub async fn committed_by(session: &Session, groups: &[ListedGroup]) -> Vec<Result<BTreeMap<Spot, Offset>, Error>> {
-    let mut read = Vec::new();
-    for some in groups.chunks(AT_ONCE) {
-        let asked =
-            some.iter().map(|group| session.with_short_timeout(session.client.committed_offsets(group.id.as_str())));
-        read.extend(all(asked).await);
-    }
-    read
-}
-
-/// How many records lie before each group; nothing where that is not known soon.
+/// The total lag of each group, unless a part of it is not known in time.
 async fn lags(session: &Session, groups: &[ListedGroup]) -> Result<Vec<Option<i64>>, CliError> {
-    let read = committed_by(session, groups).await;
+    let positions = positions_of(session, groups).await;
     let topics = session.request("listing topics", session.client.overview()).await?.topics;
+    let consumed: BTreeSet<&Text> = positions.iter().flatten().map(|((topic, _), _)| topic).collect();
     let mut ends = BTreeMap::new();
-    for topic in &topics {
-        let is_read = |committed: &BTreeMap<Spot, Offset>| committed.keys().any(|(name, _)| *name == topic.name);
-        if read.iter().flatten().any(is_read) {
-            ends.extend(known_offsets(session, topic, OffsetAt::Latest).await);
-        }
+    for topic in topics.iter().filter(|topic| consumed.contains(&topic.name)) {
+        ends.extend(known_offsets(session, topic, OffsetAt::Latest).await);
     }
-    let lag = |committed: BTreeMap<Spot, Offset>| {
-        let each = committed.iter().map(|(spot, offset)| {
-            let end = ends.get(spot).copied().flatten()?;
-            Some(end.minus(*offset).max(0))
+    let lag = |(group, positions): (&ListedGroup, &Positions)| {
+        let is_share = GroupOffsets::of_listed(group).is_share;
+        let each = positions.iter().map(|(spot, position)| match is_share {
+            true => position.lag,
+            false => Some(ends.get(spot).copied().flatten()?.minus(position.offset?).max(0)),
         });
-        each.sum::<Option<i64>>()
+        each.sum::<Option<i64>>().filter(|_| !positions.is_empty())
     };
-    Ok(read.into_iter().map(|committed| committed.ok().filter(|known| !known.is_empty()).and_then(lag)).collect())
+    Ok(groups.iter().zip(&positions).map(lag).collect())
 }
 
 impl Describe {
@@ -173,14 +169,20 @@ impl Describe {
 
 impl DeleteOffsets {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let committed = committed(session, &self.group).await?;
+        let group_type = match session.client.describe_group(self.group.as_str()).await {
+            Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => GroupType::Classic,
+            result => result.map_err(session.context(format!("describing group `{}`", self.group)))?.group_type,
+        };
+        let group = GroupOffsets::new(&self.group, group_type);
+        if group.is_share && self.scopes.iter().any(|scope| !scope.partitions.is_empty()) {
+            return Err(CliError::usage("the offsets of a share group can be deleted only for whole topics"));
+        }
+        let positions = group.read(session).await?;
         let mut spots = spots(session, &self.scopes).await?;
-        spots.retain(|spot| committed.contains_key(spot));
+        spots.retain(|spot| positions.contains_key(spot));
         let names: Vec<String> = spots.iter().map(name).collect();
         if !self.mode.dry_run && !spots.is_empty() {
-            let doing = format!("deleting offsets of group `{}`", self.group);
-            let each = session.request(doing, session.client.delete_offsets(self.group.as_str(), spots)).await?;
-            crate::error::all_done("failed to delete offsets", each)?;
+            delete_offsets(session, group, spots).await?;
         }
         let what = format!("{} of group {}: {}", count(names.len(), "offset"), self.group, some(names.iter().cloned()));
         let json = json!({ "group": self.group, "partitions": names });
@@ -188,9 +190,28 @@ impl DeleteOffsets {
     }
 }
 
+async fn delete_offsets(session: &Session, group: GroupOffsets<'_>, spots: Vec<Spot>) -> Result<(), CliError> {
+    let doing = format!("deleting offsets of group `{}`", group.id);
+    let results = if group.is_share {
+        let topics = BTreeSet::from_iter(spots.iter().map(|(topic, _)| topic.clone())).into_iter().collect();
+        let results = session.request(doing, session.client.delete_share_offsets(group.id, topics)).await?;
+        spots.into_iter().filter_map(|spot| Some((spot.clone(), results.get(&spot.0)?.clone()))).collect()
+    } else {
+        session.request(doing, session.client.delete_offsets(group.id, spots)).await?
+    };
+    crate::error::all_done("failed to delete offsets", results).map(drop)
+}
+
 impl RemoveMembers {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         let known = group(session, &self.group).await?;
+        if !can_remove_members(&known) {
+            return Err(CliError::failed(format!(
+                "members cannot be removed from the {} group `{}`: stop them, and wait for their session timeout",
+                known.group_type.name(),
+                self.group
+            )));
+        }
         let given = self.members.iter().chain(&self.instance);
         let mut members = Vec::new();
         for name in given {
@@ -255,41 +276,44 @@ impl Delete {
     }
 }
 
-/// A group that is there, or the one that may have been meant.
-pub async fn group(session: &Session, name: &str) -> Result<Known, CliError> {
-    match session.client.group(name).await {
+/// Describes a group of any type. The error for a missing group suggests a similar name.
+async fn group(session: &Session, name: &str) -> Result<GroupDescription, CliError> {
+    group_of_type(session, name, GroupType::ALL).await
+}
+
+pub async fn group_of_type(session: &Session, name: &str, types: &[GroupType]) -> Result<GroupDescription, CliError> {
+    match session.client.describe_group_of_type(name, types).await {
         Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => Err(missing(session, name).await?),
         done => done.map_err(session.context(format!("describing group `{name}`"))),
     }
 }
 
-/// What a group has committed, so far as its topics are there.
-pub async fn committed(session: &Session, group: &str) -> Result<BTreeMap<Spot, Offset>, CliError> {
-    let committed = session.client.committed_offsets(group).await;
-    match committed {
-        Err(Error::Refused(refused)) if refused.code == ErrorCode::GROUP_ID_NOT_FOUND => Ok(BTreeMap::new()),
-        done => done.map_err(session.context(format!("fetching the offsets of group `{group}`"))),
-    }
+/// The error for a change that requires an empty group.
+fn occupied(group: &GroupDescription) -> CliError {
+    let (id, members) = (&group.id, count(group.members.len(), "member"));
+    let alternative = match can_remove_members(group) {
+        true => format!(", or run `vltava group remove-members {id} --all`"),
+        false => String::new(),
+    };
+    CliError::failed(format!("group `{id}` has {members}: stop its consumers first{alternative}"))
 }
 
-/// Its offsets are its members' to change.
-pub fn occupied(group: &Known) -> CliError {
-    CliError::failed(format!(
-        "group `{}` has {}: stop its consumers first, or run `vltava group remove-members {} --all`",
-        group.id,
-        count(group.members.len(), "member"),
-        group.id
-    ))
+/// The coordinator accepts LeaveGroup only for these types.
+fn can_remove_members(group: &GroupDescription) -> bool {
+    matches!(group.group_type, GroupType::Classic | GroupType::Consumer)
 }
 
-/// There is no such group: names the one that may be meant.
+fn wrong_type(group: &str, group_type: &str) -> CliError {
+    CliError::missing(format!("group `{group}` is a {group_type} group: see `vltava group list`"))
+}
+
+/// The error for a group that was not found, with the name that may have been meant.
 async fn missing(session: &Session, group: &str) -> Result<CliError, CliError> {
     let groups = session.request("listing groups", session.client.groups()).await?;
+    if let Some(other) = groups.iter().find(|other| other.id == group) {
+        return Ok(wrong_type(group, type_name(other)));
+    }
     let hint = match nearest(group, groups.iter().map(|known| known.id.as_str())) {
-        // It is there, but of another protocol than the question was about.
-        Some(same) if same == group => {
-            "a group of another type has this id, but only classic and consumer groups are supported".to_owned()
-        }
         Some(meant) => format!("did you mean `{meant}`?"),
         None => "see `vltava group list`".to_owned(),
     };

@@ -1,26 +1,26 @@
-//! Computes the consumer lag of a group, and formats it as text or JSON.
+//! Computes the lag of a group, and formats its description as text or JSON.
 
-use super::committed;
+use super::offsets::{GroupOffsets, Positions};
 use crate::error::CliError;
 use crate::session::Session;
 use crate::table::{Table, printable};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Group as Known, GroupMember, NodeId, Offset, OffsetAt, Spot};
+use vltava_client::{GroupDescription, GroupType, MemberDescription, NodeId, Offset, OffsetAt, Spot, Tasks, Text};
 
-/// A group with its committed offsets and the end offsets of its partitions.
+/// A group with its positions and the end offsets of its partitions.
 pub struct Progress {
-    pub group: Known,
+    pub group: GroupDescription,
     pub coordinator: NodeId,
-    committed: BTreeMap<Spot, Offset>,
+    positions: Positions,
     ends: BTreeMap<Spot, Option<Offset>>,
 }
 
 impl Progress {
-    pub async fn of(session: &Session, group: Known) -> Result<Progress, CliError> {
-        let committed = committed(session, &group.id).await?;
+    pub async fn of(session: &Session, group: GroupDescription) -> Result<Progress, CliError> {
+        let positions = GroupOffsets::new(&group.id, group.group_type).read(session).await?;
         let doing = || session.context(format!("computing the lag of group `{}`", group.id));
-        let spots = group.members.iter().flat_map(|member| member.assignment.clone()).chain(committed.keys().cloned());
+        let spots = group.members.iter().flat_map(|member| member.assignment.clone()).chain(positions.keys().cloned());
         let spots: BTreeSet<Spot> = spots.collect();
         let topics = session.client.overview().await.map_err(doing())?.topics;
         let is_led = |(name, index): &Spot| {
@@ -31,17 +31,28 @@ impl Progress {
         let mut ends = session.client.list_offsets(led, OffsetAt::Latest).await.map_err(doing())?;
         ends.extend(other.into_iter().map(|spot| (spot, None)));
         let coordinator = session.client.coordinator(group.id.as_str()).await.map_err(doing())?;
-        Ok(Progress { group, coordinator, committed, ends })
+        Ok(Progress { group, coordinator, positions, ends })
     }
 
-    /// For each partition: what is committed, where it ends, how much lies between, and who reads it.
-    pub fn rows(&self) -> impl Iterator<Item = (&Spot, [Option<i64>; 3], Option<&GroupMember>)> {
-        self.ends.iter().map(|(spot, end)| {
-            let (committed, end) = (self.committed.get(spot).map(|offset| offset.0), end.map(|offset| offset.0));
-            let lag = committed.zip(end).map(|(committed, end)| end.saturating_sub(committed).max(0));
-            let reader = self.group.members.iter().find(|member| member.assignment.contains(spot));
-            (spot, [committed, end, lag], reader)
+    /// For each partition: the group's offset, the end offset and the lag, and the members that it is assigned to.
+    pub fn rows(&self) -> impl Iterator<Item = (&Spot, [Option<i64>; 3], Vec<&MemberDescription>)> {
+        let mut owners: BTreeMap<&Spot, Vec<&MemberDescription>> = BTreeMap::new();
+        for member in &self.group.members {
+            member.assignment.iter().for_each(|spot| owners.entry(spot).or_default().push(member));
+        }
+        self.ends.iter().map(move |(spot, end)| {
+            let position = self.positions.get(spot).copied().unwrap_or_default();
+            let lag = match self.is(GroupType::Share) {
+                true => position.lag,
+                false => position.offset.zip(*end).map(|(offset, end)| end.minus(offset).max(0)),
+            };
+            let numbers = [position.offset.map(|offset| offset.0), end.map(|end| end.0), lag];
+            (spot, numbers, owners.remove(spot).unwrap_or_default())
         })
+    }
+
+    fn is(&self, group_type: GroupType) -> bool {
+        self.group.group_type == group_type
     }
 
     fn lag(&self) -> i64 {
@@ -49,44 +60,134 @@ impl Progress {
     }
 
     fn partitions(&self) -> Table {
-        let mut table = Table::new("topic, >partition, >committed, >end_offset=END, >lag, member");
-        for ((topic, partition), [committed, end, lag], reader) in self.rows() {
-            table.row(json!([topic.as_str(), partition.0, committed, end, lag, reader.map(|member| &member.id)]));
+        let mut table = Table::new(match self.is(GroupType::Share) {
+            true => "topic, >partition, >start_offset=START, >end_offset=END, >lag, +MEMBERS, -members",
+            false => "topic, >partition, >committed, >end_offset=END, >lag, member",
+        });
+        for ((topic, partition), [offset, end, lag], owners) in self.rows() {
+            let (topic, ids) = (topic.as_str(), Vec::from_iter(owners.iter().map(|member| &member.id)));
+            table.row(match self.is(GroupType::Share) {
+                true => json!([topic, partition.0, offset, end, lag, ids.len(), ids]),
+                false => json!([topic, partition.0, offset, end, lag, ids.first()]),
+            });
         }
         table
     }
 
     fn members(&self) -> Table {
-        let mut table = Table::new("member, client, host, +PARTITIONS, -instance, -assignment");
+        let columns = match self.group.group_type {
+            GroupType::Consumer => "protocol, >epoch, +PARTITIONS, +ASSIGNMENT, +TARGET",
+            GroupType::Share => ">epoch, +PARTITIONS, +ASSIGNMENT",
+            GroupType::Streams => "process, >epoch, +ACTIVE, +STANDBY, +TARGET ACTIVE, -tasks, -target_tasks",
+            _ => "+PARTITIONS",
+        };
+        let newer = if self.is(GroupType::Classic) { "" } else { ", -rack, -topics, -regex, -target_assignment" };
+        let mut table = Table::new(&format!("member, client, host, {columns}, -instance, -assignment{newer}"));
         for member in &self.group.members {
-            let spots = member.assignment.iter();
-            let spots: Value =
-                spots.map(|(topic, part)| json!({ "topic": topic.as_str(), "partition": part.0 })).collect();
-            let (count, instance) = (member.assignment.len(), &member.instance_id);
-            table.row(json!([member.id, member.client_id, member.host, count, instance, spots]));
+            let mut cells = vec![json!(member.id), json!(member.client_id), json!(member.host)];
+            cells.extend(self.cells_of_type(member));
+            cells.extend([json!(member.instance_id), partitions_json(&member.assignment)]);
+            if !newer.is_empty() {
+                cells.extend([json!(member.rack), json!(member.subscribed_topics), json!(member.subscribed_regex)]);
+                cells.push(json!(member.target_assignment.as_deref().map(partitions_json)));
+            }
+            table.row(Value::Array(cells));
         }
         table
     }
 
+    fn cells_of_type(&self, member: &MemberDescription) -> Vec<Value> {
+        let (epoch, count) = (json!(member.epoch), json!(member.assignment.len()));
+        let text = |partitions: &[Spot]| json!((!partitions.is_empty()).then(|| assignment_text(partitions)));
+        match self.group.group_type {
+            GroupType::Consumer => {
+                let protocol = member.is_classic.map(|is_classic| if is_classic { "classic" } else { "consumer" });
+                let target = text(member.target_assignment.as_deref().unwrap_or_default());
+                vec![json!(protocol), epoch, count, text(&member.assignment), target]
+            }
+            GroupType::Share => vec![epoch, count, text(&member.assignment)],
+            GroupType::Streams => {
+                let [tasks, target] = [&member.tasks, &member.target_tasks].map(tasks_json);
+                let [active, standby, next] =
+                    [&tasks["active"], &tasks["standby"], &target["active"]].map(Value::clone);
+                vec![json!(member.process_id), epoch, active, standby, next, tasks, target]
+            }
+            _ => vec![count],
+        }
+    }
+
+    fn subtopologies(&self) -> Table {
+        let mut table = Table::new("subtopology, source_topics, repartition_topics, changelog_topics");
+        let names = |topics: &[Text]| Value::from_iter(topics.iter().map(Text::as_str));
+        for part in self.group.topology.iter().flat_map(|topology| &topology.subtopologies) {
+            let (sources, repartitions) = (names(&part.source_topics), names(&part.repartition_source_topics));
+            table.row(json!([part.id, sources, repartitions, names(&part.changelog_topics)]));
+        }
+        table
+    }
+
+    /// `type` is the protocol type, as it has been since before there were group types.
     pub fn json(&self) -> Value {
-        json!({ "group": self.group.id, "state": self.group.state, "type": self.group.protocol_type,
-            "assignor": self.group.assignor, "coordinator": self.coordinator.0, "lag": self.lag(),
-            "members": self.members().json(), "partitions": self.partitions().json() })
+        let group = &self.group;
+        let mut json = json!({ "group": group.id, "state": group.state, "type": group.protocol_type,
+            "group_type": group.group_type.name(), "assignor": group.assignor, "coordinator": self.coordinator.0,
+            "lag": self.lag(), "members": self.members().json(), "partitions": self.partitions().json() });
+        if let Some(epoch) = group.epoch {
+            json["epoch"] = json!(epoch);
+            json["assignment_epoch"] = json!(group.assignment_epoch);
+        }
+        if let Some(topology) = &group.topology {
+            json["topology"] = json!({ "epoch": topology.epoch, "subtopologies": self.subtopologies().json() });
+        }
+        json
     }
 
     pub fn text(&self) -> String {
         let Progress { group, coordinator, .. } = self;
-        let assignor = printable(if group.assignor.is_empty() { "-" } else { &group.assignor });
-        let (members, lag) = (group.members.len(), self.lag());
-        let mut text = format!(
-            "group        {}\nstate        {}\nassignor     {assignor}\ncoordinator  {coordinator}\nmembers      {members}\n\
-             lag          {lag}\n",
-            printable(&group.id),
-            group.state,
-        );
-        for table in [self.partitions(), self.members()].iter().filter(|table| !table.is_empty()) {
+        let epochs = group.epoch.zip(group.assignment_epoch);
+        let fields = [
+            ("group", Some(group.id.clone())),
+            ("type", Some(group.group_type.name().to_owned())),
+            ("state", Some(group.state.clone())),
+            ("epoch", epochs.map(|(epoch, assigned)| format!("{epoch} (target assignment: {assigned})"))),
+            ("topology", group.topology.as_ref().map(|topology| format!("epoch {}", topology.epoch))),
+            ("assignor", Some(if group.assignor.is_empty() { "-".to_owned() } else { group.assignor.clone() })),
+            ("coordinator", Some(coordinator.to_string())),
+            ("members", Some(group.members.len().to_string())),
+            ("lag", Some(self.lag().to_string())),
+        ];
+        let line = |(name, value): (&str, Option<String>)| Some(format!("{name:<13}{}\n", printable(&value?)));
+        let mut text: String = fields.into_iter().filter_map(line).collect();
+        for table in [self.partitions(), self.members(), self.subtopologies()].iter().filter(|table| !table.is_empty())
+        {
             text.push_str(&format!("\n{table}"));
         }
         text
     }
+}
+
+/// As `lakes:0;rivers:0,1`.
+pub fn assignment_text(partitions: &[Spot]) -> String {
+    let mut topics: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
+    for (topic, partition) in partitions {
+        topics.entry(topic).or_default().insert(partition.0);
+    }
+    let topic = |(name, indexes): (&str, BTreeSet<i32>)| {
+        format!("{name}:{}", Vec::from_iter(indexes.iter().map(i32::to_string)).join(","))
+    };
+    Vec::from_iter(topics.into_iter().map(topic)).join(";")
+}
+
+fn partitions_json(partitions: &[Spot]) -> Value {
+    partitions.iter().map(|(topic, partition)| json!({ "topic": topic.as_str(), "partition": partition.0 })).collect()
+}
+
+/// Task ids as Kafka Streams logs them: `SUBTOPOLOGY_PARTITION`.
+fn tasks_json(tasks: &Tasks) -> Value {
+    let [active, standby, warmup] = [&tasks.active, &tasks.standby, &tasks.warmup].map(|role| {
+        Vec::from_iter(
+            role.iter().flat_map(|(id, partitions)| partitions.iter().map(move |index| format!("{id}_{index}"))),
+        )
+    });
+    json!({ "active": active, "standby": standby, "warmup": warmup })
 }

@@ -1,6 +1,7 @@
 //! `vltava group reset-offsets`: plans new offsets for an empty group, and commits them with `--execute`.
 
-use super::{committed, occupied};
+use super::occupied;
+use super::offsets::GroupOffsets;
 use crate::error::{CliError, nearest};
 use crate::offsets_csv;
 use crate::progress::Unit;
@@ -11,14 +12,15 @@ use clap::Args;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use vltava_client::{ErrorCode, Offset, OffsetAt, PartitionIndex, Spot, Text, Timestamp};
+use vltava_client::{ErrorCode, GroupType, Offset, OffsetAt, PartitionIndex, Spot, Text, Timestamp};
 
 /// Partitions of one request: small enough for any limit, and for a bar that moves.
 const AT_ONCE: usize = 500;
 
-/// Reset the committed offsets of a group without active members.
+/// Reset the offsets of a group without active members.
 ///
 /// Without --execute, this is a dry run. An offset that is out of range is replaced by the earliest or latest one.
+/// For a share group, this sets the start offsets, and discards the delivery counts and acknowledgements.
 #[derive(Debug, Args)]
 #[command(after_help = "--from-file reads lines of `topic,partition,offset`, as written by --backup and by \
 kafka-consumer-groups --export.
@@ -30,7 +32,8 @@ Examples:
     --execute
   vltava group reset-offsets readers --all-topics \\
     --to-datetime 2026-11-26T10:00 --backup before.csv --execute
-  vltava group reset-offsets readers --from-file before.csv --execute")]
+  vltava group reset-offsets readers --from-file before.csv --execute
+  vltava group reset-offsets workers rivers --type share --to-earliest")]
 #[command(override_usage = "vltava group reset-offsets [OPTIONS] <SCENARIO> <GROUP>\n       [TOPIC[:PARTITIONS]]...")]
 pub struct Reset {
     /// The group id
@@ -38,11 +41,14 @@ pub struct Reset {
     /// Topics or partitions, such as rivers or rivers:0,4-6
     #[arg(value_name = "TOPIC[:PARTITIONS]", required_unless_present_any = ["all_topics", "from_file", "to"])]
     scopes: Vec<PartitionSelector>,
-    /// All partitions for which the group has committed offsets
+    /// All partitions for which the group has offsets
     #[arg(long, conflicts_with = "scopes")]
     all_topics: bool,
     #[command(flatten)]
     scenario: Scenario,
+    /// The type of group to create if it does not exist [default: consumer]
+    #[arg(long, value_name = "TYPE", value_parser = ["consumer", "share"])]
+    r#type: Option<String>,
     /// Commit the new offsets
     #[arg(long)]
     execute: bool,
@@ -116,8 +122,9 @@ pub type Plan = BTreeMap<Spot, Change>;
 impl Reset {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let mut notes = Vec::new();
-        check_group(session, &self.group, &mut notes).await?;
-        let plan = plan(session, &self.group, &self.scopes, &self.scenario).await?;
+        let is_share = self.r#type.as_ref().map(|name| name == "share");
+        let group = check_group(session, &self.group, is_share, &mut notes).await?;
+        let plan = plan(session, group, selected(session, &self.scopes).await?, &self.scenario).await?;
         if let Some(file) = &self.backup {
             let lines =
                 plan.iter().filter_map(|(spot, change)| Some(format!("{},{},{}\n", spot.0, spot.1, change.from?)));
@@ -125,7 +132,7 @@ impl Reset {
                 .map_err(|error| CliError::failed(format!("--backup {}: {error}", file.display())))?;
         }
         if self.execute {
-            execute(session, &self.group, &plan).await?;
+            execute(session, group, &plan).await?;
         }
         self.print(session, &plan, &notes)
     }
@@ -156,39 +163,52 @@ impl Reset {
     }
 }
 
-/// Whether the group's offsets can be set.
-pub async fn check_group(session: &Session, group: &str, notes: &mut Vec<String>) -> Result<(), CliError> {
-    match session.client.group(group).await {
+/// Checks that the group has no members and, if `is_share` is given, that its type matches.
+pub async fn check_group<'a>(
+    session: &Session,
+    id: &'a str,
+    is_share: Option<bool>,
+    notes: &mut Vec<String>,
+) -> Result<GroupOffsets<'a>, CliError> {
+    match session.client.describe_group(id).await {
+        Ok(known) if is_share.is_some_and(|is_share| is_share != (known.group_type == GroupType::Share)) => {
+            Err(super::wrong_type(id, known.group_type.name()))
+        }
         Ok(known) if !known.members.is_empty() => Err(occupied(&known)),
-        Ok(_) => Ok(()),
+        Ok(known) => Ok(GroupOffsets::new(id, known.group_type)),
         Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {
             let known = session.request("listing groups", session.client.groups()).await?;
-            let meant = nearest(group, known.iter().map(|known| known.id.as_str()));
+            let meant = nearest(id, known.iter().map(|known| known.id.as_str()));
             let meant = meant.map_or(String::new(), |meant| format!("; did you mean `{meant}`?"));
-            notes.push(format!("group `{group}` does not exist; setting offsets creates it{meant}"));
-            Ok(())
+            notes.push(format!("group `{id}` does not exist; setting offsets creates it{meant}"));
+            Ok(GroupOffsets { id, is_share: is_share.unwrap_or(false) })
         }
-        Err(error) => Err(session.context(format!("describing group `{group}`"))(error)),
+        Err(error) => Err(session.context(format!("describing group `{id}`"))(error)),
     }
 }
 
-/// What is to be set.
+/// The partitions that were named, if any were.
+pub async fn selected(session: &Session, scopes: &[PartitionSelector]) -> Result<Option<Vec<Spot>>, CliError> {
+    if scopes.is_empty() { Ok(None) } else { spots(session, scopes).await.map(Some) }
+}
+
+/// Plans the reset of the selected partitions, or else of all in which the group has a position.
 pub async fn plan(
     session: &Session,
-    group: &str,
-    scopes: &[PartitionSelector],
+    group: GroupOffsets<'_>,
+    selected: Option<Vec<Spot>>,
     scenario: &Scenario,
 ) -> Result<Plan, CliError> {
-    let current = committed(session, group).await?;
+    let current = group.read(session).await?;
     let filed = match &scenario.from_file {
-        Some(file) => Some(read_file(file, group)?),
+        Some(file) => Some(read_file(file, group.id)?),
         None if scenario.to.is_empty() => None,
         None => Some(scenario.to.iter().cloned().collect()),
     };
-    let spots: BTreeSet<Spot> = match &filed {
-        Some(filed) => filed.keys().cloned().collect(),
-        None if scopes.is_empty() => current.keys().cloned().collect(),
-        None => spots(session, scopes).await?.into_iter().collect(),
+    let spots: BTreeSet<Spot> = match (&filed, selected) {
+        (Some(filed), _) => filed.keys().cloned().collect(),
+        (None, Some(selected)) => selected.into_iter().collect(),
+        (None, None) => current.keys().cloned().collect(),
     };
     let bar = session.bar(Some(spots.len() as u64), Unit::Items).with_message("listing offsets");
     let spots: Vec<Spot> = spots.into_iter().collect();
@@ -207,7 +227,7 @@ pub async fn plan(
         for spot in some {
             let known = |offsets: &BTreeMap<Spot, Option<Offset>>| offsets.get(spot).copied().flatten();
             let (start, end) = (known(&starts).unwrap_or(Offset(0)), known(&ends).unwrap_or(Offset(0)));
-            let from = current.get(spot).copied();
+            let from = current.get(spot).and_then(|position| position.offset);
             let wanted = match scenario {
                 Scenario { to_earliest: true, .. } => start,
                 Scenario { to_latest: true, .. } => end,
@@ -218,11 +238,11 @@ pub async fn plan(
                 }
                 Scenario { shift_by: Some(by), .. } => match from {
                     Some(from) => Offset(from.0.saturating_add(*by)),
-                    None => return Err(nothing_committed(group, spot, "--shift-by")),
+                    None => return Err(nothing_committed(group.id, spot, "--shift-by")),
                 },
                 _ => match filed.as_ref().map_or(from, |filed| filed.get(spot).copied()) {
                     Some(offset) => offset,
-                    None => return Err(nothing_committed(group, spot, "--to-current")),
+                    None => return Err(nothing_committed(group.id, spot, "--to-current")),
                 },
             };
             let to = wanted.clamp(start, end);
@@ -243,12 +263,12 @@ fn nothing_committed(group: &str, spot: &Spot, option: &str) -> CliError {
 }
 
 /// Commits a plan, a part at a time. What was set stays set where a later part fails.
-pub async fn execute(session: &Session, group: &str, plan: &Plan) -> Result<(), CliError> {
+pub async fn execute(session: &Session, group: GroupOffsets<'_>, plan: &Plan) -> Result<(), CliError> {
     let bar = session.bar(Some(plan.len() as u64), Unit::Items).with_message("setting offsets");
     let all: Vec<(Spot, Offset)> = plan.iter().map(|(spot, change)| (spot.clone(), change.to)).collect();
     for (place, some) in all.chunks(AT_ONCE).enumerate() {
-        let doing = format!("committing offsets of group `{group}` ({} committed so far)", place * AT_ONCE);
-        session.request(doing, session.client.alter_offsets(group, some.iter().cloned().collect())).await?;
+        let doing = format!("committing offsets of group `{}` ({} committed so far)", group.id, place * AT_ONCE);
+        group.write(session, some.iter().cloned().collect(), &doing).await?;
         bar.inc(some.len() as u64);
     }
     bar.finish_and_clear();

@@ -1,20 +1,26 @@
-//! kafka-consumer-groups --reset-offsets, with the CSV files that it exports and imports.
+//! `--reset-offsets` of the group tools, with the CSV files that it exports and imports.
 
-use super::arguments::Arguments;
-use super::groups::scopes;
-use super::output::{columns, row};
-use crate::commands::group::reset::{Scenario, check_group, execute, plan};
+use super::{Family, scopes, streams};
+use crate::commands::group::reset::{Scenario, check_group, execute, plan, selected};
 use crate::error::CliError;
+use crate::kafka::arguments::Arguments;
+use crate::kafka::output::{columns, row};
 use crate::offsets_csv::{self, Offsets, quoted};
 use crate::output::write_out;
 use crate::selectors::{moment, span};
 use crate::session::Session;
 use crate::table::printable;
 use std::collections::BTreeSet;
+use vltava_client::GroupType;
 
 pub const SCENARIOS: &str = "to-earliest to-latest to-current to-offset to-datetime by-duration shift-by from-file";
 
-pub async fn run(given: &Arguments, session: &Session, groups: &BTreeSet<String>) -> Result<(), CliError> {
+pub(super) async fn run(
+    given: &Arguments,
+    session: &Session,
+    family: &Family,
+    groups: &BTreeSet<String>,
+) -> Result<(), CliError> {
     let invalid = |option: &str, why: String| given.usage(format!("--{option}: {why}"));
     let scenario = Scenario {
         to_earliest: given.has("to-earliest"),
@@ -38,7 +44,7 @@ pub async fn run(given: &Arguments, session: &Session, groups: &BTreeSet<String>
     let (mut rows, mut problems) = (Vec::new(), Vec::new());
     for group in groups {
         let scenario = Scenario { to: file.remove(&printable(group)).unwrap_or_default(), ..scenario.clone() };
-        match reset(given, session, group, &scenario).await {
+        match reset(given, session, (family, group), &scenario).await {
             Ok(offsets) => {
                 rows.extend(offsets.iter().map(|((topic, index), offset)| row([group, topic, index, offset])))
             }
@@ -49,26 +55,44 @@ pub async fn run(given: &Arguments, session: &Session, groups: &BTreeSet<String>
         let group = |name: &str| if only_group.is_some() { String::new() } else { quoted(name) + "," };
         write_out(rows.iter().map(|cells| group(&cells[0]) + &cells[1..].join(",") + "\n").collect::<String>() + "\n")?;
     } else if problems.len() < groups.len() {
-        let layout = [("GROUP", Some(15)), ("TOPIC", Some(15)), ("PARTITION", Some(10)), ("NEW-OFFSET", Some(0))];
+        let width = Some(if family.types == [GroupType::Streams] { 30 } else { 15 });
+        let layout = [("GROUP", width), ("TOPIC", width), ("PARTITION", Some(10)), ("NEW-OFFSET", Some(0))];
         write_out(format!("\n{}", columns(&layout, rows)))?;
     }
-    problems
-        .into_iter()
-        .reduce(|one, next| CliError::failed(format!("{}\n{}", one.message, next.message)))
-        .map_or(Ok(()), Err)
+    combined(problems)
 }
 
-async fn reset(given: &Arguments, session: &Session, group: &str, scenario: &Scenario) -> Result<Offsets, CliError> {
+/// One error with the messages of all.
+pub fn combined(errors: Vec<CliError>) -> Result<(), CliError> {
+    let join = |one: CliError, next: CliError| CliError::failed(format!("{}\n{}", one.message, next.message));
+    errors.into_iter().reduce(join).map_or(Ok(()), Err)
+}
+
+async fn reset(
+    given: &Arguments,
+    session: &Session,
+    (family, id): (&Family, &str),
+    scenario: &Scenario,
+) -> Result<Offsets, CliError> {
     if given.has("from-file") && scenario.to.is_empty() {
-        return Err(CliError::failed(format!("No reset plan for group {} found", printable(group))));
+        return Err(CliError::failed(format!("No reset plan for group {} found", printable(id))));
     }
-    check_group(session, group, &mut Vec::new()).await?;
-    let mut plan = plan(session, group, &scopes(given)?, scenario).await?;
+    let is_share = family.types == [GroupType::Share];
+    let group = check_group(session, id, Some(is_share), &mut Vec::new()).await?;
+    let (spots, topics) = match family.types == [GroupType::Streams] {
+        true => (
+            Some(streams::reset_scope(given, session, id).await?),
+            streams::topics_to_delete(given, session, id).await?,
+        ),
+        false => (selected(session, &scopes(given)?).await?, Vec::new()),
+    };
+    let mut plan = plan(session, group, spots, scenario).await?;
     if given.has("to-current") {
         plan.values_mut().for_each(|change| change.to = change.from.unwrap_or(change.to));
     }
     if given.has("execute") {
         execute(session, group, &plan).await?;
+        streams::delete_topics(session, topics).await?;
     }
     Ok(plan.into_iter().map(|(spot, change)| (spot, change.to)).collect())
 }

@@ -1,0 +1,84 @@
+//! Reads and writes a group's position: its committed offsets, or the start offsets of a share group.
+
+use crate::error::{CliError, all_done};
+use crate::output::{name, some};
+use crate::session::{Session, all};
+use crate::table::printable;
+use std::collections::BTreeMap;
+use vltava_client::{Error, ErrorCode, GroupType, ListedGroup, Offset, Spot};
+
+/// Groups whose offsets are requested concurrently.
+const GROUPS_AT_ONCE: usize = 50;
+
+/// A group's position in one partition.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Position {
+    /// `None` for a share partition that has not been fetched from, or whose state cannot be read.
+    pub offset: Option<Offset>,
+    /// Reported only for share groups, which complete records out of order.
+    pub lag: Option<i64>,
+}
+
+pub type Positions = BTreeMap<Spot, Position>;
+
+/// A group, and where its position is stored.
+#[derive(Clone, Copy, Debug)]
+pub struct GroupOffsets<'a> {
+    pub id: &'a str,
+    pub is_share: bool,
+}
+
+impl<'a> GroupOffsets<'a> {
+    pub fn new(id: &'a str, group_type: GroupType) -> GroupOffsets<'a> {
+        GroupOffsets { id, is_share: group_type == GroupType::Share }
+    }
+
+    pub fn of_listed(group: &'a ListedGroup) -> GroupOffsets<'a> {
+        GroupOffsets::new(&group.id, group.group_type().unwrap_or_default())
+    }
+
+    /// The positions in topics that still exist. Empty if the group does not.
+    pub async fn read(self, session: &Session) -> Result<Positions, CliError> {
+        session.request(format!("fetching the offsets of group `{}`", self.id), self.fetch(session)).await
+    }
+
+    async fn fetch(self, session: &Session) -> Result<Positions, Error> {
+        if !self.is_share {
+            let committed = match session.client.committed_offsets(self.id).await {
+                Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => BTreeMap::new(),
+                result => result?,
+            };
+            let position = |offset| Position { offset: Some(offset), lag: None };
+            return Ok(committed.into_iter().map(|(spot, offset)| (spot, position(offset))).collect());
+        }
+        let (mut positions, mut failures) = (Positions::new(), Vec::new());
+        for (spot, result) in session.client.share_offsets(self.id).await? {
+            let share = result.inspect_err(|why| failures.push(format!("{} ({why})", name(&spot)))).unwrap_or_default();
+            positions.insert(spot, Position { offset: share.start_offset, lag: share.lag });
+        }
+        if !failures.is_empty() {
+            let warning = format!("cannot read the state of group `{}` in {}", self.id, some(failures.into_iter()));
+            eprintln!("warning: {}", printable(&warning));
+        }
+        Ok(positions)
+    }
+
+    /// `doing` names the operation in an error.
+    pub async fn write(self, session: &Session, offsets: BTreeMap<Spot, Offset>, doing: &str) -> Result<(), CliError> {
+        if !self.is_share {
+            return session.request(doing, session.client.alter_offsets(self.id, offsets)).await;
+        }
+        all_done(doing, session.request(doing, session.client.alter_share_offsets(self.id, offsets)).await?).map(drop)
+    }
+}
+
+/// The positions of each group; none for a group whose coordinator does not respond in time.
+pub async fn positions_of(session: &Session, groups: &[ListedGroup]) -> Vec<Positions> {
+    let mut positions = Vec::new();
+    for chunk in groups.chunks(GROUPS_AT_ONCE) {
+        let requests =
+            chunk.iter().map(|group| session.with_short_timeout(GroupOffsets::of_listed(group).fetch(session)));
+        positions.extend(all(requests).await.into_iter().map(Result::unwrap_or_default));
+    }
+    positions
+}

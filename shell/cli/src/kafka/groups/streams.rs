@@ -1,0 +1,283 @@
+//! `kafka-streams-groups`: lists, describes and deletes streams groups, their offsets and their internal topics.
+
+use super::reset::{self, SCENARIOS};
+use super::{STREAMS, connect, coordinator, delete_group, delete_offsets, only_group, or_dash, scopes};
+use crate::commands::group::offsets::GroupOffsets;
+use crate::commands::group::progress::Progress;
+use crate::error::CliError;
+use crate::kafka::arguments::Rule::*;
+use crate::kafka::arguments::{Arguments, Syntax, Tool};
+use crate::kafka::output::{columns, joined, row, say};
+use crate::output::{name, write_out};
+use crate::selectors::spots;
+use crate::session::Session;
+use crate::table::printable;
+use std::collections::BTreeSet;
+use vltava_client::{ErrorCode, GroupDescription, OffsetAt, Spot, Subtopology, Tasks, Text};
+
+pub const TOOL: Tool = Tool {
+    name: "kafka-streams-groups",
+    about: "Manage streams groups and their offsets",
+    syntax: Syntax::Jopt,
+    actions: "list describe delete reset-offsets delete-offsets",
+    options: "group+ all-groups state? members offsets verbose input-topic+ all-input-topics to-earliest to-latest \
+        to-current to-offset= to-datetime= by-duration= shift-by= from-file= execute dry-run export \
+        delete-internal-topic+ delete-all-internal-topics timeout=",
+    rules: &[
+        Needs("describe delete reset-offsets", "group all-groups"),
+        Excludes("group", "all-groups list"),
+        Needs("members offsets verbose", "describe"),
+        Needs("state", "describe list"),
+        AtMostOne("members offsets state"),
+        Needs("input-topic all-input-topics", "reset-offsets delete-offsets"),
+        AtMostOne("input-topic all-input-topics"),
+        Needs("delete-offsets", "group"),
+        Needs("delete-offsets", "input-topic all-input-topics"),
+        Needs("execute dry-run", "reset-offsets"),
+        AtMostOne("execute dry-run"),
+        Needs("reset-offsets", "execute dry-run"),
+        Needs("reset-offsets", SCENARIOS),
+        AtMostOne(SCENARIOS),
+        Needs("reset-offsets", "input-topic all-input-topics from-file"),
+        Needs("delete-internal-topic", "execute"),
+        Needs("delete-all-internal-topics", "execute delete"),
+    ],
+    run: |given| connect(given, async |session| run(given, session).await),
+};
+
+async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
+    let names = STREAMS.selected(given, session).await?;
+    match given.action() {
+        "list" => STREAMS.list(given, session).await,
+        "describe" => describe(given, session, &names).await,
+        "delete" => delete(given, session, &names).await,
+        "reset-offsets" => {
+            let is_foreign = |topic: &&str| !names.iter().any(|group| is_internal_topic(topic, group));
+            if let Some(topic) = given.all("delete-internal-topic").find(is_foreign) {
+                return Err(given.usage(format!("`{topic}` is not named like an internal topic of the group")));
+            }
+            reset::run(given, session, &STREAMS, &names).await
+        }
+        _ => {
+            let name = only_group(given)?;
+            let spots = match given.has("all-input-topics") {
+                true => committed_inputs(session, name).await?,
+                false => spots(session, &scopes(given)?).await?,
+            };
+            delete_offsets(session, name, spots).await
+        }
+    }
+}
+
+async fn describe(given: &Arguments, session: &Session, names: &BTreeSet<String>) -> Result<(), CliError> {
+    for name in names {
+        let (group, is_verbose) = (STREAMS.describe(session, name).await?, given.has("verbose"));
+        let empty = format!("Streams group '{}' has no active members.", printable(name));
+        match given.among("state members").next() {
+            // Kafka's tool prints this to standard output, and succeeds.
+            Some("state") if group.members.is_empty() => {
+                write_out(format!("\nError: {empty}\n{}", state(session, &group, is_verbose).await?))?;
+            }
+            Some("state") => write_out(state(session, &group, is_verbose).await?)?,
+            _ if group.members.is_empty() => notice!("{empty} `vltava group describe` shows its offsets."),
+            Some(_) => write_out(members(&group, is_verbose))?,
+            None => write_out(offsets(session, group, is_verbose).await?)?,
+        }
+    }
+    Ok(())
+}
+
+async fn state(session: &Session, group: &GroupDescription, is_verbose: bool) -> Result<String, CliError> {
+    let layout = [
+        ("GROUP", Some(15)),
+        ("COORDINATOR (ID)", Some(25)),
+        ("STATE", Some(25)),
+        ("GROUP-EPOCH", is_verbose.then_some(15)),
+        ("TARGET-ASSIGNMENT-EPOCH", is_verbose.then_some(25)),
+        ("#MEMBERS", Some(0)),
+    ];
+    let coordinator = coordinator(session, group, " ").await?;
+    let [epoch, assignment_epoch] = [group.epoch, group.assignment_epoch].map(or_dash);
+    let cells = row([&group.id, &coordinator, &group.state, &epoch, &assignment_epoch, &group.members.len()]);
+    Ok(columns(&layout, vec![cells]))
+}
+
+fn members(group: &GroupDescription, is_verbose: bool) -> String {
+    let epochs = [group.assignment_epoch, group.topology.as_ref().map(|topology| topology.epoch)].map(or_dash);
+    let mut rows = Vec::new();
+    for member in &group.members {
+        let protocol = if member.is_classic == Some(true) { "classic" } else { "streams" };
+        let target = if is_verbose { tasks(&member.target_tasks, "TARGET-") } else { String::new() };
+        let (epoch, process) = (or_dash(member.epoch), or_dash(member.process_id.as_ref()));
+        let identity = row([&group.id, &epochs[0], &epochs[1], &member.id, &protocol, &epoch, &process]);
+        rows.push([identity, row([&member.client_id, &(tasks(&member.tasks, "") + &target)])].concat());
+    }
+    let layout = [
+        ("GROUP", Some(15)),
+        ("TARGET-ASSIGNMENT-EPOCH", is_verbose.then_some(25)),
+        ("TOPOLOGY-EPOCH", is_verbose.then_some(14)),
+        ("MEMBER", Some(15)),
+        ("MEMBER-PROTOCOL", is_verbose.then_some(15)),
+        ("MEMBER-EPOCH", is_verbose.then_some(15)),
+        ("PROCESS", Some(15)),
+        ("CLIENT-ID", Some(15)),
+        ("ASSIGNMENTS", Some(0)),
+    ];
+    columns(&layout, rows)
+}
+
+/// As `ACTIVE: 0:[0,1]; 1:[0]; STANDBY: 1:[1]; `.
+fn tasks(tasks: &Tasks, prefix: &str) -> String {
+    let mut text = String::new();
+    for (role, ids) in [("ACTIVE", &tasks.active), ("STANDBY", &tasks.standby), ("WARMUP", &tasks.warmup)] {
+        if !ids.is_empty() {
+            let ids = joined(ids.iter().map(|(id, partitions)| format!("{id}:[{}]; ", joined(partitions, ","))), "");
+            text += &format!("{prefix}{role}: {ids}");
+        }
+    }
+    text
+}
+
+/// Covers the partitions of active tasks. Without a committed offset, the lag counts from the log start offset.
+async fn offsets(session: &Session, group: GroupDescription, is_verbose: bool) -> Result<String, CliError> {
+    let epochs = session.request("fetching offsets", session.client.committed_epochs(group.id.as_str().into())).await?;
+    let progress = Progress::of(session, group).await?;
+    let assigned: Vec<_> = progress.rows().filter(|(.., owners)| !owners.is_empty()).collect();
+    let uncommitted = assigned.iter().filter(|(_, [committed, end, _], _)| committed.is_none() && end.is_some());
+    let starts = session.client.list_offsets(uncommitted.map(|(spot, ..)| (*spot).clone()), OffsetAt::Earliest);
+    let starts = session.request("listing offsets", starts).await?;
+    let mut rows = Vec::new();
+    for (spot, [committed, end, _], _) in assigned {
+        let from = committed.or_else(|| Some((*starts.get(spot)?)?.0));
+        let [committed, end, lag] =
+            [committed, end, end.zip(from).map(|(end, from)| end.saturating_sub(from))].map(or_dash);
+        rows.push(row([&progress.group.id, &spot.0, &spot.1, &committed, &or_dash(epochs.get(spot)), &end, &lag]));
+    }
+    let layout = [
+        ("GROUP", Some(15)),
+        ("TOPIC", Some(15)),
+        ("PARTITION", Some(10)),
+        ("CURRENT-OFFSET", is_verbose.then_some(15)),
+        ("LEADER-EPOCH", is_verbose.then_some(15)),
+        ("LOG-END-OFFSET", is_verbose.then_some(15)),
+        ("OFFSET-LAG", Some(0)),
+    ];
+    Ok(columns(&layout, rows))
+}
+
+async fn delete(given: &Arguments, session: &Session, names: &BTreeSet<String>) -> Result<(), CliError> {
+    let (mut results, mut orphaned) = (Vec::new(), Vec::new());
+    for name in names {
+        let deletion = async {
+            // The topology is deleted with the group.
+            let group = STREAMS.describe(session, name).await?;
+            delete_group(session, name).await?;
+            orphaned.extend(given.has("delete-all-internal-topics").then(|| (name, internal_topics(&group))));
+            Ok(())
+        };
+        let result = deletion.await;
+        results.push((name, result));
+    }
+    orphaned.retain(|(_, topics)| !topics.is_empty());
+    // Before any output: a closed pipe ends the process.
+    let topics = delete_topics(session, orphaned.iter().flat_map(|(_, topics)| topics.clone()).collect()).await;
+    let groups = STREAMS.report_deletions(&results);
+    if topics.is_ok() && !orphaned.is_empty() {
+        let names = joined(orphaned.iter().map(|(name, _)| format!("'{name}'")), ", ");
+        say(format!("Deletion of associated internal topics of the streams groups ({names}) was successful."))?;
+    }
+    reset::combined(groups.err().into_iter().chain(topics.err()).collect())
+}
+
+fn subtopologies(group: &GroupDescription) -> impl Iterator<Item = &Subtopology> {
+    group.topology.iter().flat_map(|topology| &topology.subtopologies)
+}
+
+fn input_topics(group: &GroupDescription) -> BTreeSet<&Text> {
+    subtopologies(group).flat_map(|part| &part.source_topics).collect()
+}
+
+/// The partitions of the application's input topics for which the group has committed offsets.
+async fn committed_inputs(session: &Session, name: &str) -> Result<Vec<Spot>, CliError> {
+    let group = STREAMS.describe(session, name).await?;
+    let (inputs, committed) = (input_topics(&group), GroupOffsets::new(name, group.group_type).read(session).await?);
+    Ok(committed.into_keys().filter(|(topic, _)| inputs.contains(topic)).collect())
+}
+
+/// The partitions that `--reset-offsets` may change, all of which have committed offsets.
+pub(super) async fn reset_scope(given: &Arguments, session: &Session, group: &str) -> Result<Vec<Spot>, CliError> {
+    if given.has("all-input-topics") {
+        return committed_inputs(session, group).await;
+    }
+    let named = spots(session, &scopes(given)?).await?;
+    let committed = GroupOffsets { id: group, is_share: false }.read(session).await?;
+    match named.iter().find(|spot| !committed.contains_key(spot)) {
+        Some(spot) => Err(CliError::failed(format!("group `{group}` has no committed offset for {}", name(spot)))),
+        None => Ok(named),
+    }
+}
+
+/// The internal topics that `--reset-offsets` deletes.
+pub(super) async fn topics_to_delete(given: &Arguments, session: &Session, group: &str) -> Result<Vec<Text>, CliError> {
+    if given.has("delete-all-internal-topics") {
+        return Ok(internal_topics(&STREAMS.describe(session, group).await?));
+    }
+    let mut topics = Vec::new();
+    for topic in given.all("delete-internal-topic").filter(|topic| is_internal_topic(topic, group)) {
+        topics.push(session.topic(topic).await?.name);
+    }
+    Ok(topics)
+}
+
+/// A topology can name any topic as a changelog, so only those with the names that Kafka Streams generates count.
+fn internal_topics(group: &GroupDescription) -> Vec<Text> {
+    let inputs = input_topics(group);
+    let named =
+        subtopologies(group).flat_map(|part| part.repartition_source_topics.iter().chain(&part.changelog_topics));
+    let (internal, kept): (BTreeSet<&Text>, _) =
+        named.filter(|topic| !inputs.contains(topic)).partition(|topic| is_internal_topic(topic, &group.id));
+    for topic in kept {
+        notice!("warning: keeping the topic {}, which is not named like an internal topic", printable(topic));
+    }
+    internal.into_iter().cloned().collect()
+}
+
+fn is_internal_topic(topic: &str, application: &str) -> bool {
+    const SUFFIXES: [&str; 4] =
+        ["-changelog", "-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
+    const FOREIGN_KEY_JOINS: [&str; 2] =
+        ["-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION", "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE"];
+    let numbered = topic.strip_suffix("-topic").and_then(|rest| rest.rsplit_once('-'));
+    let is_join = numbered.is_some_and(|(stem, number)| {
+        let is_number = !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit());
+        is_number && FOREIGN_KEY_JOINS.iter().any(|suffix| stem.ends_with(suffix))
+    });
+    topic.starts_with(&format!("{application}-")) && (is_join || SUFFIXES.iter().any(|suffix| topic.ends_with(suffix)))
+}
+
+/// Tries every topic. One that does not exist counts as deleted.
+pub(super) async fn delete_topics(session: &Session, topics: Vec<Text>) -> Result<(), CliError> {
+    let mut failures = Vec::new();
+    for topic in topics {
+        let error = session.client.delete_topic(topic.clone()).await.err();
+        let error = error.filter(|error| error.code() != Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+        failures.extend(error.map(session.context(format!("deleting the internal topic `{topic}`"))));
+    }
+    reset::combined(failures)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn internal_topics_are_recognized_by_name() {
+        for topic in ["app-store-changelog", "app-x-repartition", "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0014-topic"]
+        {
+            assert!(is_internal_topic(topic, "app") && !is_internal_topic(topic, "ap"), "{topic}");
+        }
+        for topic in ["app-orders", "store-changelog", "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-x-topic"] {
+            assert!(!is_internal_topic(topic, "app"), "{topic}");
+        }
+    }
+}
