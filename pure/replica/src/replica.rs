@@ -49,6 +49,7 @@ pub struct Replica<D: Disk> {
     /// Since when something is appended that no sync covers.
     pub(crate) unsynced_since: Option<Instant>,
     pub(crate) syncing: bool,
+    pub(crate) is_sync_requested: bool,
     /// When its disk last took no more, where nothing has been stored since: others in sync had better go on without it.
     pub(crate) full_at: Option<Instant>,
 }
@@ -89,6 +90,7 @@ impl<D: Disk> Replica<D> {
             waiters: Waiters::default(),
             unsynced_since: None,
             syncing: false,
+            is_sync_requested: false,
             full_at: None,
         }
     }

@@ -12,12 +12,17 @@ impl<D: Disk> Replica<D> {
         !self.syncing && self.log.as_ref().is_ok_and(|log| log.has_sealed_unsynced() || self.is_flush_due(log, now))
     }
 
+    /// Makes a sync of everything appended so far due, regardless of the flush settings.
+    pub fn request_sync(&mut self) {
+        self.is_sync_requested = self.log.as_ref().is_ok_and(|log| log.synced_offset() < log.end_offset());
+    }
+
     fn is_flush_due(&self, log: &Log<D>, now: Instant) -> bool {
         let unsynced = log.end_offset().minus(log.synced_offset());
         if unsynced <= 0 {
             return false;
         }
-        if log.is_resting() {
+        if log.is_resting() || self.is_sync_requested {
             return true;
         }
         let config = log.config();
@@ -34,6 +39,7 @@ impl<D: Disk> Replica<D> {
             return Some(log.start_sealed_sync());
         }
         self.unsynced_since = None;
+        self.is_sync_requested = false;
         Some(log.start_sync())
     }
 
