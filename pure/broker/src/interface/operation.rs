@@ -134,6 +134,8 @@ pub enum ControllerOp {
     AlterPartition(Vec<(TopicPartition, IsrProposal)>),
     /// Create these topics because somebody asked for them.
     AutoCreate(Vec<Text>),
+    /// Creates topics with the broker's own permissions, on whichever node is the active controller.
+    CreateInternal(Vec<controller::NewTopic>),
 }
 
 /// When a producer is to be told.

@@ -58,7 +58,13 @@ impl<D: Disk> Membership<D> {
                     self.ask_for_isrs(context, broker, epoch, &partitions, to);
                 }
             }
-            ControllerOp::AutoCreate(names) => self.ask_for_topics(context, &names, to),
+            ControllerOp::AutoCreate(names) => {
+                let voters = self.controller_host.as_ref().map_or(1, |controller_host| controller_host.store.members());
+                let topic = |name| auto_topic(&context.image, &context.settings.values, name, voters);
+                let topics = names.iter().map(topic).collect();
+                self.create_topics(context, topics, to);
+            }
+            ControllerOp::CreateInternal(topics) => self.create_topics(context, topics, to),
             // Clients' requests are sent on as they are; one that came here anyway came too late.
             ControllerOp::Decide(_) => return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, "")),
         }
@@ -208,13 +214,13 @@ impl<D: Disk> Membership<D> {
         self.ask_active(context, RpcChannel::Controller, 0, &request, to, assigned);
     }
 
-    fn ask_for_topics(&mut self, context: &mut Context<D>, names: &[Text], to: ReplyTo) {
-        let voters = self.controller_host.as_ref().map_or(1, |controller_host| controller_host.store.members());
+    fn create_topics(&mut self, context: &mut Context<D>, wanted: Vec<NewTopic>, to: ReplyTo) {
         let (mut topics, mut results) = (Vec::new(), Vec::new());
-        for name in names {
-            match creatable(&context.image, auto_topic(&context.image, &context.settings.values, name, voters)) {
+        for topic in wanted {
+            let name = topic.name.clone();
+            match creatable(&context.image, topic) {
                 Ok(topic) => topics.push(topic),
-                Err(refused) => results.push((name.clone(), Err(refused))),
+                Err(refused) => results.push((name, Err(refused))),
             }
         }
         if topics.is_empty() {

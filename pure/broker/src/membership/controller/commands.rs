@@ -62,6 +62,7 @@ impl<D: Disk> Membership<D> {
                 Command::RegisterBroker(Box::new(Registration { broker, last_stop, replaces_living }))
             }
             ControllerOp::AlterPartition(proposals) => self.alter_partition(context, &image, proposals),
+            ControllerOp::CreateInternal(topics) => Command::CreateTopics { topics, validate_only: false },
             ControllerOp::AutoCreate(names) => {
                 // Somebody else may have asked for the same before this came here.
                 let voters = controller_host.store.members();
