@@ -1,8 +1,10 @@
 //! Resolves an offset range to a file range, without reading record data.
 
-use crate::scan::{Found, Scan};
+use crate::scan::{Found, Scan, Stop};
 use crate::segment::{PartitionDir, log_path};
 use crate::{Disk, DiskFile, Error, Log};
+use record::{Header, Invalid};
+use std::ops::ControlFlow;
 use types::Offset;
 
 /// What to look for.
@@ -75,6 +77,29 @@ impl<D: Disk> Log<D> {
             is_sealed: at + 1 < self.segments.len() && limit == self.segments[at].bytes,
             cached,
         }))
+    }
+
+    /// Visits the position and header of each whole batch of `piece`, the result of a read at offset `from`.
+    pub fn visit_headers(
+        &self,
+        from: Offset,
+        piece: &FileRange<D::File>,
+        visit: &mut dyn FnMut(u64, &Header) -> ControlFlow<()>,
+    ) -> Result<(), Error> {
+        let start = u32::try_from(piece.position).expect("a segment is below 4 GiB");
+        let mut scan = Scan::new(&piece.file, start, start + piece.length);
+        loop {
+            match scan.next() {
+                Ok(Some(found)) if visit(u64::from(found.position), &found.header).is_continue() => {}
+                Ok(_) => return Ok(()),
+                // The size limit of the read may cut off any batch but the first.
+                Err(Stop::Bad { position, why: Invalid::Truncated { .. } }) if position > start => return Ok(()),
+                Err(stop) => {
+                    let base = self.segments[self.segment_of(from)].base;
+                    return Err(stop.into_error(|| log_path(Self::place(&self.disk, &self.identity), base)));
+                }
+            }
+        }
     }
 
     /// The offset after the last whole batch of `piece`, the result of a read at offset `from`.

@@ -3,6 +3,8 @@
 use crate::role::Role;
 use crate::{Failure, Replica, ReplicaView};
 use log::{Disk, FileRange, Range};
+use record::Header;
+use std::ops::ControlFlow;
 use types::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Now, Offset, ProducerId};
 
 /// How far a reader may see.
@@ -181,6 +183,17 @@ impl<D: Disk> Replica<D> {
         Ok(slice)
     }
 
+    /// See [`log::Log::visit_headers`].
+    pub fn visit_headers(
+        &mut self,
+        from: Offset,
+        piece: &FileRange<D::File>,
+        visit: &mut dyn FnMut(u64, &Header) -> ControlFlow<()>,
+    ) -> Result<(), Failure> {
+        let visited = self.online()?.visit_headers(from, piece, visit);
+        visited.map_err(|error| self.failure(error))
+    }
+
     /// Whether the controller is being asked if this replica leads, for a reader wants what lies beyond its end.
     pub fn is_in_doubt(&self) -> bool {
         matches!(&self.role, Role::Leader(leading) if leading.leadership_check == crate::leader::LeadershipCheck::Open)
@@ -255,7 +268,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// Where the first record at or after `offset` is, or the log's end.
-    pub(crate) fn next_batch(&mut self, offset: Offset) -> Result<Offset, Failure> {
+    pub fn next_batch(&mut self, offset: Offset) -> Result<Offset, Failure> {
         let found = self.online()?.next_batch(offset);
         found.map_err(|error| self.failure(error))
     }
