@@ -37,7 +37,8 @@ pub use interface::log_swap::Swap;
 pub use interface::loggers::{LogLevel, Loggers};
 pub use interface::metrics::{
     ApiMetrics, ClusterMetrics, DirectoryMetrics, GroupMetrics, HealthIssue, LATENCY_BUCKETS, LatencyHistogram,
-    LeaderMetrics, MetricsSnapshot, PHASES, PartitionMetrics, TopicMetrics, TransactionMetrics, bucket_bound_us,
+    LeaderMetrics, MetricsSnapshot, PHASES, PartitionMetrics, ShareCounters, ShareMetrics, SharePartitionMetrics,
+    SharePosition, TopicMetrics, TransactionMetrics, bucket_bound_us,
 };
 pub use interface::node::Listener;
 pub use interface::operation::{CallId, CheckpointRow, ControllerOp, Outcome, PartitionOp, ReplicaSize, ShardOp};

@@ -24,6 +24,8 @@ pub(crate) enum Wait<D: Disk> {
     Leadership { partition: TopicPartition, read: replica::Read, until: Instant, again_at: Instant },
     /// A command that a coordinator holds (a join, a sync) or whose records are not committed yet.
     Coordinator,
+    /// A share fetch that waits for records.
+    Share,
 }
 
 pub(crate) struct Waiting<D: Disk> {

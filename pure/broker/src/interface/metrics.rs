@@ -143,6 +143,50 @@ pub struct TransactionMetrics {
     pub oldest: Option<Timestamp>,
 }
 
+/// The share sessions and share partitions of one shard.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ShareMetrics {
+    pub sessions: usize,
+    pub records: ShareCounters,
+    /// The share partitions that are in memory on their leader.
+    pub partitions: Vec<SharePartitionMetrics>,
+    /// The share partitions whose coordinator is on this shard.
+    pub positions: Vec<SharePosition>,
+}
+
+/// Numbers of records since the broker started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ShareCounters {
+    pub delivered: u64,
+    pub accepted: u64,
+    pub released: u64,
+    pub rejected: u64,
+    pub renewed: u64,
+    pub expired: u64,
+    pub dead_letters: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SharePartitionMetrics {
+    pub group: Text,
+    pub topic: Text,
+    pub partition: PartitionIndex,
+    pub acquired: i64,
+    /// Records that wait for their dead letters.
+    pub archiving: i64,
+}
+
+/// The stored progress of a share group in one partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SharePosition {
+    pub group: Text,
+    pub topic: Text,
+    pub partition: PartitionIndex,
+    pub start_offset: Offset,
+    /// Acknowledged and archived records from the start offset on.
+    pub complete: i64,
+}
+
 /// The metrics of one shard at one point in time.
 #[derive(Clone, Debug, Default)]
 pub struct MetricsSnapshot {
@@ -166,6 +210,7 @@ pub struct MetricsSnapshot {
     pub partitions: Vec<PartitionMetrics>,
     pub groups: Vec<GroupMetrics>,
     pub transactions: TransactionMetrics,
+    pub shares: ShareMetrics,
 }
 
 /// The running counters.

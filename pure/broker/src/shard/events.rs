@@ -30,7 +30,8 @@ impl<D: Disk> Shard<D> {
                     self.groups.end_transaction(partition.partition, producer, commit)
                 }
                 replicas::Event::Fired { waiter, code } => {
-                    if !self.groups.host().fired(&mut self.context, &mut self.replicas, waiter, code)
+                    if !self.shares.fired(&mut self.context, &mut self.replicas, waiter)
+                        && !self.groups.host().fired(&mut self.context, &mut self.replicas, waiter, code)
                         && !self.share_state_fired(waiter, code)
                     {
                         self.transactions.fired(&mut self.context, &mut self.replicas, waiter, code);

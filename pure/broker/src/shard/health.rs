@@ -22,6 +22,7 @@ impl<D: Disk> Shard<D> {
         all.extend(self.policies.warning());
         all.extend(self.groups.health_issues(&self.context));
         all.extend(self.transactions.health_issues(&self.context));
+        all.extend(self.shares.health_issues(&self.context));
         all.extend(self.health.advertised_address.health_issue(self.context.now.at));
         all.extend(self.health.unauthenticated.health_issues(self.context.now.at));
         all
@@ -52,6 +53,7 @@ impl<D: Disk> Shard<D> {
             partitions: self.replicas.partition_metrics(&self.context),
             groups: self.groups.metrics(),
             transactions: self.transactions.metrics(),
+            shares: self.shares.metrics(&self.context),
         }
     }
 }

@@ -59,7 +59,7 @@ impl<D: Disk> Shard<D> {
         }
         self.groups_image_changed(&last, delta);
         self.share_state_image_changed(&last, delta);
-        self.shares_image_changed(&last, delta);
+        self.shares.image_changed(&mut self.context, &mut self.replicas, delta);
     }
 
     /// The settings under the dynamic configurations of the image.

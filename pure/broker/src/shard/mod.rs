@@ -63,7 +63,7 @@ pub struct Shard<D: Disk> {
     pub(crate) groups: Groups,
     pub(crate) transactions: Transactions<D>,
     pub(crate) share_state: ShareState<D>,
-    pub(crate) shares: Shares<D>,
+    pub(crate) shares: Shares,
     pub(crate) membership: Membership<D>,
     pub(crate) health: Health,
 }
@@ -221,7 +221,7 @@ impl<D: Disk> Shard<D> {
                 Deadline::CheckpointOnce => self.checkpoint_once(),
                 Deadline::Groups => self.groups.host().tick(&mut self.context, &mut self.replicas),
                 Deadline::ShareState(timer) => self.share_state_timer(timer),
-                Deadline::Share(timer) => self.share_timer(timer),
+                Deadline::Share(timer) => self.shares.on_timer(&mut self.context, &mut self.replicas, timer),
                 Deadline::Transactions => self.transactions.tick(&mut self.context, &mut self.replicas),
                 Deadline::TransactionsAgain => self.transactions.ask_again(&mut self.context),
                 Deadline::Markers => self.transactions.mark_again(&mut self.context, &mut self.replicas),
@@ -272,10 +272,7 @@ impl<D: Disk> Shard<D> {
         match message {
             Message::Call { call, works: shard_ops } => self.serve(from, call, shard_ops),
             Message::Return { call, outcomes } => self.returned(call, outcomes),
-            Message::Cancel { call } => {
-                self.cancel_share_call(from, call);
-                self.replicas.forget_waits_of(&mut self.context, from, call);
-            }
+            Message::Cancel { call } => self.replicas.forget_waits_of(&mut self.context, from, call),
             Message::Image { image, delta, number } => {
                 self.apply_image(image, &delta);
                 self.context.send_to_shard(from, Message::ImageSeen { number });
@@ -301,7 +298,7 @@ impl<D: Disk> Shard<D> {
             ShardOp::Group { partition, .. } => self.owner_of(CONSUMER_OFFSETS, *partition),
             ShardOp::Transaction { partition, .. } => self.owner_of(TRANSACTION_STATE, *partition),
             ShardOp::ShareState(op) => self.share_state_owner(op),
-            ShardOp::Share(op) => self.share_owner(op),
+            ShardOp::Share(op) => op.shard,
             ShardOp::Controller(_) | ShardOp::Quorum(_) | ShardOp::DescribeQuorum => ShardId(0),
             ShardOp::Sizes { shard }
             | ShardOp::Checkpoint { shard }
@@ -332,7 +329,7 @@ impl<D: Disk> Shard<D> {
                 self.transactions.perform(&mut self.context, &mut self.replicas, partition, *command, to)
             }
             ShardOp::ShareState(op) => self.perform_share_state(*op, to),
-            ShardOp::Share(op) => self.perform_share(*op, to),
+            ShardOp::Share(op) => self.shares.perform(&mut self.context, &mut self.replicas, *op, to),
             ShardOp::Controller(shard_op) => self.membership.perform_controller(&mut self.context, *shard_op, to),
             ShardOp::Quorum(request) => self.membership.perform_quorum(&mut self.context, *request, to),
             ShardOp::DescribeQuorum => Some(self.membership.describe_quorum(&self.context)),

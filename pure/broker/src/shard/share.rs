@@ -1,34 +1,116 @@
-//! Connects share partitions and sessions to the shard's other modules.
+//! Carries out the events of share partitions: calls to the share coordinator, cold reads and dead letters.
 
 use crate::interface::ConnId;
-use crate::interface::operation::{CallId, Outcome, ReplyTo};
-use crate::interface::share::{Op, Timer};
+use crate::interface::operation::{Acknowledge, Claim, ControllerOp, Outcome, PartitionOp, ShardOp};
+use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
+use crate::interface::share::{Action, Member, Op};
 use crate::shard::Shard;
+use crate::shard::internal_requests::INTERNAL;
+use crate::shard::requests::Step;
+use crate::share::{Event, HostedId};
+use bytes::Bytes;
 use log::Disk;
-use metadata::{Delta, Image};
-use types::ShardId;
+use metadata::Refused;
+use metadata::controller::Reply;
+use types::{ErrorCode, ShardId, TopicPartition};
+use wire::produce_request::{PartitionProduceData, TopicProduceData};
+use wire::{ProduceRequest, ProduceResponse, Records};
+
+/// How long the target may take to commit a batch of dead letters.
+const COMMIT_MS: u16 = 10_000;
+const PRODUCE_VERSION: i16 = 9;
 
 impl<D: Disk> Shard<D> {
-    pub(crate) fn share_owner(&self, op: &Op) -> ShardId {
-        match *op {}
-    }
-
-    pub(crate) fn perform_share(&mut self, op: Op, _to: ReplyTo) -> Option<Outcome<D>> {
-        match op {}
-    }
-
-    pub(crate) fn share_timer(&mut self, timer: Timer) {
-        match timer {}
-    }
-
     /// Returns whether there was anything to do.
     pub(crate) fn route_share_events(&mut self) -> bool {
-        false
+        let mut any = false;
+        while let Some((id, event)) = self.shares.next_event() {
+            any = true;
+            match event {
+                Event::State(command) => self.call_share_state(command, move |shard, reply| {
+                    shard.shares.state_replied(&mut shard.context, &mut shard.replicas, id, reply);
+                }),
+                Event::Warm { partition, read } => {
+                    let fetch = ShardOp::Partition { partition, op: PartitionOp::Fetch(read) };
+                    let step = Step::one(fetch, move |shard: &mut Shard<D>, _| {
+                        shard.shares.warmed(&mut shard.context, &mut shard.replicas, id);
+                        Step::Silent
+                    });
+                    self.run(INTERNAL, step);
+                }
+                Event::CreateTopic(topic) => {
+                    self.run_for_dead_letters(
+                        id,
+                        ShardOp::Controller(Box::new(ControllerOp::CreateInternal(vec![topic]))),
+                    );
+                }
+                Event::Produce { partition, records } => self.produce_dead_letters(id, partition, records),
+            }
+        }
+        any
     }
 
-    pub(crate) fn shares_image_changed(&mut self, _last: &Image, _delta: &Delta) {}
+    pub(crate) fn close_share_sessions(&mut self, connection: ConnId) {
+        for (member, session) in self.shares.sessions.close_connection(connection) {
+            let shard_ops = self.on_every_shard(&member, || Action::Closed(session));
+            self.run(INTERNAL, Step::all(shard_ops, |_, _| Step::Silent));
+        }
+    }
 
-    pub(crate) fn close_share_sessions(&mut self, _connection: ConnId) {}
+    pub(crate) fn on_every_shard(&self, member: &Member, action: impl Fn() -> Action) -> Vec<ShardOp> {
+        let op = |shard| ShardOp::Share(Box::new(Op { shard, member: member.clone(), action: action() }));
+        (0..self.context.node.shards).map(ShardId).map(op).collect()
+    }
 
-    pub(crate) fn cancel_share_call(&mut self, _from: ShardId, _call: CallId) {}
+    fn produce_dead_letters(&mut self, id: HostedId, partition: TopicPartition, records: Bytes) {
+        let leader = self.context.image.partition(partition).and_then(|state| state.leader);
+        if leader == Some(self.context.node.id) {
+            self.replicas.check_min_free_bytes(&mut self.context);
+            let acknowledge = Some(Acknowledge { all: true, by: self.context.now.at.plus_ms(COMMIT_MS.into()) });
+            let op = PartitionOp::Produce { records, acknowledge, claim: Claim::None };
+            return self.run_for_dead_letters(id, ShardOp::Partition { partition, op });
+        }
+        let address = leader.and_then(|leader| self.context.broker_address(leader));
+        let Some((to, topic)) = address.zip(self.context.image.topic(partition.topic)) else {
+            return self.dead_letters_done(id, Err(Refused::new(ErrorCode::LEADER_NOT_AVAILABLE, "")));
+        };
+        let records = Some(Records::Bytes(records));
+        let partition_data = vec![PartitionProduceData { index: partition.partition.0, records, ..Default::default() }];
+        let topic_data = vec![TopicProduceData { name: topic.name.clone(), partition_data, ..Default::default() }];
+        let request = &ProduceRequest { acks: -1, timeout_ms: COMMIT_MS.into(), topic_data, ..Default::default() };
+        let timeout_ms = 2 * u64::from(COMMIT_MS);
+        let rpc = Rpc { to: &to, channel: RpcChannel::DeadLetters, version: PRODUCE_VERSION, request, timeout_ms };
+        self.send_rpc(&rpc, move |shard, response| shard.dead_letters_done(id, produce_result(response)));
+    }
+
+    fn run_for_dead_letters(&mut self, id: HostedId, shard_op: ShardOp) {
+        let step = Step::one(shard_op, move |shard: &mut Shard<D>, outcome| {
+            let result = match outcome {
+                Outcome::Produced(_) => Ok(()),
+                Outcome::Controller(Reply::CreateTopics(topics)) => {
+                    topics.into_iter().try_for_each(|(_, created)| created.map(drop))
+                }
+                other => {
+                    let (code, message) = other.into_failure();
+                    Err(Refused::new(code, message))
+                }
+            };
+            shard.dead_letters_done(id, result);
+            Step::Silent
+        });
+        self.run(INTERNAL, step);
+    }
+
+    fn dead_letters_done(&mut self, id: HostedId, result: Result<(), Refused>) {
+        self.shares.dead_letters_done(&mut self.context, &mut self.replicas, id, result);
+    }
+}
+
+fn produce_result(response: Result<ProduceResponse, RpcError>) -> Result<(), Refused> {
+    let response = response.map_err(|error| Refused::new(ErrorCode::NETWORK_EXCEPTION, error.to_string()))?;
+    match response.responses.first().and_then(|topic| topic.partition_responses.first()) {
+        Some(result) if result.error_code.is_ok() => Ok(()),
+        Some(result) => Err(Refused::new(result.error_code, result.error_message.as_deref().unwrap_or_default())),
+        None => Err(Refused::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the response has no partition")),
+    }
 }

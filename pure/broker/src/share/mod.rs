@@ -1,12 +1,336 @@
-//! The share partitions and share sessions of one shard.
+//! The data path of share groups on partition leaders: share sessions, and the share partitions of one shard.
+//!
+//! A share partition is loaded from the share coordinator at its first fetch and evicted when no session uses it. Every
+//! event ends in `advance`, which starts whatever the partition needs next. Work that involves other modules leaves as an
+//! [`Event`].
 
+mod dead_letter_batch;
+mod dead_letters;
+mod fetch;
+mod health;
+mod hosted;
+mod partition;
+mod sessions;
+mod storage;
+mod waiters;
+
+use crate::context::{Context, Deadline};
+use crate::interface::metrics::ShareCounters;
+use crate::interface::operation::{Outcome, ReplyTo};
+use crate::interface::share::{AcknowledgeType, Acknowledgement, Action, Member, Op, Reply, SessionId, Timer};
+use crate::replicas::Replicas;
+use bytes::Bytes;
+use coordinator::share_state::{Command, Key};
+use hosted::Hosted;
 use log::Disk;
-use std::marker::PhantomData;
+use metadata::controller::NewTopic;
+use metadata::{Delta, Refused};
+use replica::{Read, Replica};
+use sessions::Sessions;
+use std::collections::{BTreeMap, VecDeque};
+use types::{ErrorCode, PartitionIndex, Text, TopicPartition, Uuid};
+use waiters::Waiter;
 
-pub(crate) struct Shares<D: Disk>(PhantomData<D>);
+/// Above this memory for its share partitions, a shard loads no more of them and puts no new records in flight. Above
+/// twice as much it also rejects acknowledgements that split a range.
+const BYTES_MAX: usize = 64 << 20;
+const CACHED_GROUPS_MAX: usize = 256;
 
-impl<D: Disk> Default for Shares<D> {
-    fn default() -> Self {
-        Shares(PhantomData)
+#[derive(Default)]
+pub(crate) struct Shares {
+    pub sessions: Sessions,
+    ids: BTreeMap<Key, HostedId>,
+    hosted: BTreeMap<HostedId, Hosted>,
+    waiters: BTreeMap<u64, Waiter>,
+    events: VecDeque<(HostedId, Event)>,
+    bytes: usize,
+    counters: ShareCounters,
+    /// Every response has its group's lock duration, and resolving group configs costs more than the rest of a fetch.
+    lock_durations_ms: BTreeMap<Text, i32>,
+}
+
+/// Identifies one load of a share partition, so that late results for an earlier one are dropped. It also names the
+/// partition's timer and its watcher on the replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct HostedId(u64);
+
+/// Work for a share partition. The shard reports the result to the method that is named.
+pub(crate) enum Event {
+    /// `state_replied`
+    State(Command),
+    /// Brings a part of the log into the page cache; `warmed`.
+    Warm { partition: TopicPartition, read: Read },
+    /// `dead_letters_done`
+    CreateTopic(NewTopic),
+    /// Appends with `acks=all`; `dead_letters_done`.
+    Produce { partition: TopicPartition, records: Bytes },
+}
+
+impl Shares {
+    pub fn next_event(&mut self) -> Option<(HostedId, Event)> {
+        self.events.pop_front()
     }
+
+    pub fn lock_duration_ms<D: Disk>(&mut self, context: &Context<D>, group: &Text) -> i32 {
+        if let Some(ms) = self.lock_durations_ms.get(group) {
+            return *ms;
+        }
+        if self.lock_durations_ms.len() == CACHED_GROUPS_MAX {
+            self.lock_durations_ms.clear();
+        }
+        let ms = i32::try_from(context.group_config(group).delivery.record_lock_duration_ms).unwrap_or(i32::MAX);
+        self.lock_durations_ms.insert(group.clone(), ms);
+        ms
+    }
+
+    /// `None` if the outcome comes later.
+    pub fn perform<D: Disk>(
+        &mut self,
+        context: &mut Context<D>,
+        replicas: &mut Replicas<D>,
+        Op { member, action, .. }: Op,
+        to: ReplyTo,
+    ) -> Option<Outcome<D>> {
+        let reply = match action {
+            Action::Opened(session) => {
+                self.session_opened(context, &member, session);
+                Ok(Reply::Sessions(self.sessions.count()))
+            }
+            Action::Continue(update) => self.sessions.update(&member, &update).map(Reply::Session),
+            Action::Closed(session) => {
+                self.session_closed(context, replicas, &member, session);
+                return Some(Outcome::Changed);
+            }
+            Action::Acknowledge { partition, acknowledgements } => {
+                match self.acknowledge(context, replicas, (&member, partition), &acknowledgements, to) {
+                    Ok(is_confirmed) => return is_confirmed.then_some(Outcome::Changed),
+                    Err(refused) => Err(refused),
+                }
+            }
+            Action::Acquire { session, partitions, limits } => {
+                Ok(Reply::Fetched(self.acquire(context, replicas, (&member, session), &partitions, limits)))
+            }
+            Action::Measure { session, partitions, enough_bytes } => {
+                Ok(Reply::Bytes(self.measure(context, replicas, (&member, session), &partitions, enough_bytes)))
+            }
+            Action::Watch { session, partitions, until } => {
+                return self.watch(context, replicas, (&member, session), &partitions, (until, to));
+            }
+        };
+        Some(match reply {
+            Ok(reply) => Outcome::Share(Box::new(reply)),
+            Err(refused) => Outcome::refused(refused.code, refused.message),
+        })
+    }
+
+    fn session_opened<D: Disk>(&mut self, context: &mut Context<D>, member: &Member, session: SessionId) {
+        self.sessions.remove_if(member, |other| other != session);
+        for id in self.ids_of_group(&member.group) {
+            if let Some(replaced) = self.hosted.get_mut(&id).and_then(|hosted| hosted.replace(&member.id, session)) {
+                self.end_waits_of(context, id, replaced);
+            }
+        }
+    }
+
+    fn session_closed<D: Disk>(
+        &mut self,
+        context: &mut Context<D>,
+        replicas: &mut Replicas<D>,
+        member: &Member,
+        session: SessionId,
+    ) {
+        self.sessions.remove_if(member, |other| other == session);
+        for id in self.ids_of_group(&member.group) {
+            if self.hosted.get_mut(&id).is_some_and(|hosted| hosted.leave(context.now.at, &member.id, session)) {
+                self.end_waits_of(context, id, session);
+                self.advance(context, replicas, id);
+            }
+        }
+    }
+
+    /// Returns false if `to` is notified when the state is stored.
+    fn acknowledge<D: Disk>(
+        &mut self,
+        context: &mut Context<D>,
+        replicas: &mut Replicas<D>,
+        (member, partition): (&Member, TopicPartition),
+        acknowledgements: &[Acknowledgement],
+        to: ReplyTo,
+    ) -> Result<bool, Refused> {
+        leader(replicas, partition)?;
+        let not_loaded =
+            || Refused::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "the partition has no acquired records");
+        let id = self.id_of(member, partition).ok_or_else(not_loaded)?;
+        let hosted = self.hosted.get_mut(&id).ok_or_else(not_loaded)?;
+        let state = hosted.state.as_mut().ok_or_else(not_loaded)?;
+        if self.bytes > 2 * BYTES_MAX && state.would_split(acknowledgements) {
+            return Err(out_of_memory());
+        }
+        self.counters.expired += state.expire_locks(context.now.at);
+        let changed = state.acknowledge(context.now.at, &member.id, acknowledgements);
+        if changed == Ok(true) {
+            hosted.storage.confirm_with_next_write(to);
+        }
+        if changed.is_ok() {
+            hosted.note_use(context.now.at, &member.id);
+            acknowledgements.iter().for_each(|acknowledgement| count(&mut self.counters, acknowledgement));
+        }
+        self.advance(context, replicas, id);
+        changed.map(|changed| !changed)
+    }
+
+    pub fn on_timer<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, Timer(id): Timer) {
+        if let Some(hosted) = self.hosted.get_mut(&HostedId(id)) {
+            hosted.timer = None;
+            hosted.forget_idle_members(context.now.at);
+            self.advance(context, replicas, HostedId(id));
+        }
+    }
+
+    /// A replica has changed, or a waiting fetch was cancelled. Returns false if the number is not of this module.
+    pub fn fired<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, number: u64) -> bool {
+        let Some(hosted) = self.hosted.get_mut(&HostedId(number)) else {
+            return self.remove_waiter(number).is_some();
+        };
+        hosted.is_watching = false;
+        self.advance(context, replicas, HostedId(number));
+        true
+    }
+
+    pub fn warmed<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, id: HostedId) {
+        if let Some(hosted) = self.hosted.get_mut(&id) {
+            hosted.cache.end_warming();
+            self.advance(context, replicas, id);
+        }
+    }
+
+    pub fn image_changed<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, delta: &Delta) {
+        if delta.topics.is_empty() && delta.configs.is_empty() {
+            return;
+        }
+        self.lock_durations_ms.clear();
+        let mut config = None;
+        for (key, id) in self.ids.clone() {
+            let Some(hosted) = self.hosted.get_mut(&id) else { continue };
+            if let Some(state) = hosted.state.as_mut().filter(|_| !delta.configs.is_empty()) {
+                config = config.filter(|(group, _)| *group == key.group);
+                let read = || (key.group.clone(), context.group_config(&key.group).delivery);
+                state.configure(config.get_or_insert_with(read).1.clone());
+            }
+            hosted.dead_letters.retry_now();
+            self.advance(context, replicas, id);
+        }
+    }
+
+    /// Finds or begins to load the share partition, and registers the session with it.
+    fn join<D: Disk>(
+        &mut self,
+        context: &mut Context<D>,
+        replicas: &mut Replicas<D>,
+        (member, session): (&Member, SessionId),
+        partition: TopicPartition,
+    ) -> Result<HostedId, Refused> {
+        let leader_epoch = leader(replicas, partition)?.leader_epoch();
+        let id = match self.id_of(member, partition) {
+            Some(id) => id,
+            None if self.is_full() => return Err(out_of_memory()),
+            None => {
+                let (id, key) = (HostedId(context.next_id()), Key { group: member.group.clone(), partition });
+                self.ids.insert(key.clone(), id);
+                self.hosted.insert(id, Hosted::new(key, leader_epoch));
+                id
+            }
+        };
+        let admits_new = !self.is_full();
+        let hosted = self.hosted.get_mut(&id).expect("every id has its partition");
+        hosted.join(context.now.at, (&member.id, session), admits_new).map(|()| id)
+    }
+
+    /// Starts whatever a share partition needs next.
+    fn advance<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, id: HostedId) {
+        let (now, admits_new) = (context.now.at, !self.is_full());
+        let Some(hosted) = self.hosted.get_mut(&id).filter(|_| !context.stopping) else { return };
+        let replica = match leader(replicas, hosted.key.partition).and_then(|replica| hosted.follow_epoch(replica)) {
+            Ok(replica) => replica,
+            Err(refused) => return self.evict(context, replicas, id, &refused),
+        };
+        if let Some(state) = &mut hosted.state {
+            self.counters.expired += state.expire_locks(now);
+            state.set_log_start_offset(replica.log().map(log::Log::start_offset).unwrap_or_default());
+        }
+        self.events.extend(hosted.next_dead_letters(context, replica).map(|event| (id, event)));
+        self.events.extend(hosted.next_state_command(now).map(|command| (id, Event::State(command))));
+        if hosted.is_unused(now) {
+            return self.evict(context, replicas, id, &Refused::new(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""));
+        }
+        let woken = hosted.choose_waiters(now, replica, admits_new, &self.waiters);
+        if hosted.waiters.len() > woken.len() && !std::mem::replace(&mut hosted.is_watching, true) {
+            replica.watch(replica::Isolation::HighWatermark, id.0);
+        }
+        if let Some(at) = hosted.next_deadline(now).filter(|at| hosted.timer.is_none_or(|planned| *at < planned)) {
+            context.reset_timer(&mut hosted.timer, at, Deadline::Share(Timer(id.0)));
+        }
+        let bytes = hosted.bytes();
+        self.bytes = self.bytes - std::mem::replace(&mut hosted.counted_bytes, bytes) + bytes;
+        woken.into_iter().for_each(|waiter| self.wake(context, waiter, Outcome::Changed));
+    }
+
+    /// Drops a share partition. Its unconfirmed acknowledgements fail with `why`, and waiting fetches try again.
+    fn evict<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, id: HostedId, why: &Refused) {
+        let Some(mut hosted) = self.hosted.remove(&id) else { return };
+        self.ids.remove(&hosted.key);
+        self.bytes -= hosted.counted_bytes;
+        if let Some(at) = hosted.timer {
+            context.cancel_timer(at, Deadline::Share(Timer(id.0)));
+        }
+        if hosted.is_watching {
+            replicas.cancel(hosted.key.partition, id.0);
+        }
+        hosted.storage.fail_all(context, why);
+        hosted.waiters.into_iter().for_each(|waiter| self.wake(context, waiter, Outcome::Changed));
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes > BYTES_MAX
+    }
+
+    fn id_of(&self, member: &Member, partition: TopicPartition) -> Option<HostedId> {
+        self.ids.get(&Key { group: member.group.clone(), partition }).copied()
+    }
+
+    fn ids_of_group(&self, group: &Text) -> Vec<HostedId> {
+        let partition = TopicPartition { topic: Uuid::ZERO, partition: PartitionIndex(0) };
+        let from = self.ids.range(Key { group: group.clone(), partition }..);
+        from.take_while(|(key, _)| key.group == *group).map(|(_, id)| *id).collect()
+    }
+}
+
+fn leader<D: Disk>(replicas: &mut Replicas<D>, partition: TopicPartition) -> Result<&mut Replica<D>, Refused> {
+    let not_leader = || Refused::new(ErrorCode::NOT_LEADER_OR_FOLLOWER, "");
+    let replica = replicas.get(partition).ok_or_else(not_leader)?;
+    match replica.offline_reason() {
+        Some(reason) => Err(Refused::new(ErrorCode::KAFKA_STORAGE_ERROR, reason)),
+        None if replica.is_leader() => Ok(replica),
+        None => Err(not_leader()),
+    }
+}
+
+/// Share consumers retry after this code. They treat more specific ones as fatal.
+fn out_of_memory() -> Refused {
+    let message = format!(
+        "share partitions have reached their limit of {} MiB per shard; use fewer share groups or partitions",
+        BYTES_MAX >> 20
+    );
+    Refused::new(ErrorCode::UNKNOWN_SERVER_ERROR, message)
+}
+
+fn count(counters: &mut ShareCounters, acknowledgement: &Acknowledgement) {
+    let counter = match acknowledgement.kind {
+        AcknowledgeType::Gap => return,
+        AcknowledgeType::Accept => &mut counters.accepted,
+        AcknowledgeType::Release => &mut counters.released,
+        AcknowledgeType::Reject => &mut counters.rejected,
+        AcknowledgeType::Renew => &mut counters.renewed,
+    };
+    *counter = counter.saturating_add(acknowledgement.offsets.end.minus(acknowledgement.offsets.start).unsigned_abs());
 }

@@ -1,0 +1,75 @@
+//! Builds a batch of dead letters in Kafka's format (KIP-1191).
+
+use bytes::Bytes;
+use record::{Builder, Record, Template};
+use types::{Offset, Text, Timestamp};
+
+const REJECTED: &str = "Offset rejected by client.";
+const EXHAUSTED: &str = "Offset delivery count exceeded the threshold.";
+/// More than a record, or one of its headers, needs for lengths and deltas.
+const RECORD_OVERHEAD_BYTES: usize = 32;
+const HEADER_OVERHEAD_BYTES: usize = 10;
+
+/// Where the dead letters of a batch come from.
+pub(super) struct Source {
+    pub group: Text,
+    pub topic: Text,
+    pub partition: String,
+    pub delivery_count_limit: i16,
+}
+
+pub(super) struct DeadLetterBatch {
+    source: Source,
+    builder: Builder,
+    timestamp: Timestamp,
+    bytes_max: usize,
+}
+
+impl DeadLetterBatch {
+    pub fn new(source: Source, timestamp: Timestamp, bytes_max: usize) -> DeadLetterBatch {
+        DeadLetterBatch { source, builder: Builder::new(Template::default()), timestamp, bytes_max }
+    }
+
+    pub fn count(&self) -> u64 {
+        self.builder.count().unsigned_abs().into()
+    }
+
+    /// Returns false if the letter has to wait for the next batch. One that fits no batch loses the record's content.
+    pub fn push(&mut self, offset: Offset, deliveries: i16, record: Option<&Record<'_>>) -> bool {
+        let record = record.filter(|record| content_bytes(record, 2) <= self.bytes_max);
+        let (source, offset_text, count_text) = (&self.source, offset.to_string(), deliveries.to_string());
+        let context = [
+            ("__dlq.errors.topic", &*source.topic),
+            ("__dlq.errors.partition", &source.partition),
+            ("__dlq.errors.offset", &offset_text),
+            ("__dlq.errors.group", &source.group),
+            ("__dlq.errors.delivery.count", &count_text),
+            ("__dlq.errors.message", if deliveries >= source.delivery_count_limit { EXHAUSTED } else { REJECTED }),
+        ];
+        let context_bytes: usize = context.iter().map(|(name, value)| name.len() + value.len()).sum();
+        let content_bytes = record.map_or(0, |record| content_bytes(record, HEADER_OVERHEAD_BYTES));
+        let bytes = RECORD_OVERHEAD_BYTES + context.len() * HEADER_OVERHEAD_BYTES + context_bytes + content_bytes;
+        if !self.builder.is_empty() && self.builder.size_bytes() + bytes > self.bytes_max {
+            return false;
+        }
+        let context = context.map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
+        let headers: Vec<_> = record.map(|record| record.headers).unwrap_or_default().chain(context).collect();
+        let (key, value) = record.map_or((None, None), |record| (record.key, record.value));
+        self.builder.append(self.timestamp, key, value, &headers);
+        if record.is_some() && self.builder.size_bytes() > self.bytes_max {
+            self.builder = Builder::new(Template::default());
+            return self.push(offset, deliveries, None);
+        }
+        true
+    }
+
+    pub fn finish(self) -> Option<Bytes> {
+        (!self.builder.is_empty()).then(|| self.builder.finish())
+    }
+}
+
+fn content_bytes(record: &Record<'_>, overhead_per_header: usize) -> usize {
+    let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+    let headers: usize = record.headers.map(|(name, value)| name.len() + length(value) + overhead_per_header).sum();
+    length(record.key) + length(record.value) + headers
+}

@@ -1,0 +1,87 @@
+//! Applies the acknowledgements of one request to a partition: all of them, or none.
+
+use super::ranges::State;
+use super::{SharePartition, after_reject, after_release};
+use crate::interface::share::{AcknowledgeType, Acknowledgement};
+use metadata::Refused;
+use std::ops::Range as Span;
+use types::{ErrorCode, Instant, Offset, Text};
+
+impl SharePartition {
+    /// Returns whether state has changed that must be stored before the acknowledgements are confirmed.
+    pub fn acknowledge(&mut self, now: Instant, member: &Text, all: &[Acknowledgement]) -> Result<bool, Refused> {
+        let mut previous_end = Offset(i64::MIN);
+        for acknowledgement in all {
+            let offsets = self.remaining(acknowledgement);
+            if offsets.is_empty() {
+                continue;
+            }
+            if offsets.start < std::mem::replace(&mut previous_end, offsets.end) {
+                return Err(invalid_state("The same offset is acknowledged twice."));
+            }
+            self.check(member, offsets, acknowledgement.kind)?;
+        }
+        Ok(all.iter().fold(false, |changed, acknowledgement| changed | self.apply(now, member, acknowledgement)))
+    }
+
+    /// Whether the acknowledgements would add ranges.
+    pub fn would_split(&self, all: &[Acknowledgement]) -> bool {
+        let mut ends = all.iter().flat_map(|one| [one.offsets.start, one.offsets.end]);
+        !ends.all(|offset| self.ranges.is_boundary(offset))
+    }
+
+    /// As in Kafka, acknowledging an offset before the start offset or the log start offset succeeds and has no effect.
+    fn remaining(&self, acknowledgement: &Acknowledgement) -> Span<Offset> {
+        acknowledgement.offsets.start.max(self.ranges.start()).max(self.deleted_before)..acknowledgement.offsets.end
+    }
+
+    fn check(&self, member: &Text, offsets: Span<Offset>, kind: AcknowledgeType) -> Result<(), Refused> {
+        if self.ranges.len() == 0 {
+            return Err(invalid_state("Batch record not found. The request batch offsets are not found in the cache."));
+        }
+        if offsets.end > self.ranges.end() {
+            let which = if offsets.start >= self.ranges.end() { "first" } else { "last" };
+            let message = format!("Batch record not found. The {which} offset in request is past acquired records.");
+            return Err(Refused::new(ErrorCode::INVALID_REQUEST, message));
+        }
+        for (_, range) in self.ranges.iter_from(offsets.start).take_while(|(first, _)| *first < offsets.end) {
+            match &range.state {
+                State::Acquired { member: owner, .. } if owner == member => {}
+                State::Acquired { .. } => return Err(invalid_state("Member is not the owner of batch record")),
+                State::Available { .. } | State::Acknowledged | State::Archiving | State::Archived => {
+                    let message = "The batch cannot be acknowledged. The batch is not in the acquired state.";
+                    return Err(invalid_state(message));
+                }
+            }
+        }
+        if kind == AcknowledgeType::Renew && !self.config.renew_enabled {
+            return Err(invalid_state("Renewing acquisition locks is not enabled for the group."));
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, now: Instant, member: &Text, acknowledgement: &Acknowledgement) -> bool {
+        let offsets = self.remaining(acknowledgement);
+        if offsets.is_empty() {
+            return false;
+        }
+        let config = &self.config;
+        match acknowledgement.kind {
+            AcknowledgeType::Gap => self.ranges.update(offsets, |range| range.set(State::Archived)),
+            AcknowledgeType::Accept => self.ranges.update(offsets, |range| range.set(State::Acknowledged)),
+            AcknowledgeType::Release => {
+                self.ranges.update(offsets, |range| range.set(after_release(config, now, range.deliveries)));
+            }
+            AcknowledgeType::Reject => self.ranges.update(offsets, |range| range.set(after_reject(config))),
+            AcknowledgeType::Renew => {
+                let until = self.begin_lock(now);
+                self.ranges.update(offsets, |range| range.state = State::Acquired { member: member.clone(), until });
+            }
+        }
+        acknowledgement.kind != AcknowledgeType::Renew
+    }
+}
+
+fn invalid_state(message: &str) -> Refused {
+    Refused::new(ErrorCode::INVALID_RECORD_STATE, message)
+}

@@ -1,0 +1,190 @@
+//! The delivery state of one share partition (KIP-932): a state machine without I/O.
+//!
+//! Changes apply at once and reach the share coordinator with the next write. The start offset moves only when a write
+//! has succeeded, so nothing before it can be delivered again, and unwritten state is bounded by the record lock limit.
+
+mod acknowledgement;
+mod acquisition;
+mod persistence;
+mod ranges;
+#[cfg(test)]
+mod tests;
+
+pub(super) use acquisition::Acquisition;
+
+use metadata::config::ShareDelivery;
+use ranges::{Range, Ranges, State, Storage};
+use std::ops::Range as Span;
+use types::{Instant, Offset, Text};
+
+pub(super) struct SharePartition {
+    config: ShareDelivery,
+    ranges: Ranges,
+    /// The log start offset, as far as it has been seen.
+    deleted_before: Offset,
+    /// False until the start offset that `share.auto.offset.reset` chose has been stored.
+    is_start_stored: bool,
+    /// The start offset of the write in flight.
+    writing: Option<Offset>,
+    /// No lock expires before this.
+    next_expiry: Option<Instant>,
+}
+
+/// Records that wait for their dead letters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Undeliverable {
+    pub offsets: Span<Offset>,
+    pub deliveries: i16,
+}
+
+/// The number of offsets in each state, from the start offset on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Counts {
+    pub acquired: i64,
+    pub archiving: i64,
+    pub complete: i64,
+}
+
+impl SharePartition {
+    /// A partition that the group has not read yet.
+    pub fn new(config: ShareDelivery, start_offset: Offset) -> SharePartition {
+        SharePartition {
+            config,
+            ranges: Ranges::new(start_offset),
+            deleted_before: Offset::ZERO,
+            is_start_stored: false,
+            writing: None,
+            next_expiry: None,
+        }
+    }
+
+    pub fn config(&self) -> &ShareDelivery {
+        &self.config
+    }
+
+    /// Locks and delays that have begun keep their durations.
+    pub fn configure(&mut self, config: ShareDelivery) {
+        self.config = config;
+    }
+
+    pub fn start_offset(&self) -> Offset {
+        self.ranges.start()
+    }
+
+    pub fn range_count(&self) -> usize {
+        self.ranges.len()
+    }
+
+    pub fn counts(&self) -> Counts {
+        let mut counts = Counts::default();
+        for (first, range) in self.ranges.iter() {
+            match range.state {
+                State::Available { .. } => {}
+                State::Acquired { .. } => counts.acquired += range.end.minus(first),
+                State::Archiving => counts.archiving += range.end.minus(first),
+                State::Acknowledged | State::Archived => counts.complete += range.end.minus(first),
+            }
+        }
+        counts
+    }
+
+    /// Whether it could be loaded again without loss.
+    pub fn is_idle(&self) -> bool {
+        let is_busy = |range: &Range| matches!(range.state, State::Acquired { .. } | State::Archiving);
+        self.writing.is_none()
+            && self.is_start_stored
+            && self.ranges.iter().all(|(_, range)| range.storage == Storage::Stored && !is_busy(range))
+    }
+
+    /// The earliest time at which a lock may expire or a back-off ends.
+    pub fn next_deadline(&self, now: Instant) -> Option<Instant> {
+        let retries = self.ranges.iter().filter_map(|(_, range)| match range.state {
+            State::Available { from } if from > now => Some(from),
+            _ => None,
+        });
+        retries.chain(self.next_expiry).min()
+    }
+
+    /// Releases the records whose locks have expired, and returns their number.
+    pub fn expire_locks(&mut self, now: Instant) -> u64 {
+        if self.next_expiry.is_none_or(|at| at > now) {
+            return 0;
+        }
+        let expired = self.release_where(now, |_, until| until <= now);
+        let expiries = self.ranges.iter().filter_map(|(_, range)| match range.state {
+            State::Acquired { until, .. } => Some(until),
+            _ => None,
+        });
+        self.next_expiry = expiries.min();
+        expired
+    }
+
+    /// Releases all records that a member holds.
+    pub fn release_member(&mut self, now: Instant, member: &Text) {
+        self.release_where(now, |owner, _| owner == member);
+    }
+
+    fn release_where(&mut self, now: Instant, matches: impl Fn(&Text, Instant) -> bool) -> u64 {
+        let mut released = 0;
+        self.ranges.update_all(|first, range| {
+            if matches!(&range.state, State::Acquired { member, until } if matches(member, *until)) {
+                released += range.end.minus(first).unsigned_abs();
+                range.set(after_release(&self.config, now, range.deliveries));
+            }
+        });
+        released
+    }
+
+    /// Archives the records that retention or DeleteRecords has removed. Those that wait for a dead letter still get it.
+    pub fn set_log_start_offset(&mut self, offset: Offset) {
+        if offset <= self.deleted_before {
+            return;
+        }
+        self.deleted_before = offset;
+        self.ranges.update(self.ranges.start()..offset, |range| {
+            if matches!(range.state, State::Available { .. } | State::Acquired { .. }) {
+                range.set(State::Archived);
+            }
+        });
+    }
+
+    /// The records whose dead letters may be written. Their state is stored, so no later leader delivers them again.
+    pub fn undeliverable(&self) -> impl Iterator<Item = Undeliverable> {
+        let is_ready = |range: &Range| range.state == State::Archiving && range.storage == Storage::Stored;
+        let ready = self.ranges.iter().filter(move |(_, range)| is_ready(range));
+        ready.map(|(first, range)| Undeliverable { offsets: first..range.end, deliveries: range.deliveries })
+    }
+
+    /// The dead letters of these offsets are committed.
+    pub fn finish_archiving(&mut self, offsets: Span<Offset>) {
+        self.ranges.update(offsets, |range| {
+            if range.state == State::Archiving {
+                range.set(State::Archived);
+            }
+        });
+    }
+
+    /// Returns the expiry of a lock that begins now.
+    fn begin_lock(&mut self, now: Instant) -> Instant {
+        let until = now.plus_ms(u64::from(self.config.record_lock_duration_ms));
+        self.next_expiry = Some(self.next_expiry.map_or(until, |at| at.min(until)));
+        until
+    }
+}
+
+fn after_release(config: &ShareDelivery, now: Instant, deliveries: i16) -> State {
+    if deliveries >= config.delivery_count_limit { after_reject(config) } else { available(config, now, deliveries) }
+}
+
+fn after_reject(config: &ShareDelivery) -> State {
+    if config.dead_letter_topic.is_some() { State::Archiving } else { State::Archived }
+}
+
+/// Available once the back-off after so many deliveries has passed.
+fn available(config: &ShareDelivery, now: Instant, deliveries: i16) -> State {
+    if config.retry_backoff_ms == 0 || deliveries < 1 {
+        return State::AVAILABLE;
+    }
+    let doubled = u64::from(config.retry_backoff_ms) << (deliveries - 1).min(31);
+    State::Available { from: now.plus_ms(doubled.min(u64::from(config.retry_backoff_max_ms))) }
+}

@@ -1,0 +1,208 @@
+//! Loads, verifies and writes the state of a share partition through the share coordinator.
+//!
+//! One command is in flight per partition, so the acknowledgements that arrive meanwhile share the next write.
+
+use super::hosted::Hosted;
+use super::partition::SharePartition;
+use super::{HostedId, Shares, leader};
+use crate::context::Context;
+use crate::interface::operation::{Outcome, ReplyTo};
+use crate::replicas::Replicas;
+use coordinator::share_state::{Command, Failure, Op, Reply, State, UNINITIALIZED_OFFSET};
+use log::Disk;
+use metadata::Refused;
+use metadata::config::OffsetReset;
+use replica::{Isolation, OffsetSpec, Replica};
+use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset, Timestamp};
+
+/// The pause after a failed command. Fetches get a fatal error for as long.
+const RETRY_MS: u64 = 100;
+
+#[derive(Default)]
+pub(super) struct Storage {
+    state_epoch: i32,
+    in_flight: Option<InFlight>,
+    needs_verification: bool,
+    /// The acknowledgements that the next write confirms.
+    unwritten: Vec<ReplyTo>,
+    retry_at: Option<Instant>,
+    load_failure: Option<Refused>,
+    /// Since when commands fail, and the last error.
+    pub failing: Option<(Instant, ErrorCode)>,
+}
+
+enum InFlight {
+    Read,
+    Verification,
+    Write(Vec<ReplyTo>),
+}
+
+impl Storage {
+    pub fn confirm_with_next_write(&mut self, to: ReplyTo) {
+        self.unwritten.push(to);
+    }
+
+    /// The group's offsets may have been reset while a session of a former member kept the partition in memory. Members
+    /// that join after a reset have new sessions, so each new session has the state epoch checked before it gets records.
+    pub fn require_verification(&mut self) {
+        self.needs_verification = true;
+    }
+
+    pub fn is_verifying(&self) -> bool {
+        self.needs_verification || matches!(self.in_flight, Some(InFlight::Verification))
+    }
+
+    pub fn load_failure(&self) -> Option<&Refused> {
+        self.load_failure.as_ref()
+    }
+
+    pub fn retry_at(&self) -> Option<Instant> {
+        self.retry_at
+    }
+
+    pub fn fail_all<D: Disk>(&mut self, context: &mut Context<D>, why: &Refused) {
+        if let Some(InFlight::Write(writing)) = self.in_flight.take() {
+            fail(context, writing, why);
+        }
+        fail(context, std::mem::take(&mut self.unwritten), why);
+    }
+
+    fn retry_later(&mut self, now: Instant, code: ErrorCode) {
+        self.retry_at = Some(now.plus_ms(RETRY_MS));
+        self.failing = Some((self.failing.map_or(now, |(since, _)| since), code));
+    }
+}
+
+impl Hosted {
+    pub fn next_state_command(&mut self, now: Instant) -> Option<Command> {
+        let (storage, leader_epoch) = (&mut self.storage, self.leader_epoch);
+        if storage.in_flight.is_some() || storage.load_failure.is_some() || storage.retry_at.is_some_and(|at| at > now)
+        {
+            return None;
+        }
+        let (in_flight, op) = match self.state.as_mut().map(SharePartition::begin_write) {
+            None => (InFlight::Read, Op::Read { leader_epoch }),
+            Some(Some(changes)) => {
+                let state = State {
+                    state_epoch: storage.state_epoch,
+                    leader_epoch,
+                    start_offset: changes.start_offset,
+                    delivery_complete_count: changes.delivery_complete_count,
+                    batches: changes.batches,
+                };
+                (InFlight::Write(std::mem::take(&mut storage.unwritten)), Op::Write(state))
+            }
+            Some(None) if storage.needs_verification => (InFlight::Verification, Op::Summarize),
+            Some(None) => return None,
+        };
+        storage.needs_verification &= matches!(in_flight, InFlight::Write(_));
+        (storage.in_flight, storage.retry_at) = (Some(in_flight), None);
+        Some(Command { key: self.key.clone(), op })
+    }
+
+    /// An error means that the state in memory is outdated.
+    fn state_replied<D: Disk>(
+        &mut self,
+        context: &mut Context<D>,
+        replica: &mut Replica<D>,
+        reply: Reply,
+    ) -> Result<(), Refused> {
+        let in_flight = self.storage.in_flight.take().expect("each command has one reply");
+        match &reply {
+            Ok(_) => self.storage.failing = None,
+            Err(failure) => self.storage.retry_later(context.now.at, failure.code),
+        }
+        let fatal = reply.as_ref().err().and_then(fatal_error);
+        match (in_flight, &mut self.state) {
+            (InFlight::Write(acknowledgements), Some(state)) => {
+                state.end_write(reply.is_ok());
+                if reply.is_ok() {
+                    context.done.extend(acknowledgements.into_iter().map(|to| (to, Outcome::Changed)));
+                } else {
+                    let message = "the share coordinator has not confirmed the acknowledgements";
+                    let unavailable = Refused::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, message);
+                    fail(context, acknowledgements, fatal.as_ref().unwrap_or(&unavailable));
+                }
+                if let Some(fatal) = fatal {
+                    // Loading again at once could fail in the same way forever.
+                    self.storage.fail_all(context, &fatal);
+                    (self.state, self.storage.load_failure) = (None, Some(fatal));
+                }
+                Ok(())
+            }
+            (InFlight::Verification, Some(state)) => {
+                let own = (self.storage.state_epoch, state.start_offset());
+                match reply {
+                    // A lower start offset in the same epoch: the group was deleted and created again.
+                    Ok(Some(stored)) if stored.state_epoch != own.0 || stored.start_offset < own.1 => {
+                        return Err(Refused::new(ErrorCode::NOT_LEADER_OR_FOLLOWER, "the group's offsets were reset"));
+                    }
+                    Ok(_) => {}
+                    Err(_) => self.storage.require_verification(),
+                }
+                fatal.map_or(Ok(()), Err)
+            }
+            (InFlight::Read, _) | (_, None) => {
+                self.storage.load_failure = fatal;
+                if let Ok(Some(stored)) = reply {
+                    self.load(context, replica, &stored);
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn load<D: Disk>(&mut self, context: &Context<D>, replica: &mut Replica<D>, stored: &State) {
+        let config = context.group_config(&self.key.group).delivery;
+        self.storage.state_epoch = stored.state_epoch;
+        if stored.start_offset > UNINITIALIZED_OFFSET {
+            self.state = Some(SharePartition::load(config, context.now.at, stored.start_offset, &stored.batches));
+            return;
+        }
+        match reset_offset(replica, context.now, config.offset_reset) {
+            Ok(start_offset) => self.state = Some(SharePartition::new(config, start_offset)),
+            Err(failure) => self.storage.retry_later(context.now.at, failure.code),
+        }
+    }
+}
+
+impl Shares {
+    pub fn state_replied<D: Disk>(
+        &mut self,
+        context: &mut Context<D>,
+        replicas: &mut Replicas<D>,
+        id: HostedId,
+        reply: Reply,
+    ) {
+        let Some(hosted) = self.hosted.get_mut(&id) else { return };
+        match leader(replicas, hosted.key.partition).and_then(|replica| hosted.state_replied(context, replica, reply)) {
+            Ok(()) => self.advance(context, replicas, id),
+            Err(refused) => self.evict(context, replicas, id, &refused),
+        }
+    }
+}
+
+fn reset_offset<D: Disk>(replica: &mut Replica<D>, now: Now, reset: OffsetReset) -> Result<Offset, replica::Failure> {
+    let mut list = |spec| Ok(replica.list_offset(spec, Isolation::HighWatermark, LeaderEpoch::NONE)?.offset);
+    let offset = list(match reset {
+        OffsetReset::Earliest => OffsetSpec::Earliest,
+        OffsetReset::Latest => OffsetSpec::Latest,
+        OffsetReset::ByDuration { ms } => OffsetSpec::At(Timestamp(now.wall.0.saturating_sub(ms).max(0))),
+    })?;
+    if offset == Offset::NONE { list(OffsetSpec::Latest) } else { Ok(offset) }
+}
+
+/// The client's error for a failure that a retry cannot fix, with Kafka's mapping.
+fn fatal_error(failure: &Failure) -> Option<Refused> {
+    let code = match failure.code {
+        ErrorCode::FENCED_LEADER_EPOCH | ErrorCode::FENCED_STATE_EPOCH => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::GROUP_ID_NOT_FOUND => failure.code,
+        ErrorCode::INVALID_REQUEST => ErrorCode::UNKNOWN_SERVER_ERROR,
+        _ => return None,
+    };
+    Some(Refused::new(code, failure.message.as_deref().unwrap_or_default()))
+}
+
+fn fail<D: Disk>(context: &mut Context<D>, acknowledgements: Vec<ReplyTo>, why: &Refused) {
+    context.done.extend(acknowledgements.into_iter().map(|to| (to, Outcome::refused(why.code, why.message.clone()))));
+}
