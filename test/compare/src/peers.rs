@@ -4,7 +4,7 @@ use conform::broker::Broker;
 use conform::kafka::Kafka;
 
 /// What both are told beside their addresses.
-const SETTINGS: [&str; 14] = [
+const SETTINGS: &[&str] = &[
     "num.partitions=1",
     "offsets.topic.num.partitions=5",
     "offsets.topic.replication.factor=1",
@@ -19,6 +19,29 @@ const SETTINGS: [&str; 14] = [
     "auto.create.topics.enable=true",
     "log.initial.task.delay.ms=3600000",
     "offsets.retention.check.interval.ms=3600000",
+    "share.coordinator.state.topic.num.partitions=5",
+    "share.coordinator.state.topic.replication.factor=1",
+    "share.coordinator.state.topic.min.isr=1",
+    "group.streams.initial.rebalance.delay.ms=0",
+    // Nothing expires unless a scenario sets a short timeout for its group.
+    "group.share.min.record.lock.duration.ms=1000",
+    "group.share.record.lock.duration.ms=600000",
+    "group.share.max.record.lock.duration.ms=600000",
+    "group.consumer.assignment.interval.ms=0",
+    "group.consumer.min.heartbeat.interval.ms=100",
+    "group.consumer.min.session.timeout.ms=200",
+    "group.consumer.session.timeout.ms=600000",
+    "group.consumer.max.session.timeout.ms=600000",
+    "group.share.assignment.interval.ms=0",
+    "group.share.min.heartbeat.interval.ms=100",
+    "group.share.min.session.timeout.ms=200",
+    "group.share.session.timeout.ms=600000",
+    "group.share.max.session.timeout.ms=600000",
+    "group.streams.assignment.interval.ms=0",
+    "group.streams.min.heartbeat.interval.ms=100",
+    "group.streams.min.session.timeout.ms=200",
+    "group.streams.session.timeout.ms=600000",
+    "group.streams.max.session.timeout.ms=600000",
 ];
 
 /// Where the two are, and what it takes to start them anew.
@@ -32,14 +55,21 @@ impl Peers {
     /// Starts those for which no address is given.
     #[must_use]
     pub fn start(kafka: Option<String>, vltava: Option<String>) -> Peers {
-        let started_kafka = kafka.is_none().then(|| Kafka::start(1, &SETTINGS));
-        let settings: Vec<&str> = SETTINGS.iter().copied().chain(["node.id=0"]).collect();
+        let started_kafka = kafka.is_none().then(|| Kafka::start(1, SETTINGS));
+        // Fast rebalances change the heartbeat intervals in responses, and when they are sent.
+        let own = ["node.id=0", "vltava.group.fast.rebalance.enable=false"];
+        let settings: Vec<&str> = SETTINGS.iter().copied().chain(own).collect();
         let started_vltava = vltava.is_none().then(|| Broker::start(&settings));
         let addresses = [
             kafka.or_else(|| Some(started_kafka.as_ref()?.bootstrap.clone())).expect("given or started"),
             vltava.or_else(|| Some(started_vltava.as_ref()?.bootstrap())).expect("given or started"),
         ];
         Peers { kafka: started_kafka, vltava: started_vltava, addresses }
+    }
+
+    #[must_use]
+    pub fn can_restart(&self) -> bool {
+        self.kafka.is_some() && self.vltava.is_some()
     }
 
     /// Ends both as an operator does and starts them on their data once more, where they are ours to start.

@@ -3,13 +3,13 @@
 use crate::differences::{Accepted, Difference, between};
 use crate::peers::Peers;
 use crate::random::Dice;
-use crate::scenarios::{STORIES, Story};
+use crate::scenarios::{RELOADS, STORIES, Story};
 use crate::side::{Exchange, Side};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// After how many seeds both brokers are started anew on their data.
-const SEEDS_BETWEEN_RESTARTS: u64 = 150;
+/// Restarting Kafka is slow, so only one of this many seeds runs the scenario that does it.
+const SEEDS_BETWEEN_RESTARTS: u64 = 50;
 /// Exchanges before a difference that its report shows.
 const SHOWN_BEFORE: usize = 30;
 
@@ -40,6 +40,10 @@ pub fn run(options: &Options, peers: &mut Peers, accepted: &[Accepted]) -> Resul
             if Instant::now() > end {
                 return summary(passed, &kinds);
             }
+            let is_due = options.story.is_some() || seed % SEEDS_BETWEEN_RESTARTS == SEEDS_BETWEEN_RESTARTS - 1;
+            if *name == RELOADS && !(is_due && peers.can_restart()) {
+                continue;
+            }
             match tell(*story, name, seed, peers, accepted) {
                 None => passed += 1,
                 Some((kind, report)) => {
@@ -56,9 +60,6 @@ pub fn run(options: &Options, peers: &mut Peers, accepted: &[Accepted]) -> Resul
                 }
             }
         }
-        if seed % SEEDS_BETWEEN_RESTARTS == SEEDS_BETWEEN_RESTARTS - 1 {
-            peers.restart();
-        }
     }
     summary(passed, &kinds)
 }
@@ -74,17 +75,27 @@ fn summary(passed: u64, kinds: &BTreeMap<String, (u64, String)>) -> Result<u64, 
 }
 
 /// Tells one story to both at once. A difference comes as its kind and as a report.
-fn tell(story: Story, name: &str, seed: u64, peers: &Peers, accepted: &[Accepted]) -> Option<(String, String)> {
+fn tell(story: Story, name: &str, seed: u64, peers: &mut Peers, accepted: &[Accepted]) -> Option<(String, String)> {
     // Names of a seed's topics stay free for it alone, also where a seed is told twice to the same brokers.
     let salt = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |since| since.as_millis());
     let prefix = format!("{name}-{seed}-{:07}-", salt % 10_000_000);
-    let tell_one = |address: &String| {
-        let mut side = Side::new(address, &prefix);
+    let tell_one = |address: String, restarts| {
+        let mut side = Side::new(&address, &prefix, restarts);
         story(&mut side, &mut Dice::new(seed));
         side.finish()
     };
     let [kafka, vltava] = std::thread::scope(|scope| {
-        let told = peers.addresses.each_ref().map(|address| scope.spawn(move || tell_one(address)));
+        let (restarts, requested) = std::sync::mpsc::channel();
+        let told = peers.addresses.clone().map(|address| {
+            let restarts = restarts.clone();
+            scope.spawn(move || tell_one(address, restarts))
+        });
+        drop(restarts);
+        // A side that waits keeps the channel open, so the second request has a deadline in case the other side failed.
+        while let Ok(_first) = requested.recv() {
+            let _second = requested.recv_timeout(Duration::from_secs(300));
+            peers.restart();
+        }
         told.map(|one| one.join().expect("a story does not panic"))
     });
     let at = kafka.iter().zip(&vltava).position(|(one, other)| {

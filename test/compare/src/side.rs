@@ -7,6 +7,7 @@ use bytes::{Bytes, BytesMut};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
+use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use types::codec::Reader;
 use types::{Text, Uuid};
@@ -57,11 +58,13 @@ pub struct Side {
     exchanges: Vec<Raw>,
     /// What the next question's bytes do not say to who reads a report.
     about: String,
+    /// Requests a restart of both brokers, which is done when the enclosed sender is dropped.
+    restarts: Sender<Sender<()>>,
 }
 
 impl Side {
     #[must_use]
-    pub fn new(address: &str, prefix: &str) -> Side {
+    pub fn new(address: &str, prefix: &str, restarts: Sender<Sender<()>>) -> Side {
         Side {
             address: address.to_owned(),
             prefix: prefix.to_owned(),
@@ -71,7 +74,16 @@ impl Side {
             topics: BTreeMap::new(),
             exchanges: Vec::new(),
             about: String::new(),
+            restarts,
         }
+    }
+
+    /// Returns once both brokers have been restarted on their data.
+    pub fn restart_broker(&mut self) {
+        self.connections.clear();
+        let (done, waiting) = channel();
+        self.restarts.send(done).expect("the runner outlives the scenario");
+        let _ = waiting.recv();
     }
 
     /// How many questions were asked.

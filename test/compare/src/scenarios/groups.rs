@@ -69,7 +69,7 @@ fn step(side: &mut Side, dice: &mut Dice, group: &mut Group) {
         2 | 3 => commit(side, dice, group),
         4 | 5 => fetch(side, dice, group),
         6 => describe(side, dice, group),
-        7 => list(side, dice, group),
+        7 => list(side, dice, &group.name),
         8 => delete_offsets(side, dice, group),
         _ => find(side, dice, group),
     }
@@ -331,13 +331,13 @@ fn describe(side: &mut Side, dice: &mut Dice, group: &Group) {
 }
 
 /// All groups of the broker are told: what is not of this story is nobody's to compare.
-fn list(side: &mut Side, dice: &mut Dice, group: &Group) {
+pub(super) fn list(side: &mut Side, dice: &mut Dice, group: &Text) {
     let filters = [Vec::new(), vec![Text::from("Stable")], vec![Text::from("Empty"), Text::from("dead")]];
     let types = [Vec::new(), vec![Text::from("classic")], vec![Text::from("consumer")], vec![Text::from("CLASSIC")]];
     let request =
         ListGroupsRequest { states_filter: dice.pick(&filters), types_filter: dice.pick(&types), ..Default::default() };
     let Some(answer) = side.ask_aside(dice.version(0..=5), &request) else { return };
-    let mine = answer.groups.iter().filter(|one| one.group_id == group.name);
+    let mine = answer.groups.iter().filter(|one| one.group_id == *group);
     let said = mine.map(|one| format!("{:?} {:?} {:?}", one.protocol_type, one.group_state, one.group_type));
     let said = format!("{:?} {:?}", answer.error_code, said.collect::<Vec<_>>());
     side.note("then listed", said);

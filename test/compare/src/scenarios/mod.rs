@@ -6,6 +6,7 @@ mod groups;
 mod offsets;
 mod operators;
 mod producers;
+mod protocols;
 mod records;
 mod topics;
 mod transactions;
@@ -25,7 +26,10 @@ use wire::{
 
 pub type Story = fn(&mut Side, &mut Dice);
 
-pub const STORIES: [(&str, Story); 10] = [
+/// The scenario that restarts the brokers.
+pub const RELOADS: &str = "reloads";
+
+pub const STORIES: [(&str, Story); 14] = [
     ("records", records::tell),
     ("offsets", offsets::tell),
     ("producers", producers::tell),
@@ -36,6 +40,10 @@ pub const STORIES: [(&str, Story); 10] = [
     ("configs", configs::tell),
     ("operators", operators::tell),
     ("any", any::tell),
+    ("consumer-groups", protocols::consumer::tell),
+    ("share-groups", protocols::share::tell),
+    ("streams-groups", protocols::streams::tell),
+    (RELOADS, protocols::reload::tell),
 ];
 
 /// A moment long ago, so that no time in an answer is taken for now.

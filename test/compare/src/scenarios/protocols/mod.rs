@@ -1,0 +1,132 @@
+//! The group protocols of Kafka 4: consumer, share and streams groups, their timeouts, and coordinator reloads.
+
+/// A protocol message with the given fields, and defaults for the others.
+macro_rules! message {
+    ($($name:ident)::+ { $($field:ident $(: $value:expr)?),* $(,)? }) => {
+        wire::$($name)::+ { $($field $(: $value)?,)* ..Default::default() }
+    };
+}
+
+pub mod consumer;
+pub mod reload;
+pub mod share;
+pub mod streams;
+
+use super::groups;
+use crate::random::Dice;
+use crate::side::Side;
+use types::Text;
+
+// Types of config resources.
+const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+const GROUP: i8 = 32;
+
+/// A session timeout that a scenario can wait for, with a heartbeat interval below it.
+const SHORT_SESSION: [(&str, &str); 2] = [("session.timeout.ms", "300"), ("heartbeat.interval.ms", "100")];
+
+/// Sets dynamic configs, or deletes those without a value, and waits until the broker describes them so.
+fn configure(side: &mut Side, resource_type: i8, resource: &Text, configs: &[(&str, Option<&str>)]) {
+    let change = |(name, value): &(&str, Option<&str>)| {
+        message!(incremental_alter_configs_request::AlterableConfig {
+            name: Text::from(*name),
+            config_operation: i8::from(value.is_none()),
+            value: value.map(Text::from),
+        })
+    };
+    let resources = vec![message!(incremental_alter_configs_request::AlterConfigsResource {
+        resource_type,
+        resource_name: resource.clone(),
+        configs: configs.iter().map(change).collect(),
+    })];
+    side.ask(1, &message!(IncrementalAlterConfigsRequest { resources }));
+    let resources = vec![message!(describe_configs_request::DescribeConfigsResource {
+        resource_type,
+        resource_name: resource.clone(),
+        configuration_keys: Some(configs.iter().map(|(name, _)| Text::from(*name)).collect()),
+    })];
+    side.wait_until(4, &message!(DescribeConfigsRequest { resources }), |response| {
+        // Sources 4 and 5 are the static and default values.
+        let described = response.results.iter().flat_map(|result| &result.configs);
+        let dynamic: Vec<_> = described.filter(|config| ![4, 5].contains(&config.config_source)).collect();
+        configs.iter().all(|(name, value)| {
+            dynamic.iter().find(|config| config.name == *name).and_then(|config| config.value.as_deref()) == *value
+        })
+    });
+    // Kafka describes a value slightly before its coordinator applies it.
+    std::thread::sleep(std::time::Duration::from_millis(30));
+}
+
+/// Runs `heartbeat` under a short session timeout, so that only the member who sends it expires.
+fn with_short_session(side: &mut Side, group: &Text, protocol: &str, heartbeat: impl FnOnce(&mut Side)) {
+    let [session, interval] = SHORT_SESSION.map(|(name, _)| format!("{protocol}.{name}"));
+    let short = [(&*session, Some(SHORT_SESSION[0].1)), (&*interval, Some(SHORT_SESSION[1].1))];
+    configure(side, GROUP, group, &short);
+    heartbeat(side);
+    configure(side, GROUP, group, &[(&session, None), (&interval, None)]);
+}
+
+/// A member's identity in an offset request.
+struct Committer<'a> {
+    group: &'a Text,
+    member: &'a Text,
+    epoch: i32,
+}
+
+/// Commits or fetches offsets, with the member's epoch or a wrong one.
+fn use_offsets(side: &mut Side, dice: &mut Dice, committer: &Committer, topic: &Text) {
+    let (group_id, name, topic_id) = (committer.group.clone(), topic.clone(), side.topic_id(topic));
+    let (member_id, epoch) = match dice.range(0, 9) {
+        0 => (Text::from("unknown"), committer.epoch),
+        1 => (Text::default(), -1),
+        2 => (committer.member.clone(), committer.epoch + 1),
+        3 | 4 => (committer.member.clone(), committer.epoch - 1),
+        _ => (committer.member.clone(), committer.epoch),
+    };
+    let (partition_index, committed_offset) = (dice.pick(&[0, 1, 2]), dice.range(0, 99));
+    if dice.one_in(3) {
+        let partition_indexes = vec![0, 1, 2];
+        let topics =
+            Some(vec![message!(offset_fetch_request::OffsetFetchRequestTopics { name, topic_id, partition_indexes })]);
+        let groups = vec![message!(offset_fetch_request::OffsetFetchRequestGroup {
+            group_id,
+            member_id: (epoch != -1).then_some(member_id),
+            member_epoch: epoch,
+            topics,
+        })];
+        side.ask(dice.version(8..=10), &message!(OffsetFetchRequest { groups }));
+        return;
+    }
+    let partitions =
+        vec![message!(offset_commit_request::OffsetCommitRequestPartition { partition_index, committed_offset })];
+    let topics = vec![message!(offset_commit_request::OffsetCommitRequestTopic { name, topic_id, partitions })];
+    let request = message!(OffsetCommitRequest { group_id, member_id, generation_id_or_member_epoch: epoch, topics });
+    side.ask(dice.version(8..=10), &request);
+}
+
+/// A request that any type of group may get, including those of the other protocols.
+fn administer(side: &mut Side, dice: &mut Dice, group: &Text, topic: &Text) {
+    let (group_id, group_ids) = (group.clone(), vec![group.clone(), side.name("no group")]);
+    match dice.range(0, 3) {
+        0 => groups::list(side, dice, group),
+        1 => drop(side.ask(dice.version(0..=6), &message!(DescribeGroupsRequest { groups: group_ids }))),
+        2 => {
+            let partitions = vec![wire::offset_delete_request::OffsetDeleteRequestPartition { partition_index: 0 }];
+            let topics =
+                vec![wire::offset_delete_request::OffsetDeleteRequestTopic { name: topic.clone(), partitions }];
+            side.ask(0, &wire::OffsetDeleteRequest { group_id, topics });
+        }
+        _ => {
+            let consumer = side.ask(1, &message!(ConsumerGroupDescribeRequest { group_ids: group_ids.clone() }));
+            side.keep_only(&consumer.map(|it| it.groups.iter().map(|group| group.error_code).collect::<Vec<_>>()));
+            let share = side.ask(1, &message!(ShareGroupDescribeRequest { group_ids: group_ids.clone() }));
+            side.keep_only(&share.map(|it| it.groups.iter().map(|group| group.error_code).collect::<Vec<_>>()));
+            let streams = side.ask(0, &message!(StreamsGroupDescribeRequest { group_ids }));
+            side.keep_only(&streams.map(|it| it.groups.iter().map(|group| group.error_code).collect::<Vec<_>>()));
+        }
+    }
+}
+
+fn delete_group(side: &mut Side, group: &Text) {
+    side.ask(2, &message!(DeleteGroupsRequest { groups_names: vec![group.clone()] }));
+}
