@@ -63,6 +63,23 @@ const CONFIGS: &[Capability] = &[
     Capability { name: "errors.deadletterqueue.topic.name.prefix", level: 3 },
     Capability { name: "vltava.share.retry.backoff.max.ms", level: 3 },
     Capability { name: "vltava.share.retry.backoff.ms", level: 3 },
+    // Accepted without effect, for Kafka 4.4.
+    Capability { name: "consumer.assignor.offload.enable", level: 3 },
+    Capability { name: "group.consumer.assignor.offload.enable", level: 3 },
+    Capability { name: "group.share.assignor.offload.enable", level: 3 },
+    Capability { name: "group.streams.assignor.offload.enable", level: 3 },
+    Capability { name: "log.remote.copy.lag.bytes", level: 3 },
+    Capability { name: "log.remote.copy.lag.ms", level: 3 },
+    Capability { name: "max.decompressed.message.bytes", level: 3 },
+    Capability { name: "remote.copy.lag.bytes", level: 3 },
+    Capability { name: "remote.copy.lag.ms", level: 3 },
+    Capability { name: "share.assignor.offload.enable", level: 3 },
+    Capability { name: "streams.acceptable.recovery.lag", level: 3 },
+    Capability { name: "streams.assignor.name", level: 3 },
+    Capability { name: "streams.assignor.offload.enable", level: 3 },
+    Capability { name: "streams.num.warmup.replicas", level: 3 },
+    Capability { name: "streams.rack.aware.assignment.tags", level: 3 },
+    Capability { name: "streams.task.offset.interval.ms", level: 3 },
 ];
 
 impl Capability {
@@ -240,6 +257,7 @@ fn required_by(record: &Record) -> Option<Capability> {
         | Record::UnfenceBroker(_)
         | Record::UnregisterBroker(_)
         | Record::RegisterController(_)
+        | Record::UnregisterController(_)
         | Record::ProducerIds(_)
         | Record::ZkMigrationState(_)
         | Record::NoOp(_) => None,

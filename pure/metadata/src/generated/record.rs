@@ -32,6 +32,7 @@ pub enum Record {
     RemoveDelegationToken(RemoveDelegationTokenRecord),
     RegisterController(RegisterControllerRecord),
     ClearElr(ClearElrRecord),
+    UnregisterController(UnregisterControllerRecord),
 }
 
 impl Record {
@@ -90,6 +91,7 @@ impl Record {
             Record::RemoveDelegationToken(_) => RemoveDelegationTokenRecord::KEY,
             Record::RegisterController(_) => RegisterControllerRecord::KEY,
             Record::ClearElr(_) => ClearElrRecord::KEY,
+            Record::UnregisterController(_) => UnregisterControllerRecord::KEY,
         }
     }
 
@@ -122,6 +124,7 @@ impl Record {
             Record::RemoveDelegationToken(_) => RemoveDelegationTokenRecord::MAX,
             Record::RegisterController(_) => RegisterControllerRecord::MAX,
             Record::ClearElr(_) => ClearElrRecord::MAX,
+            Record::UnregisterController(_) => UnregisterControllerRecord::MAX,
         }
     }
 
@@ -163,6 +166,9 @@ impl Record {
             }
             RegisterControllerRecord::KEY => Record::RegisterController(RegisterControllerRecord::decode(r, version)?),
             ClearElrRecord::KEY => Record::ClearElr(ClearElrRecord::decode(r, version)?),
+            UnregisterControllerRecord::KEY => {
+                Record::UnregisterController(UnregisterControllerRecord::decode(r, version)?)
+            }
             _ => return Err(DecodeError::UnknownKey { key: i64::from(key) }),
         })
     }
@@ -195,6 +201,7 @@ impl Record {
             Record::RemoveDelegationToken(record) => record.size(version),
             Record::RegisterController(record) => record.size(version),
             Record::ClearElr(record) => record.size(version),
+            Record::UnregisterController(record) => record.size(version),
         }
     }
 
@@ -226,6 +233,7 @@ impl Record {
             Record::RemoveDelegationToken(record) => record.encode(w, version),
             Record::RegisterController(record) => record.encode(w, version),
             Record::ClearElr(record) => record.encode(w, version),
+            Record::UnregisterController(record) => record.encode(w, version),
         }
     }
 }
@@ -383,5 +391,11 @@ impl From<RegisterControllerRecord> for Record {
 impl From<ClearElrRecord> for Record {
     fn from(record: ClearElrRecord) -> Record {
         Record::ClearElr(record)
+    }
+}
+
+impl From<UnregisterControllerRecord> for Record {
+    fn from(record: UnregisterControllerRecord) -> Record {
+        Record::UnregisterController(record)
     }
 }

@@ -440,6 +440,7 @@ pub static MESSAGES: &[Message] = &[
         ],
     },
     Message { name: "ClearElrRecord", versions: 0..=0, flexible: 0, structs: &[&[field(Text, 0, 0)]] },
+    Message { name: "UnregisterControllerRecord", versions: 0..=0, flexible: 0, structs: &[&[field(Fixed(4), 0, 0)]] },
     Message {
         name: "LeaderChangeMessage",
         versions: 0..=1,

@@ -72,6 +72,7 @@ const CASES: &[(&str, Rewrite)] = &[
     case!(remove_delegation_token_record::RemoveDelegationTokenRecord),
     case!(register_controller_record::RegisterControllerRecord),
     case!(clear_elr_record::ClearElrRecord),
+    case!(unregister_controller_record::UnregisterControllerRecord),
     case!(leader_change_message::LeaderChangeMessage),
     case!(snapshot_header_record::SnapshotHeaderRecord),
     case!(snapshot_footer_record::SnapshotFooterRecord),

@@ -124,6 +124,7 @@ impl Image {
             // These were taken above, and transactions end before.
             Record::ZkMigrationState(_)
             | Record::RegisterController(_)
+            | Record::UnregisterController(_)
             | Record::DelegationToken(_)
             | Record::UserScramCredential(_)
             | Record::ClientQuota(_)

@@ -21,6 +21,11 @@ impl PreservedRecords {
     pub fn take(&mut self, record: &Record) -> bool {
         let subject = match record {
             Record::RegisterController(one) => Subject::Controller(one.controller_id),
+            // Snapshots must omit it: Kafka fails on the removal of a controller that is not registered.
+            Record::UnregisterController(one) => {
+                self.0.remove(&Subject::Controller(one.controller_id));
+                return true;
+            }
             Record::ZkMigrationState(_) => Subject::Migration,
             _ => return false,
         };

@@ -60,6 +60,15 @@ fn what_others_need_stays_in_every_snapshot() {
 }
 
 #[test]
+fn an_unregistered_controller_leaves_no_record_in_snapshots() {
+    let register =
+        |controller_id| Record::RegisterController(RegisterControllerRecord { controller_id, ..Default::default() });
+    let unregister =
+        Record::UnregisterController(UnregisterControllerRecord { controller_id: 1, ..Default::default() });
+    assert_eq!(after(&[register(1), register(2), unregister]).snapshot(), [register(2)]);
+}
+
+#[test]
 fn what_differs_between_two_images_is_what_was_changed() {
     let topic =
         |name, id| Record::Topic(TopicRecord { name: text(name), topic_id: Uuid([id; 16]), ..Default::default() });

@@ -1,11 +1,13 @@
 //! Configurations of one group.
 
-use super::super::definition::{Definition, Valid, boolean, int, string};
+use super::super::definition::{Definition, NULL, Valid, boolean, int, list, long, string};
+use super::{ASSIGNOR_THREADS, STREAMS_ASSIGNOR, WARMUP};
 
 pub const TABLE: &[Definition] = &[
     int("consumer.assignment.interval.ms", "1000")
         .at_least(0)
         .doc("Minimum time between two target assignments of a consumer group."),
+    boolean("consumer.assignor.offload.enable", "true").inactive(ASSIGNOR_THREADS).internal(),
     int("consumer.heartbeat.interval.ms", "5000")
         .at_least(1)
         .doc("Heartbeat interval of the members of a stable consumer group."),
@@ -19,6 +21,7 @@ pub const TABLE: &[Definition] = &[
     int("share.assignment.interval.ms", "1000")
         .at_least(0)
         .doc("Minimum time between two target assignments of a share group."),
+    boolean("share.assignor.offload.enable", "true").inactive(ASSIGNOR_THREADS).internal(),
     string("share.auto.offset.reset", "latest")
         .valid(Valid::OffsetReset)
         .doc("Where a share group starts in a partition: latest, earliest or by_duration:PnDTnHnMn.nS."),
@@ -41,9 +44,12 @@ pub const TABLE: &[Definition] = &[
     int("share.session.timeout.ms", "45000")
         .at_least(1)
         .doc("A member of a share group is removed after this time without a heartbeat."),
+    long("streams.acceptable.recovery.lag", "10000").at_least(0).inactive(WARMUP).internal(),
     int("streams.assignment.interval.ms", "1000")
         .at_least(0)
         .doc("Minimum time between two target assignments of a streams group."),
+    string("streams.assignor.name", NULL).inactive(STREAMS_ASSIGNOR),
+    boolean("streams.assignor.offload.enable", "true").inactive(ASSIGNOR_THREADS).internal(),
     int("streams.heartbeat.interval.ms", "5000")
         .at_least(1)
         .doc("Heartbeat interval of the members of a stable streams group."),
@@ -51,9 +57,12 @@ pub const TABLE: &[Definition] = &[
         .at_least(0)
         .doc("Time that an empty streams group waits for more members before its first assignment."),
     int("streams.num.standby.replicas", "0").at_least(0).doc("Number of standby replicas of each stateful task."),
+    int("streams.num.warmup.replicas", "2").at_least(0).inactive(WARMUP).internal(),
+    list("streams.rack.aware.assignment.tags", "").inactive(STREAMS_ASSIGNOR),
     int("streams.session.timeout.ms", "45000")
         .at_least(1)
         .doc("A member of a streams group is removed after this time without a heartbeat."),
+    int("streams.task.offset.interval.ms", "60000").at_least(1).inactive(WARMUP).internal(),
     int("vltava.share.retry.backoff.max.ms", "60000")
         .at_least(0)
         .doc("Maximum delay before a record is delivered again."),

@@ -1,7 +1,7 @@
 //! Broker settings for the group and share coordinators, committed offsets and dead-letter queues.
 
-use super::super::definition::{Definition, Valid, boolean, int, list, long, short, string};
-use super::{COORDINATOR_BATCHES, JVM, PURGATORY, THREADS};
+use super::super::definition::{Definition, NULL, Valid, boolean, class, int, list, long, short, string};
+use super::{ASSIGNOR_THREADS, COORDINATOR_BATCHES, JVM, PURGATORY, STREAMS_ASSIGNOR, THREADS, WARMUP};
 
 pub const TABLE: &[Definition] = &[
     boolean("errors.deadletterqueue.auto.create.topics.enable", "false")
@@ -14,6 +14,7 @@ pub const TABLE: &[Definition] = &[
         .at_least(0)
         .cluster_wide()
         .doc("Minimum time between two target assignments of a consumer group."),
+    boolean("group.consumer.assignor.offload.enable", "true").cluster_wide().inactive(ASSIGNOR_THREADS).internal(),
     list("group.consumer.assignors", "uniform,range")
         .needs_element()
         .doc("Assignors that consumer groups may use: uniform and range. The first is the default."),
@@ -69,12 +70,16 @@ pub const TABLE: &[Definition] = &[
         .at_least(0)
         .cluster_wide()
         .doc("Minimum time between two target assignments of a share group."),
+    boolean("group.share.assignor.offload.enable", "true").cluster_wide().inactive(ASSIGNOR_THREADS).internal(),
     list("group.share.assignors", "simple")
         .needs_element()
         .doc("The assignor of share groups. Only simple is built in."),
     int("group.share.delivery.count.limit", "5")
         .between(2, 10)
         .doc("Number of delivery attempts after which a record is archived."),
+    string("group.share.dlq.manager.class.name", "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager")
+        .inactive(JVM)
+        .internal(),
     int("group.share.heartbeat.interval.ms", "5000")
         .at_least(1)
         .doc("Heartbeat interval of the members of a stable share group."),
@@ -132,10 +137,13 @@ pub const TABLE: &[Definition] = &[
     int("group.share.session.timeout.ms", "45000")
         .at_least(1)
         .doc("A member of a share group is removed after this time without a heartbeat."),
+    long("group.streams.acceptable.recovery.lag", "10000").at_least(0).inactive(WARMUP).internal(),
     int("group.streams.assignment.interval.ms", "1000")
         .at_least(0)
         .cluster_wide()
         .doc("Minimum time between two target assignments of a streams group."),
+    boolean("group.streams.assignor.offload.enable", "true").cluster_wide().inactive(ASSIGNOR_THREADS).internal(),
+    list("group.streams.assignors", "sticky").needs_element().inactive(STREAMS_ASSIGNOR),
     int("group.streams.heartbeat.interval.ms", "5000")
         .at_least(1)
         .doc("Heartbeat interval of the members of a stable streams group."),
@@ -155,6 +163,7 @@ pub const TABLE: &[Definition] = &[
     int("group.streams.max.standby.replicas", "2")
         .at_least(0)
         .doc("Maximum of the group config streams.num.standby.replicas."),
+    int("group.streams.max.warmup.replicas", "20").at_least(0).inactive(WARMUP).internal(),
     int("group.streams.min.assignment.interval.ms", "0")
         .at_least(0)
         .doc("Minimum of the group config streams.assignment.interval.ms."),
@@ -164,10 +173,15 @@ pub const TABLE: &[Definition] = &[
     int("group.streams.min.session.timeout.ms", "45000")
         .at_least(1)
         .doc("Minimum of the group config streams.session.timeout.ms."),
+    int("group.streams.min.task.offset.interval.ms", "15000").at_least(1).inactive(WARMUP).internal(),
     int("group.streams.num.standby.replicas", "0").at_least(0).doc("Number of standby replicas of each stateful task."),
+    int("group.streams.num.warmup.replicas", "2").at_least(0).inactive(WARMUP).internal(),
+    list("group.streams.rack.aware.assignment.tags", "").inactive(STREAMS_ASSIGNOR),
     int("group.streams.session.timeout.ms", "45000")
         .at_least(1)
         .doc("A member of a streams group is removed after this time without a heartbeat."),
+    int("group.streams.task.offset.interval.ms", "60000").at_least(1).inactive(WARMUP).internal(),
+    class("group.streams.topology.description.plugin.class", NULL).inactive(JVM),
     int("offset.metadata.max.bytes", "4096").doc("Maximum size of the metadata in an offset commit."),
     int("offsets.commit.timeout.ms", "5000")
         .at_least(1)

@@ -80,6 +80,8 @@ pub const TABLE: &[Definition] = &[
         .cluster_wide()
         .doc("CreateTime keeps the producer's timestamps; LogAppendTime replaces them with the broker's time."),
     boolean("log.preallocate", "false").cluster_wide().doc("Preallocates the disk space of each new segment."),
+    long("log.remote.copy.lag.bytes", "-1").at_least(-1).cluster_wide().inactive(TIERING),
+    long("log.remote.copy.lag.ms", "0").at_least(-1).cluster_wide().inactive(TIERING),
     long("log.retention.bytes", "-1")
         .cluster_wide()
         .doc("Partition size above which the oldest segments are deleted, or -1 for no limit."),

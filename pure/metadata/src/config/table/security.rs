@@ -81,6 +81,8 @@ pub const TABLE: &[Definition] = &[
     string("sasl.mechanism.inter.broker.protocol", "GSSAPI")
         .per_broker()
         .doc("SASL mechanism for connections between brokers."),
+    boolean("sasl.oauthbearer.allow.unverified.audience", "false").inactive(OAUTH_VALIDATOR),
+    boolean("sasl.oauthbearer.allow.unverified.issuer", "false").inactive(OAUTH_VALIDATOR),
     string("sasl.oauthbearer.assertion.algorithm", "RS256")
         .valid(Valid::OneOfIgnoringCase(&["ES256", "RS256"]))
         .inactive(OAUTH_CLIENT),

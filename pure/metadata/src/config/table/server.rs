@@ -1,7 +1,7 @@
 //! Broker settings for connections, requests and topics.
 
 use super::super::definition::{Definition, NULL, Valid, boolean, class, int, list, long, password, string};
-use super::{CODECS, JVM, PURGATORY, QUEUE, QUORUM, REPLICATION, THREADS};
+use super::{CODECS, JVM, PURGATORY, QUEUE, QUORUM, RECORD_SIZE, REPLICATION, THREADS};
 
 pub const TABLE: &[Definition] = &[
     list("advertised.listeners", NULL).needs_element().doc(
@@ -69,6 +69,7 @@ pub const TABLE: &[Definition] = &[
         .valid(Valid::Counts)
         .cluster_wide()
         .doc("Overrides of max.connections.per.ip, as comma-separated address:count pairs."),
+    int("max.decompressed.message.bytes", "2147483639").between(1, 2_147_483_639).cluster_wide().inactive(RECORD_SIZE),
     int("max.incremental.fetch.session.cache.slots", "1000")
         .at_least(0)
         .doc("Maximum number of cached incremental fetch sessions."),
@@ -137,7 +138,7 @@ pub const TABLE: &[Definition] = &[
          as a bearer token.",
     ),
     list("vltava.initial.features", "").valid(Valid::ListOf(INITIAL_FEATURES)).doc(
-        "Feature levels that a new cluster starts with instead of the latest, as `kafka-storage format \
+        "Feature levels that a new cluster starts with instead of Kafka 4.3's, as `kafka-storage format \
          --release-version` stores them. Set it on every controller. It does not change an existing cluster.",
     ),
     password("vltava.initial.scram.users", NULL).doc(
@@ -164,6 +165,16 @@ const INITIAL_FEATURES: &[&str] = &[
     "metadata.version=28",
     "metadata.version=29",
     "metadata.version=30",
+    "metadata.version=31",
+    "metadata.version=32",
+    "metadata.version=33",
+    "group.version=0",
+    "group.version=1",
+    "share.version=0",
+    "share.version=1",
+    "share.version=2",
+    "streams.version=0",
+    "streams.version=1",
     "transaction.version=0",
     "transaction.version=1",
     "transaction.version=2",

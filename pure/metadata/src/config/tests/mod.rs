@@ -14,7 +14,7 @@ use types::{Text, Uuid};
 const KINDS: [ResourceKind; 4] =
     [ResourceKind::Broker, ResourceKind::Topic, ResourceKind::Group, ResourceKind::ClientMetrics];
 
-/// How many configurations Kafka 4.3.1 has of each kind.
+/// How many configurations Kafka 4.4.0 has of each kind.
 #[test]
 fn the_registry_is_complete_and_well_formed() {
     // Kafka's authorizer reads its own settings, which its brokers do not know.
@@ -22,7 +22,7 @@ fn the_registry_is_complete_and_well_formed() {
     let is_kafkas =
         |definition: &&Definition| !definition.name.starts_with("vltava.") && !is_authorizers(definition.name);
     let count = |kind| definitions(kind).filter(is_kafkas).count();
-    assert_eq!(KINDS.map(count), [363, 34, 17, 3]);
+    assert_eq!(KINDS.map(count), [382, 38, 27, 3]);
     for definition in KINDS.into_iter().flat_map(definitions) {
         assert!(definition.doc.ends_with('.'), "{} has no sentence", definition.name);
         if let Some(default) = definition.default() {
@@ -429,8 +429,8 @@ fn descriptions_say_where_values_come_from() {
 fn everything_but_the_internal_is_described() {
     let (image, settings) = (image(&[]), Settings::default());
     let count = |kind, name: &str| describe(&Resource::new(kind, name), &image, &settings, None).expect("there").len();
-    assert_eq!(count(ResourceKind::Topic, "t"), 33);
-    assert_eq!(count(ResourceKind::Group, "g"), 17);
+    assert_eq!(count(ResourceKind::Topic, "t"), 37);
+    assert_eq!(count(ResourceKind::Group, "g"), 23);
     assert_eq!(count(ResourceKind::BrokerLogger, "1"), 0);
     assert!(count(ResourceKind::Broker, "1") > 300);
 }

@@ -387,7 +387,8 @@ fn records_are_bytes_of_kafka() {
     let records = cluster.committed.snapshot();
     let partition = records.iter().find(|record| matches!(record, Record::Partition(_))).expect("created");
     let mut second = broker(2, None);
-    second.features.retain(|(name, _, high)| *high != 1 && name != crate::upgrade::FEATURE);
+    let features = [("metadata.version", 7, 30), ("group.version", 0, 0), ("transaction.version", 0, 2)];
+    second.features = features.map(|(name, low, high)| (Text::from_static(name), low, high)).into();
     assert_eq!(
         hex(&crate::snapshot::broker_record(&second)),
         "010003000000020009090909090909090909090909090909000000000000000c020a504c41494e544558540a6c6f\
