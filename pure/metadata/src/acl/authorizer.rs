@@ -2,7 +2,7 @@
 //! without ACLs.
 
 use super::index::{Entry, Rules};
-use super::{ANONYMOUS, ANY, EVERYBODY, Operation, PatternType, Permission, ResourceType};
+use super::{ANONYMOUS, ANY, Cidr, EVERYBODY, Operation, PatternType, Permission, ResourceType};
 use crate::config::Settings;
 use std::collections::BTreeSet;
 use types::{Text, Uuid};
@@ -132,7 +132,8 @@ pub(crate) fn split(users: &str) -> impl Iterator<Item = &str> {
 
 impl Entry {
     fn is_from(&self, host: &str) -> bool {
-        self.host == *ANY || self.host == *host
+        let is_in = |range: Cidr| host.parse().is_ok_and(|address| range.contains(address));
+        self.host == *ANY || self.host == *host || self.range.is_some_and(is_in)
     }
 
     /// Whether the rule is about this. One that allows an operation allows to see what it is done to; one that denies it

@@ -2,7 +2,7 @@
 //!
 //! A persistent structure, like the image that holds it: clones share their data.
 
-use super::{Acl, Filter, Operation, PatternType, Permission, ResourceType};
+use super::{Acl, Cidr, Filter, Operation, PatternType, Permission, ResourceType};
 use imbl::OrdMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -35,6 +35,8 @@ struct Pattern {
 pub(super) struct Entry {
     pub id: Uuid,
     pub host: Text,
+    /// The host, if it is in CIDR notation.
+    pub range: Option<Cidr>,
     pub operation: Operation,
     pub permission: Permission,
 }
@@ -58,6 +60,7 @@ fn read(acl: &Acl) -> Option<(Place, Entry)> {
     let entry = Entry {
         id: acl.id,
         host: acl.host.clone(),
+        range: Cidr::parse(&acl.host),
         operation: Operation::from_code(acl.operation)?,
         permission: Permission::from_code(acl.permission_type)?,
     };

@@ -3,11 +3,13 @@
 //! Independent of requests: the broker decides which operation each API requires.
 
 mod authorizer;
+mod cidr;
 mod filter;
 mod index;
 
 pub(crate) use authorizer::split;
 pub use authorizer::{Authorizer, CLASS, CLASS_OF_ZOOKEEPER, OPTIONAL, Question, Verdict};
+pub use cidr::Cidr;
 pub use filter::Filter;
 pub use index::Rules;
 

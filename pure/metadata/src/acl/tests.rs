@@ -124,6 +124,24 @@ fn a_denial_wins_wherever_it_stands() {
 }
 
 #[test]
+fn a_host_may_be_a_cidr_range() {
+    check(
+        "allow alice write topic t from 10.0.0.0/8; deny alice write topic t from 10.9.0.0/16; \
+         allow alice write topic t from 2001:db8::/32",
+        &[
+            ("alice write topic t from 10.255.255.255", true),
+            ("alice write topic t from 11.0.0.0", false),
+            ("alice write topic t from 10.9.0.0", false),
+            ("alice write topic t from 2001:db8:0:0:0:0:0:1", true),
+            ("alice write topic t from 2001:db9:0:0:0:0:0:1", false),
+            ("alice write topic t from a00:0:0:0:0:0:0:1", false),
+            ("alice write topic ? from 10.0.0.1", true),
+            ("alice write topic ? from 10.9.0.1", false),
+        ],
+    );
+}
+
+#[test]
 fn what_may_be_used_may_be_seen() {
     check(
         "allow r read topic t; allow w write topic t; allow d delete topic t; allow a alter topic t; \

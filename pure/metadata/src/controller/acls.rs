@@ -1,17 +1,22 @@
 //! CreateAcls and DeleteAcls.
 
-use crate::acl::{Acl, Filter, Operation, PatternType, Permission, ResourceType};
+use crate::acl::{Acl, Cidr, Filter, Operation, PatternType, Permission, ResourceType};
 use crate::api_error::{Refused, refuse};
 use crate::generated::{Record, RemoveAccessControlEntryRecord};
 use crate::image::Image;
+use crate::snapshot::METADATA_VERSION;
 use std::collections::BTreeSet;
 use types::{Rng, Text, Uuid, limits};
+
+/// 4.4-IV1, the first `metadata.version` whose brokers all match CIDR ranges.
+const CIDR_SINCE: i16 = 32;
 
 /// One that says what another says already is there, and makes no record.
 pub(super) fn create(image: &Image, acls: &[Acl], rng: &mut Rng) -> (Vec<Record>, Vec<Result<(), Refused>>) {
     let (mut records, mut new) = (Vec::new(), BTreeSet::new());
     let mut one = |acl: &Acl| {
         validate(acl)?;
+        validate_range(image, &acl.host)?;
         if image.rules().has(acl) || !new.insert(content(acl)) {
             return Ok(());
         }
@@ -48,6 +53,22 @@ fn validate(acl: &Acl) -> Result<(), Refused> {
     }
     if acl.resource_name.is_empty() {
         return refuse!(INVALID_REQUEST, "Resource name should not be empty");
+    }
+    Ok(())
+}
+
+fn validate_range(image: &Image, host: &str) -> Result<(), Refused> {
+    if !host.contains('/') {
+        return Ok(());
+    }
+    if image.feature(METADATA_VERSION).unwrap_or(0) < CIDR_SINCE {
+        return refuse!(
+            UNSUPPORTED_VERSION,
+            "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher."
+        );
+    }
+    if Cidr::parse(host).is_none() {
+        return refuse!(INVALID_REQUEST, "Invalid CIDR notation: expected a range such as 10.0.0.0/8 or 2001:db8::/32");
     }
     Ok(())
 }
@@ -100,6 +121,20 @@ mod tests {
         assert_eq!((records.len(), counts), (2, vec![1, 2]));
         image.apply_all(&records).expect("they are there");
         assert!(image.rules().is_empty());
+    }
+
+    #[test]
+    fn a_cidr_range_needs_its_metadata_version_and_valid_notation() {
+        let check = |level, host| {
+            let mut image = Image::default();
+            image.apply_all([&crate::snapshot::feature_record(&METADATA_VERSION.into(), level)]).unwrap();
+            let (_, results) =
+                create(&image, &[Acl { host: Text::from_static(host), ..acl("User:a") }], &mut Rng::new(1));
+            results[0].as_ref().err().map(|refused| refused.code)
+        };
+        assert_eq!(check(31, "10.0.0.0/8"), Some(ErrorCode::UNSUPPORTED_VERSION));
+        assert_eq!(check(32, "10.0.0.0/8"), None);
+        assert_eq!(check(32, "10.0.0.0/33"), Some(ErrorCode::INVALID_REQUEST));
     }
 
     #[test]
