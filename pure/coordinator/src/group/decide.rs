@@ -1,6 +1,7 @@
 //! Validates a command and dispatches it to its group.
 
 use super::command::{Command, Join, JoinReply, LeaveReply, OffsetDeleteReply, OffsetFetchReply, Reply, SyncReply};
+use super::consumer::classic_members;
 use super::state::Group;
 use super::{Config, GroupType, Groups, Step, Token, Undo, admin, consumer, leave, offsets, records, share, streams};
 use types::limits::{GROUP_PROTOCOLS_MAX, GROUP_TEXT_BYTES_MAX, GROUPS_PER_PARTITION_MAX};
@@ -9,6 +10,18 @@ use types::{ErrorCode, Text};
 pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command: Command) {
     match command {
         Command::Join(command) => join(groups, step, token, command),
+        Command::Sync(command) if let Some(group) = consumer_group(groups, &command.group) => {
+            let reply = classic_members::sync(group, step, &command).unwrap_or_else(SyncReply::refused);
+            step.answer_when_stored(token, Reply::Sync(reply));
+        }
+        Command::Heartbeat(command) if let Some(group) = consumer_group(groups, &command.group) => {
+            let error = classic_members::heartbeat(group, step, &command).err().unwrap_or(ErrorCode::NONE);
+            step.answer(token, Reply::Heartbeat(error));
+        }
+        Command::Leave(command) if consumer_group(groups, &command.group).is_some() => {
+            let reply = classic_members::leave(groups, step, command);
+            step.answer_when_stored(token, Reply::Leave(reply));
+        }
         Command::Sync(command) => match groups.get_mut(&command.group) {
             Some(group) => group.sync(step, token, command),
             None => step.answer(token, Reply::Sync(SyncReply::refused(ErrorCode::UNKNOWN_MEMBER_ID))),
@@ -60,17 +73,26 @@ pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command
     }
 }
 
+fn consumer_group<'a>(groups: &'a Groups, id: &Text) -> Option<&'a consumer::Group> {
+    groups.get(id)?.as_modern()
+}
+
 /// A join may make the group; that is stored, so that every later record finds it.
 fn join(groups: &mut Groups, step: &mut Step, token: Token, join: Join) {
     let existing = groups.get(&join.group);
     let modern = existing.filter(|group| group.modern.is_some());
-    if modern.is_some_and(|group| !group.is_empty() || group.group_type() == GroupType::Share) {
-        let reply = JoinReply::refused(Text::default(), ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
-        return step.answer(token, Reply::Join(reply));
-    }
-    let is_new = existing.is_none() || modern.is_some();
+    // An empty consumer or streams group is replaced.
+    let occupant = modern.filter(|group| !group.is_empty() || group.group_type() == GroupType::Share);
+    let is_new = occupant.is_none() && (existing.is_none() || modern.is_some());
     if let Some(error) = refuse_join(step.config, &join, is_new, groups.len()) {
         return step.answer(token, Reply::Join(JoinReply::refused(join.member, error)));
+    }
+    if let Some(group_type) = occupant.map(Group::group_type) {
+        let reply = match group_type == GroupType::Consumer {
+            true => classic_members::join(groups, step, &join),
+            false => JoinReply::refused(Text::default(), ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
+        };
+        return step.answer_when_stored(token, Reply::Join(reply));
     }
     let id = join.group.detached();
     let group = groups.entry(id.clone()).or_insert_with_key(Group::new);

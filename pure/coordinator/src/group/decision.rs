@@ -4,7 +4,7 @@ use super::cluster::Metadata;
 use super::command::Reply;
 use super::state::{Member, milliseconds};
 use super::timers::{Timer, Timers};
-use super::{Config, Coordinator, Token, share};
+use super::{Config, Coordinator, Token, consumer, share};
 use crate::machine::{self, Note};
 use types::{Now, Rng, Text};
 
@@ -14,7 +14,7 @@ pub type Decision = machine::Decision<Coordinator>;
 /// What a decision changed before its records were stored.
 #[derive(Debug)]
 pub enum Undo {
-    /// The group was made by a join.
+    /// The classic group was created by a join or a downgrade.
     Created(Text),
     /// The group became stable.
     Assigned(Text),
@@ -29,6 +29,7 @@ pub(super) struct Step<'a> {
     pub now: Now,
     pub config: &'a Config,
     pub metadata: &'a mut Metadata,
+    pub resolutions: &'a mut consumer::Resolutions,
     pub share: &'a mut share::Pending,
     pub timers: &'a mut Timers,
     pub rng: &'a mut Rng,

@@ -347,7 +347,7 @@ fn refusal(member: Text, error: ErrorCode) -> Reply {
 }
 
 /// In buffers of their own, each name once.
-fn keep(protocols: &[(Text, Bytes)]) -> Vec<(Text, Bytes)> {
+pub(super) fn keep(protocols: &[(Text, Bytes)]) -> Vec<(Text, Bytes)> {
     let mut kept: Vec<(Text, Bytes)> = Vec::with_capacity(protocols.len());
     for (name, metadata) in protocols {
         if !kept.iter().any(|(known, _)| known == name) {

@@ -77,6 +77,7 @@ pub struct Coordinator {
     groups: Groups,
     /// Tombstones for modern groups that another type replaced without deleting them.
     superseded: BTreeMap<Text, Vec<Record>>,
+    resolutions: consumer::Resolutions,
     share: share::Pending,
     /// The time of the latest decision.
     decided_at: Instant,
@@ -99,6 +100,7 @@ impl Coordinator {
             metadata: Metadata::new(cluster),
             groups: BTreeMap::new(),
             superseded: BTreeMap::new(),
+            resolutions: consumer::Resolutions::default(),
             share: share::Pending::default(),
             decided_at: Instant(0),
             timers: Timers::default(),
@@ -173,6 +175,7 @@ impl Coordinator {
         let decision = self.run(now, |groups, step| {
             for _ in 0..TIMERS_PER_TICK_MAX {
                 let Some(timer) = step.timers.pop(now.at) else { break };
+                let is_long = matches!(timer, Timer::Consumer { timer: consumer::Timer::Patterns, .. });
                 let modern_group = timer.modern_group().cloned();
                 match timer {
                     Timer::Consumer { group, timer } => consumer::timer_expired(groups, step, &group, timer),
@@ -189,6 +192,9 @@ impl Coordinator {
                 // A modern group changes on replay, so its next timer must not run before that.
                 if let Some(group) = modern_group.filter(|_| !step.out.records.is_empty()) {
                     return step.out.undo.push(Undo::Timers(group));
+                }
+                if is_long {
+                    return;
                 }
             }
         });
@@ -261,8 +267,8 @@ impl Coordinator {
         assert_eq!(self.unreplayed, 0, "the records of the last decision come first");
         let mut out = Decision::default();
         self.decided_at = now.at;
-        let Coordinator { config, metadata, groups, share, timers, rng, .. } = self;
-        work(groups, &mut Step { now, config, metadata, share, timers, rng, out: &mut out });
+        let Coordinator { config, metadata, groups, resolutions, share, timers, rng, .. } = self;
+        work(groups, &mut Step { now, config, metadata, resolutions, share, timers, rng, out: &mut out });
         self.unreplayed = out.records.len();
         out
     }

@@ -1,78 +1,76 @@
-//! Consumer groups (KIP-848).
+//! Consumer groups (KIP-848): the coordinator computes a target assignment, and each member converges on its part of it
+//! through heartbeats, independently of the others.
 
-use super::command::{OffsetCommit, OffsetFetch};
-use super::modern::{GroupType, Protocol};
-use super::{Corrupt, Groups, Record, Step, Token};
-use bytes::Bytes;
-use types::codec::Reader;
-use types::{ErrorCode, Text};
+mod assignor;
+pub(super) mod classic_members;
+mod command;
+mod config;
+mod conversion;
+mod describe;
+mod heartbeat;
+mod member;
+mod offsets;
+mod patterns;
+mod reconciliation;
+mod records;
+mod removal;
+mod state;
+mod target;
+#[cfg(test)]
+mod tests;
+mod update;
 
-/// The effective settings of one group.
-#[derive(Clone, Debug, Default)]
-pub struct Config {}
+pub use assignor::Assignor;
+pub use command::{
+    Command, Described, DescribedMember, DescribedTopic, Heartbeat, HeartbeatReply, Reply, TopicFilter, TopicPartitions,
+};
+pub use config::Config;
+pub(super) use patterns::Resolutions;
+pub(super) use state::Group;
 
-#[derive(Clone, Debug)]
-pub enum Command {}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {}
-
-impl Reply {
-    /// The reply to send instead if the records could not be committed.
-    pub(super) fn failed(self, _error: ErrorCode) -> Reply {
-        match self {}
-    }
-}
+use super::{Groups, Step, Token};
+use member::MemberState;
+use types::Text;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Timer {}
+pub(super) enum Timer {
+    Member(Text, Timeout),
+    /// The next step in resolving the group's patterns.
+    Patterns,
+}
 
-#[derive(Debug)]
-pub(super) struct Group {}
+/// The deadlines by which a member must act, or it is removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Timeout {
+    Session,
+    Revocation,
+    /// A classic member must send JoinGroup.
+    Join,
+    /// A classic member must send SyncGroup.
+    Sync,
+}
 
-pub(super) fn decide(_groups: &mut Groups, _step: &mut Step, _token: Token, command: Command) {
-    match command {}
+pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command: Command) {
+    let reply = match command {
+        Command::Heartbeat(request) => Reply::Heartbeat(heartbeat::handle(groups, step, &request)),
+        Command::Describe(group) => Reply::Describe(describe::describe(groups, step, &group)),
+    };
+    step.answer_when_stored(token, super::Reply::Consumer(reply));
 }
 
 /// The group or member may no longer exist.
-pub(super) fn timer_expired(_groups: &mut Groups, _step: &mut Step, _group: &Text, timer: Timer) {
-    match timer {}
-}
-
-impl Protocol for Group {
-    fn new(_id: &Text) -> Group {
-        Group {}
-    }
-
-    fn group_type(&self) -> GroupType {
-        GroupType::Consumer
-    }
-
-    fn state(&self) -> &'static str {
-        "Empty"
-    }
-
-    fn member_count(&self) -> usize {
-        0
-    }
-
-    fn is_subscribed(&self, _topic: &Text) -> bool {
-        false
-    }
-
-    fn replay(&mut self, _record_type: i16, _key: &mut Reader, _value: Option<&Bytes>) -> Result<(), Corrupt> {
-        Ok(())
-    }
-
-    fn tombstones(&self, _into: &mut Vec<Record>) {}
-
-    fn start_timers(&self, _step: &mut Step) {}
-
-    fn validate_commit(&self, _step: &Step, _commit: &OffsetCommit) -> Result<(), ErrorCode> {
-        Ok(())
-    }
-
-    fn validate_fetch(&self, _fetch: &OffsetFetch) -> Result<(), ErrorCode> {
-        Ok(())
-    }
+pub(super) fn timer_expired(groups: &mut Groups, step: &mut Step, id: &Text, timer: Timer) {
+    let Timer::Member(member, timeout) = timer else { return patterns::resume(groups, step, id) };
+    let group = groups.get(id).and_then(|group| group.as_modern::<Group>());
+    let Some(state) = group.and_then(|group| group.members.get(&member)).map(|member| member.current.state) else {
+        return;
+    };
+    let reason = match timeout {
+        Timeout::Session => "its session timed out",
+        Timeout::Revocation if state != MemberState::UnrevokedPartitions => return,
+        Timeout::Revocation => "it did not revoke its partitions within the rebalance timeout",
+        Timeout::Join => "it did not send JoinGroup within the rebalance timeout",
+        Timeout::Sync => "it did not send SyncGroup within the rebalance timeout",
+    };
+    removal::remove_members(groups, step, id, &[member].into(), reason);
 }

@@ -1,0 +1,204 @@
+//! Converts a group that has members from classic to consumer (upgrade) and back (downgrade).
+
+use super::describe::named;
+use super::member::{Classic, Current, Member, MemberState, Metadata, flatten};
+use super::update::Update;
+use super::{Config, Group, TopicPartitions, records};
+use crate::group::cluster::Cluster;
+use crate::group::command::{Failure, Generation, JoinReply, Reply, SyncReply};
+use crate::group::modern::Protocol;
+use crate::group::subscription::{self, NamedPartitions, PROTOCOL_TYPE};
+use crate::group::{Step, Undo, records as classic_records, state as classic};
+use bytes::Bytes;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use types::{ErrorCode, Text, Timestamp, TopicPartition};
+
+/// Converts `classic` and runs `join` on the result. If either fails, the classic group is left as it was.
+pub(super) fn upgrade<R>(
+    classic: &mut classic::Group,
+    step: &mut Step,
+    config: &Config,
+    join: impl FnOnce(&mut Group, &mut Step) -> Result<R, Failure>,
+) -> Result<R, Failure> {
+    let mut group = to_consumer(classic, step, config).map_err(|reason| {
+        let message = format!("Cannot upgrade classic group {} to consumer group because {reason}.", classic.id);
+        Failure::new(ErrorCode::GROUP_ID_NOT_FOUND, message)
+    })?;
+    let (before, id) = (step.out.records.len(), &classic.id.clone());
+    let out = &mut step.out.records;
+    classic.tombstones(out);
+    out.extend(group.members.iter().map(|(member, it)| records::member(id, member, &it.metadata)));
+    out.push(records::epoch(id, group.epoch, group.metadata_hash));
+    out.extend(group.target.iter().map(|(member, target)| records::target(id, member, target)));
+    out.push(records::target_epoch(id, group.assignment_epoch, group.assigned_at));
+    out.extend(group.members.iter().map(|(member, it)| records::current(id, member, &it.current)));
+    group.start_timers(step);
+    let joined = join(&mut group, step).inspect_err(|_| {
+        step.out.records.truncate(before);
+        group.members.keys().for_each(|member| group.cancel_timers(step, member));
+    })?;
+    release_waiting(classic, step);
+    step.out.undo.push(Undo::Timers(id.clone()));
+    step.note(id, "converted from the classic to the consumer protocol".to_owned());
+    Ok(joined)
+}
+
+fn to_consumer(classic: &classic::Group, step: &mut Step, config: &Config) -> Result<Group, &'static str> {
+    if !config.can_upgrade {
+        return Err("online upgrade is disabled");
+    } else if !classic.uses_consumer_protocol() {
+        return Err("the group does not use the consumer embedded protocol");
+    } else if classic.members().len() > config.max_size {
+        return Err("the group size exceeds the consumer group maximum size");
+    }
+    let epoch = classic.generation.0;
+    let mut group = Group { epoch, assignment_epoch: epoch, assigned_at: Timestamp(0), ..Group::new(&classic.id) };
+    for (id, member) in classic.members() {
+        let (metadata, partitions) = convert_member(&*step.metadata.cluster, member, classic.protocol.as_ref())?;
+        if partitions.iter().any(|partition| group.index.owners.contains_key(partition)) {
+            return Err("its assignor gave a partition to several members");
+        }
+        let assigned = partitions.iter().map(|partition| (*partition, epoch)).collect();
+        group.set_metadata(id.clone(), metadata);
+        group.set_current(id, Current { epoch, previous_epoch: epoch, assigned, ..Current::default() });
+        group.target.insert(id.clone(), partitions.into_iter().collect());
+    }
+    group.metadata_hash = group.hash_after(step, &[], None);
+    Ok(group)
+}
+
+fn convert_member(
+    cluster: &dyn Cluster,
+    member: &classic::Member,
+    protocol: Option<&Text>,
+) -> Result<(Metadata, BTreeSet<TopicPartition>), &'static str> {
+    const MALFORMED: &str = "the embedded consumer protocol is malformed";
+    let assignment = subscription::read_assignment(&member.assignment).map_err(|_| MALFORMED)?;
+    if assignment.has_user_data {
+        return Err("an unsupported custom assignor is in use. Please refer to the documentation or switch to a \
+                    default assignor before re-attempting the upgrade");
+    }
+    // During a rebalance, the group may have no protocol yet or one that a new member lacks.
+    let metadata = protocol.and_then(|name| member.metadata(name)).or(member.protocols.first().map(|(_, it)| it));
+    let subscription = metadata.and_then(|metadata| subscription::read(metadata).ok()).ok_or(MALFORMED)?;
+    let metadata = Metadata {
+        instance: member.instance.clone(),
+        rack: subscription.rack,
+        client_id: member.client_id.clone(),
+        client_host: member.client_host.clone(),
+        topics: Arc::new(subscription.topics.into_iter().collect()),
+        rebalance_timeout_ms: member.rebalance_timeout_ms,
+        classic: Some(Classic { session_timeout_ms: member.session_timeout_ms, protocols: member.protocols.clone() }),
+        ..Metadata::default()
+    };
+    Ok((metadata, flatten(&identified(cluster, assignment.topics)).collect()))
+}
+
+/// Tells the members that wait for a classic rebalance to join again.
+fn release_waiting(classic: &mut classic::Group, step: &mut Step) {
+    let error = ErrorCode::REBALANCE_IN_PROGRESS;
+    for id in classic.members().keys().cloned().collect::<Vec<_>>() {
+        if let Some(token) = classic.take_joining(&id) {
+            step.answer(token, Reply::Join(JoinReply::refused(id.clone(), error)));
+        }
+        if let Some(token) = classic.members_mut().get_mut(&id).and_then(|member| member.syncing.take()) {
+            step.answer(token, Reply::Sync(SyncReply::refused(error)));
+        }
+        classic.touch(step, &id);
+    }
+}
+
+/// Whether the group becomes classic when `leaving` leave and `joining` classic members join.
+pub(super) fn can_downgrade(group: &Group, step: &Step, leaving: &BTreeSet<Text>, joining: usize) -> bool {
+    let mut remaining = group.members.iter().filter(|(id, _)| !leaving.contains(*id));
+    let size = group.members.len() - leaving.len() + joining;
+    remaining.all(|(_, member)| member.metadata.classic.is_some())
+        && (1..=step.config.max_size).contains(&size)
+        && step.metadata.cluster.consumer_config(&group.id).can_downgrade
+}
+
+/// The last members that use the consumer protocol are leaving.
+pub(super) fn downgrade_without(outer: &mut classic::Group, step: &mut Step, leaving: &BTreeSet<Text>) {
+    let group: &Group = outer.as_modern().expect("only a consumer group is downgraded");
+    let remaining = group.members.iter().filter(|(id, _)| !leaving.contains(*id));
+    let classic = to_classic(group, step, remaining.map(|(id, member)| (id, member, group.target_of(id))));
+    install(outer, step, classic, true);
+}
+
+/// A classic member has replaced the last static member that used the consumer protocol.
+pub(super) fn downgrade_with(outer: &mut classic::Group, step: &mut Step, update: &Update) {
+    let group: &Group = outer.as_modern().expect("only a consumer group is downgraded");
+    let others = || group.members.iter().filter(|(id, _)| **id != update.old_id);
+    let joining = (&update.id, &update.member, group.target_of(&update.old_id));
+    let classic = to_classic(group, step, others().map(|(id, it)| (id, it, group.target_of(id))).chain([joining]));
+    // Without a rebalance every member keeps its target assignment, which is only safe if all have reached it.
+    let is_reconciled =
+        |member: &Member| member.current.state == MemberState::Stable && member.current.epoch == update.group_epoch;
+    let is_settled = is_reconciled(&update.member) && others().all(|(_, member)| is_reconciled(member));
+    step.out.records.extend(records::member_tombstones(&group.id, &update.id));
+    install(outer, step, classic, !is_settled);
+}
+
+fn to_classic<'a>(
+    group: &Group,
+    step: &Step,
+    members: impl Iterator<Item = (&'a Text, &'a Member, &'a [TopicPartition])>,
+) -> classic::Group {
+    let mut classic = classic::Group::new(&group.id);
+    for (id, Member { metadata, .. }, target) in members {
+        let own = metadata.classic.as_ref().expect("all remaining members are classic");
+        let member = classic::Member {
+            instance: metadata.instance.clone(),
+            client_id: metadata.client_id.clone(),
+            client_host: metadata.client_host.clone(),
+            session_timeout_ms: own.session_timeout_ms,
+            rebalance_timeout_ms: metadata.rebalance_timeout_ms,
+            protocols: own.protocols.clone(),
+            assignment: classic_assignment(step, &own.protocols[0].1, target),
+            joining: None,
+            syncing: None,
+            is_new: false,
+            knows_generation: true,
+        };
+        classic.restore(id.detached(), member);
+    }
+    classic.since = Some(step.now.wall);
+    classic.generation = Generation(group.epoch);
+    classic.protocol_type = Some(Text::from_static(PROTOCOL_TYPE));
+    classic.protocol = Some(classic.select_protocol());
+    classic.find_subscribed();
+    classic
+}
+
+/// The classic state is set at once, because its record keeps only one protocol for each member.
+fn install(outer: &mut classic::Group, step: &mut Step, classic: classic::Group, rebalance: bool) {
+    let group: &Group = outer.as_modern().expect("only a consumer group is downgraded");
+    group.members.keys().for_each(|member| group.cancel_timers(step, member));
+    group.tombstones(&mut step.out.records);
+    step.out.records.push(classic_records::group_metadata(&classic));
+    step.out.undo.extend([Undo::Created(classic.id.clone()), Undo::Timers(classic.id.clone())]);
+    step.note(&classic.id, "converted from the consumer to the classic protocol".to_owned());
+    outer.replace_membership(classic);
+    outer.start_sessions(step.timers, step.now.at);
+    if rebalance {
+        outer.prepare_rebalance(step, "the group was converted from the consumer protocol");
+    }
+}
+
+/// Encodes sorted partitions for the member that sent `subscription`.
+pub(super) fn classic_assignment<'a>(
+    step: &Step,
+    subscription: &Bytes,
+    partitions: impl IntoIterator<Item = &'a TopicPartition>,
+) -> Bytes {
+    let topics = named(&*step.metadata.cluster, partitions).into_iter().map(|topic| (topic.name, topic.partitions));
+    subscription::write_assignment(subscription, &topics.collect())
+}
+
+/// Replaces topic names with ids, and leaves out unknown topics.
+pub(super) fn identified(cluster: &dyn Cluster, topics: NamedPartitions) -> Vec<TopicPartitions> {
+    let identify =
+        |(name, partitions): (Text, _)| Some(TopicPartitions { topic: cluster.topic(&name)?.id, partitions });
+    topics.into_iter().filter_map(identify).collect()
+}
