@@ -10,9 +10,14 @@ use wire::ApiKey;
 /// Refuses a large request whose bytes would be copied and kept.
 pub(super) fn refuse_size<D: Disk>(shard: &Shard<D>, request: &Request) -> Option<Step<D>> {
     let limit = match request.key {
-        ApiKey::JoinGroup => JOIN_GROUP_BYTES_MAX,
+        ApiKey::JoinGroup | ApiKey::ConsumerGroupHeartbeat => JOIN_GROUP_BYTES_MAX,
         // These are lists of names, each of which is copied up to five times, also into error messages.
-        ApiKey::DescribeGroups | ApiKey::DeleteGroups | ApiKey::DescribeTransactions => DECODED_REQUEST_BYTES_MAX / 8,
+        ApiKey::DescribeGroups
+        | ApiKey::ConsumerGroupDescribe
+        | ApiKey::ShareGroupDescribe
+        | ApiKey::StreamsGroupDescribe
+        | ApiKey::DeleteGroups
+        | ApiKey::DescribeTransactions => DECODED_REQUEST_BYTES_MAX / 8,
         key if key == ApiKey::SyncGroup || is_for_controller(key) => DECODED_REQUEST_BYTES_MAX,
         _ => return None,
     };

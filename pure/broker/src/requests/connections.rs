@@ -1,13 +1,12 @@
 //! Client connections: request ordering, backpressure, muting and client information.
 //!
-//! Responses leave in request order. A request starts when the earlier ones have completed, except that produce
-//! requests are pipelined, so that they share one round of replication.
+//! Responses leave in request order. A request starts when the earlier ones have completed, except that Produce
+//! and WriteShareGroupState requests are pipelined, so that they share one round of replication.
 
 use crate::context::Context;
 use crate::interface::operation::CallId;
 use crate::interface::{ConnId, Frame, Level, LogFields, Output};
 use crate::requests::authorizer::Requester;
-use crate::requests::unsupported_apis::UnsupportedApis;
 use crate::requests::{Request, SlotId};
 use bytes::Bytes;
 use core::net::SocketAddr;
@@ -40,7 +39,6 @@ pub(crate) struct Connections<D: Disk> {
     early: Vec<ConnId>,
     /// Those from which nothing is taken for a while, for their clients have used too much.
     muted: BTreeSet<(Instant, ConnId)>,
-    unsupported: UnsupportedApis,
 }
 
 struct Session<F> {
@@ -104,21 +102,15 @@ impl<F> Session<F> {
     }
 
     fn may_start(&self, key: i16) -> bool {
-        let produce = ApiKey::Produce;
+        let pipelined = [ApiKey::Produce, ApiKey::WriteShareGroupState].into_iter().find(|known| *known as i16 == key);
         self.slots.is_empty()
-            || (key == produce as i16 && self.slots.iter().all(|slot| slot.key == produce || slot.done.is_some()))
+            || pipelined.is_some_and(|key| self.slots.iter().all(|slot| slot.key == key || slot.done.is_some()))
     }
 }
 
 impl<D: Disk> Default for Connections<D> {
     fn default() -> Self {
-        Connections {
-            sessions: HashMap::default(),
-            ready: Vec::new(),
-            early: Vec::new(),
-            muted: BTreeSet::new(),
-            unsupported: UnsupportedApis::default(),
-        }
+        Connections { sessions: HashMap::default(), ready: Vec::new(), early: Vec::new(), muted: BTreeSet::new() }
     }
 }
 
@@ -377,19 +369,5 @@ impl<D: Disk> Connections<D> {
     pub fn client_host(&self, connection: ConnId) -> Text {
         let peer = self.peer(connection).map(|peer| peer.address.ip().to_canonical());
         peer.map_or_else(Text::default, |ip| Text::from(format!("/{ip}")))
-    }
-
-    /// Names a client that asks for `what`, unless such a request was told of just before.
-    pub fn log_unsupported(&mut self, context: &mut Context<D>, request: &Request, what: &str) {
-        if self.unsupported.is_due(context.now.at, request.key as i16) {
-            let client = request.client_id.as_deref().unwrap_or_default();
-            let (host, key) = (self.client_host(request.slot.connection), request.key);
-            let text = format!("client {client:?} at {host} requested {what}, which are not supported yet ({key:?})");
-            context.log_about(
-                LogFields { client: request.client_id.clone(), ..LogFields::default() },
-                Level::Warn,
-                text,
-            );
-        }
     }
 }

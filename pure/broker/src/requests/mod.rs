@@ -16,7 +16,6 @@ pub(crate) mod peers;
 pub(crate) mod quotas;
 pub(crate) mod sasl_authentication;
 pub(crate) mod throttle_time;
-mod unsupported_apis;
 
 use crate::interface::ConnId;
 use crate::requests::authorizer::Requester;

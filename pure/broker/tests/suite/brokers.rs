@@ -391,6 +391,27 @@ impl Brokers {
         connection
     }
 
+    /// Opens a client connection to one shard of a broker, for requests that depend on their connection.
+    pub fn connect_to_shard(&mut self, node: i32, shard: usize) -> ConnId {
+        self.open((usize::try_from(node).expect("a node") - 1, shard), 9092)
+    }
+
+    pub fn disconnect(&mut self, connection: ConnId) {
+        self.break_off(connection);
+    }
+
+    pub fn send_on<C: Call>(&mut self, connection: ConnId, version: i16, request: &C) {
+        let frame = wire::encode_request(7, Some(&Text::from("test")), version, request).slice(4..);
+        self.plan(LATENCY_US, Event::Request(connection, frame));
+    }
+
+    /// The next response, if it has arrived.
+    pub fn response_on<C: Call>(&mut self, connection: ConnId, version: i16) -> Option<C::Response> {
+        let mut reader = Reader::new(self.answers.get_mut(&connection)?.pop_front()?.slice(4..));
+        wire::ResponseHeader::decode(&mut reader, C::KEY.response_header_version(version)).expect("a header");
+        Some(C::decode_response(&mut reader, version).expect("a response"))
+    }
+
     /// Asks a broker, numbered from 1, and waits for its answer.
     pub fn ask<C: Call>(&mut self, node: i32, version: i16, request: &C) -> C::Response {
         self.ask_at(node, 9092, version, request)
@@ -399,14 +420,10 @@ impl Brokers {
     /// Asks a broker through the listener at this port.
     pub fn ask_at<C: Call>(&mut self, node: i32, port: u16, version: i16, request: &C) -> C::Response {
         let connection = self.open((usize::try_from(node).expect("a node") - 1, 0), port);
-        let client = Text::from("test");
-        let frame = wire::encode_request(7, Some(&client), version, request).slice(4..);
-        self.plan(LATENCY_US, Event::Request(connection, frame));
+        self.send_on(connection, version, request);
         for _ in 0..10_000 {
-            if let Some(frame) = self.answers.get_mut(&connection).and_then(VecDeque::pop_front) {
-                let mut reader = Reader::new(frame.slice(4..));
-                wire::ResponseHeader::decode(&mut reader, C::KEY.response_header_version(version)).expect("a header");
-                return C::decode_response(&mut reader, version).expect("a response");
+            if let Some(response) = self.response_on::<C>(connection, version) {
+                return response;
             }
             self.sleep_ms(1);
         }

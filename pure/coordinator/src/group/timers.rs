@@ -70,6 +70,10 @@ impl Timers {
         self.due.contains_key(timer)
     }
 
+    pub(super) fn due(&self, timer: &Timer) -> Option<Instant> {
+        self.due.get(timer).copied()
+    }
+
     pub(super) fn next(&self) -> Option<Instant> {
         self.queue.first().map(|(at, _)| *at)
     }

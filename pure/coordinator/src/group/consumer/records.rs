@@ -18,6 +18,7 @@ use crate::generated::{
     ConsumerGroupTargetAssignmentMetadataKey as TargetEpochKey,
     ConsumerGroupTargetAssignmentMetadataValue as TargetEpochValue,
 };
+use crate::group::join::keep;
 use crate::machine::{Corrupt, Record, encode};
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -200,7 +201,7 @@ fn partitions(topic: Uuid, indexes: &[i32]) -> impl Iterator<Item = TopicPartiti
 }
 
 fn read_metadata(value: &MemberValue) -> Metadata {
-    let protocol = |protocol: &ClassicProtocol| (protocol.name.detached(), Bytes::copy_from_slice(&protocol.metadata));
+    let protocol = |protocol: &ClassicProtocol| (protocol.name.clone(), protocol.metadata.clone());
     // An absent tag decodes as a value without protocols.
     let classic = value.classic_member_metadata.as_ref().filter(|classic| !classic.supported_protocols.is_empty());
     Metadata {
@@ -214,7 +215,7 @@ fn read_metadata(value: &MemberValue) -> Metadata {
         assignor: value.server_assignor.as_ref().map(Text::detached),
         classic: classic.map(|classic| Classic {
             session_timeout_ms: classic.session_timeout_ms,
-            protocols: classic.supported_protocols.iter().map(protocol).collect(),
+            protocols: keep(&classic.supported_protocols.iter().map(protocol).collect::<Vec<_>>()),
         }),
     }
 }
