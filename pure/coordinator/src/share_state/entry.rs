@@ -58,9 +58,4 @@ impl Entry {
         self.leader_epoch_max = self.leader_epoch_max.max(delta.leader_epoch);
         self.updates = self.updates.saturating_add(1);
     }
-
-    /// Whether the last record is a snapshot that was written only to allow pruning.
-    pub fn is_cold(&self) -> bool {
-        self.updates == 0 && self.current.created_at != self.current.written_at
-    }
 }

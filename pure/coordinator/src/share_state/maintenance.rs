@@ -66,17 +66,19 @@ impl Coordinator {
     pub(super) fn maintain(&mut self, now: Now) -> Decision {
         let mut decision = Decision::default();
         let Some(maintenance) = &mut self.maintenance else { return decision };
+        let first_needed = || self.entries.values().map(|entry| entry.log_offset).min().unwrap_or(self.batch_offset);
         if maintenance.prune_at <= now.at {
             maintenance.prune_at = now.at.plus_ms(self.config.prune_interval_ms);
-            let before = self.entries.values().map(|entry| entry.log_offset).min().unwrap_or(self.batch_offset);
-            decision.next.push(Prune { before });
+            decision.next.push(Prune { before: first_needed() });
             // A failed append would discard the continuation, so records wait for the next tick.
             return decision;
         }
         if maintenance.cold_snapshots_at <= now.at {
             let interval_ms = self.config.cold_snapshot_interval_ms;
             maintenance.cold_snapshots_at = now.at.plus_ms(interval_ms);
-            if self.config.has_retention || !self.entries.values().all(Entry::is_cold) {
+            // An idle log that has one record for each share partition cannot get any shorter.
+            let records = usize::try_from(self.batch_offset.minus(first_needed())).unwrap_or(0) + 1;
+            if self.config.has_retention || records > self.entries.len() {
                 let is_old = |entry: &Entry| now.wall.0.abs_diff(entry.current.written_at.0) >= interval_ms;
                 maintenance
                     .cold

@@ -71,6 +71,11 @@ impl Coordinator {
         self.config = config;
     }
 
+    #[must_use]
+    pub fn is_loaded(&self) -> bool {
+        self.maintenance.is_some()
+    }
+
     /// Every share partition with its state.
     pub fn states(&self) -> impl Iterator<Item = (&Key, &State)> {
         self.entries.iter().map(|(key, entry)| (key, entry.state()))

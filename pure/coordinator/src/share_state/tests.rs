@@ -194,7 +194,14 @@ fn show(state: &State) -> String {
 fn state_must_be_initialized_first() {
     check(
         "read a; write a start=0; summary a; delete a; log; init a epoch=2; read a; init b start=7; summary b",
-        expect![[r#""#]],
+        expect![[r#"
+            read a: INVALID_REQUEST
+            write a start=0: INVALID_REQUEST
+            summary a: epoch=0 leader=0 start=-1 done=-1
+            log: 
+            read a: epoch=2 leader=0 start=-1 done=-1
+            summary b: epoch=-1 leader=0 start=7 done=0
+        "#]],
     );
 }
 
@@ -203,7 +210,11 @@ fn the_highest_count_and_then_the_highest_state_wins() {
     check(
         "init a; write a start=0 0..9/0x1; write a 3..4/2x1 8..12/0x2 5..5/2x1; read a; \
          write a start=4 done=3 9..9/3x2 10..10/2x1; reload; read a; write a 9..9/4x2; read a",
-        expect![[r#""#]],
+        expect![[r#"
+            read a: epoch=-1 leader=0 start=0 done=-1 0..2/0x1 3..5/2x1 6..7/0x1 8..12/0x2
+            read a: epoch=-1 leader=0 start=4 done=3 4..5/2x1 6..7/0x1 8..8/0x2 9..9/3x2 10..12/0x2
+            read a: epoch=-1 leader=0 start=4 done=-1 4..5/2x1 6..7/0x1 8..8/0x2 9..9/4x2 10..12/0x2
+        "#]],
     );
 }
 
@@ -213,7 +224,17 @@ fn stale_epochs_are_fenced() {
         "init a epoch=3; read a leader=5; write a leader=4 epoch=3; read a leader=4; write a leader=5 epoch=2; \
          write a leader=5 epoch=4; init a epoch=2; reload; write a leader=4; \
          write a leader=5 epoch=3 start=9 done=1 10..10/2x1; init a epoch=4 start=2; write a leader=5 epoch=3; read a",
-        expect![[r#""#]],
+        expect![[r#"
+            read a leader=5: epoch=3 leader=0 start=-1 done=-1
+            write a leader=4 epoch=3: FENCED_LEADER_EPOCH
+            read a leader=4: FENCED_LEADER_EPOCH
+            write a leader=5 epoch=2: FENCED_STATE_EPOCH
+            write a leader=5 epoch=4: FENCED_STATE_EPOCH
+            init a epoch=2: FENCED_STATE_EPOCH
+            write a leader=4: FENCED_LEADER_EPOCH
+            write a leader=5 epoch=3: FENCED_STATE_EPOCH
+            read a: epoch=4 leader=0 start=2 done=0
+        "#]],
     );
 }
 
@@ -222,7 +243,11 @@ fn delayed_requests_undo_no_acknowledgement() {
     check(
         "init a epoch=1; write a start=10 done=1 12..12/2x1; init a epoch=1; write a start=5 done=0 5..12/0x1; read a; \
          init a epoch=2 start=3; write a start=8 done=0; init a epoch=2 start=3; read a; init a epoch=2 start=1; read a",
-        expect![[r#""#]],
+        expect![[r#"
+            read a: epoch=1 leader=0 start=10 done=1 10..11/0x1 12..12/2x1
+            read a: epoch=2 leader=0 start=8 done=0
+            read a: epoch=2 leader=0 start=1 done=0
+        "#]],
     );
 }
 
@@ -231,7 +256,14 @@ fn invalid_offsets_are_rejected() {
     check(
         "init a start=-2; init a; write a 5..4/0x1; write a -1..4/0x1; write a 0..9223372036854775807/0x1; \
          write a start=-2; log",
-        expect![[r#""#]],
+        expect![[r#"
+            init a start=-2: INVALID_REQUEST
+            write a 5..4/0x1: INVALID_REQUEST
+            write a -1..4/0x1: INVALID_REQUEST
+            write a 0..9223372036854775807/0x1: INVALID_REQUEST
+            write a start=-2: INVALID_REQUEST
+            log: 0:Sa
+        "#]],
     );
 }
 
@@ -240,7 +272,13 @@ fn cold_snapshots_let_pruning_pass_idle_partitions_and_then_stop() {
     check(
         "init a; init b; write b start=1; write b start=2; write b start=3; log; wait 1000; log; wait 5000; log; \
          retention; wait 1000; log; reload; summary b",
-        expect![[r#""#]],
+        expect![[r#"
+            log: 0:Sa 1:Sb 2:Ub 3:Ub 4:Sb
+            log: 5:Sa 6:Sb
+            log: 5:Sa 6:Sb
+            log: 7:Sa 8:Sb
+            summary b: epoch=-1 leader=0 start=3 done=-1
+        "#]],
     );
 }
 
@@ -249,7 +287,13 @@ fn state_of_deleted_topics_is_removed_also_after_loading_and_failed_appends() {
     check(
         "init a; init b; drop-topic a; summary a; check-topics; wait 1; log; \
          drop-topic b; toggle-appends; reload; init c; wait 10; log; toggle-appends; wait 7000; log",
-        expect![[r#""#]],
+        expect![[r#"
+            summary a: UNKNOWN_TOPIC_OR_PARTITION
+            log: 0:Sa 1:Sb 2:Ta
+            init c: COORDINATOR_NOT_AVAILABLE
+            log: 0:Sa 1:Sb 2:Ta
+            log: 3:Tb
+        "#]],
     );
 }
 

@@ -20,7 +20,7 @@ use metadata::names::SHARE_GROUP_STATE;
 use persister::Persister;
 use pruning::Pruning;
 use std::marker::PhantomData;
-use types::{PartitionIndex, Text, TopicPartition};
+use types::{Offset, PartitionIndex, Text, TopicPartition};
 
 pub(crate) struct ShareState<D: Disk> {
     pub host: Host<Coordinator>,
@@ -104,6 +104,13 @@ impl<D: Disk> ShareState<D> {
             machine.remove_deleted_topics(|topic| image.topic(topic).is_some());
             share_state::Decision::default()
         });
+    }
+
+    /// The start offset and the delivery complete count of each share partition that has a start offset.
+    pub(crate) fn positions(&self) -> Vec<(Key, Offset, i32)> {
+        let states = self.host.machines().filter(|machine| machine.is_loaded()).flat_map(Coordinator::states);
+        let started = states.filter(|(_, state)| state.start_offset != share_state::UNINITIALIZED_OFFSET);
+        started.map(|(key, state)| (key.clone(), state.start_offset, state.delivery_complete_count.max(0))).collect()
     }
 
     /// The configs of the broker or of the topic may have changed.

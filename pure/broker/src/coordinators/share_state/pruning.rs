@@ -39,6 +39,8 @@ impl Pruning {
             context.set_timer(context.now.at.plus_ms(FLUSH_POLL_MS), Deadline::ShareState(Timer::Prune));
         }
         self.waiting.entry(partition).or_insert(Waiting { before, end });
+        replica.request_sync();
+        replicas.touch(partition);
     }
 
     pub(super) fn cancel(&mut self, partition: TopicPartition) {
