@@ -7,11 +7,12 @@ use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::Step;
 use bytes::Bytes;
+use coordinator::group::share::{Next, Wish};
 use coordinator::share_state::{Command, Reply};
 use log::Disk;
 use metadata::names::SHARE_GROUP_STATE;
 use metadata::{Delta, Image, TopicChange};
-use types::{ErrorCode, NodeId, ShardId, Text, TopicPartition};
+use types::{ErrorCode, NodeId, PartitionIndex, ShardId, Text, TopicPartition};
 
 impl<D: Disk> Shard<D> {
     /// Runs a command on its share coordinator, wherever that is. `then` runs once, after this call has returned.
@@ -156,7 +157,14 @@ impl<D: Disk> Shard<D> {
     pub(crate) fn share_state_timed_out(&mut self, waiter: u64) -> bool {
         self.share_state.host.give_up_committing(&mut self.context, &mut self.replicas, waiter)
     }
-    pub(crate) fn run_share_effect(&mut self, _: types::PartitionIndex, effect: coordinator::group::share::Wish) {
-        match effect {}
+
+    /// Runs the commands of a share group, and returns their replies to its coordinator.
+    pub(crate) fn run_share_effect(&mut self, partition: PartitionIndex, Wish { ticket, commands }: Wish) {
+        let step = Step::all(commands.into_iter().map(call_op).collect(), move |shard: &mut Shard<D>, outcomes| {
+            let completed = Next::Completed(ticket, outcomes.into_iter().map(reply_of).collect());
+            shard.groups.host().go_on(&mut shard.context, &mut shard.replicas, partition, completed);
+            Step::Silent
+        });
+        self.run(INTERNAL, step);
     }
 }

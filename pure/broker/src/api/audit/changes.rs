@@ -42,6 +42,7 @@ pub(super) fn describe(request: &Request) -> Changes {
     security(request, &mut changes);
     configs(request, &mut changes);
     topics(request, &mut changes);
+    share_groups(request, &mut changes);
     cluster(request, &mut changes);
     changes
 }
@@ -163,6 +164,25 @@ fn topics(request: &Request, changes: &mut Changes) {
                     &request.group_id,
                     fields![topic: &topic.name, partitions: &partitions],
                 );
+            }
+        }
+        _ => {}
+    }
+}
+
+fn share_groups(request: &Request, changes: &mut Changes) {
+    match request {
+        Request::AlterShareGroupOffsets(request) => {
+            for topic in &request.topics {
+                for reset in &topic.partitions {
+                    let change = fields![topic: &topic.topic_name, partition: reset.partition_index, start_offset: reset.start_offset];
+                    changes.add(ResourceType::Group, &request.group_id, change);
+                }
+            }
+        }
+        Request::DeleteShareGroupOffsets(request) => {
+            for topic in &request.topics {
+                changes.add(ResourceType::Group, &request.group_id, fields![topic: &topic.topic_name]);
             }
         }
         _ => {}

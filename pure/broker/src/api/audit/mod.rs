@@ -37,6 +37,8 @@ pub(super) fn is_change(key: ApiKey) -> bool {
                 | ApiKey::DeleteRecords
                 | ApiKey::DeleteGroups
                 | ApiKey::OffsetDelete
+                | ApiKey::AlterShareGroupOffsets
+                | ApiKey::DeleteShareGroupOffsets
                 | ApiKey::CreateAcls
                 | ApiKey::DeleteAcls
                 | ApiKey::AlterUserScramCredentials

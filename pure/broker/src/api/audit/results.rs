@@ -37,6 +37,12 @@ pub(super) fn describe(request: &Request, frame: &Bytes) -> Vec<Fields> {
         Response::AlterReplicaLogDirs(response) => each!(response.results, topic_name, partitions, partition_index),
         Response::OffsetDelete(response) if !response.error_code.is_ok() => whole(response.error_code),
         Response::OffsetDelete(response) => each!(response.topics, name, partitions, partition_index),
+        Response::AlterShareGroupOffsets(response) if !response.error_code.is_ok() => whole(response.error_code),
+        Response::AlterShareGroupOffsets(response) => {
+            each!(response.responses, topic_name, partitions, partition_index)
+        }
+        Response::DeleteShareGroupOffsets(response) if !response.error_code.is_ok() => whole(response.error_code),
+        Response::DeleteShareGroupOffsets(response) => each!(response.responses, topic_name),
         Response::ElectLeaders(response) if !response.error_code.is_ok() => whole(response.error_code),
         Response::ElectLeaders(response) => {
             each!(response.replica_election_results, topic, partition_result, partition_id)

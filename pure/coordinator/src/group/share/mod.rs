@@ -1,47 +1,150 @@
-//! Share groups (KIP-932).
+//! Share groups (KIP-932): membership, assignment, and the life cycle of their state in the share coordinator.
 
-use super::command::{DeleteGroups, OffsetCommit, OffsetFetch};
-use super::modern::{GroupType, Protocol};
-use super::{Corrupt, DeletedTopic, Groups, Record, Step, Token, admin};
+mod assignor;
+mod command;
+mod heartbeat;
+mod initialization;
+mod offsets;
+mod operations;
+mod records;
+mod state;
+#[cfg(test)]
+mod tests;
+
+pub use command::{Command, Described, Heartbeat, HeartbeatReply, Member, Partitions, Reply, Subscription, by_topic};
+pub use operations::{Next, Ticket, Wish};
+pub(super) use operations::{Pending, go_on};
+pub(super) use state::Group;
+
+use super::command::{DeleteGroups, Failure, OffsetCommit, OffsetFetch};
+use super::modern::{self, GroupType, Protocol};
+use super::{Corrupt, DeletedTopic, Groups, Record, Step, Token};
 use bytes::Bytes;
+use std::collections::BTreeSet;
 use types::codec::Reader;
-use types::{ErrorCode, Text};
+use types::{ErrorCode, Text, TopicId, with_defaults};
 
-/// The effective settings of one group.
-#[derive(Clone, Debug, Default)]
-pub struct Config {}
-
-#[derive(Clone, Debug)]
-pub enum Command {}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {}
-
-impl Reply {
-    /// The reply to send instead if the records could not be committed.
-    pub(super) fn failed(self, _error: ErrorCode) -> Reply {
-        match self {}
+with_defaults! {
+    /// The effective settings of one group.
+    #[derive(Clone, Debug)]
+    pub struct Config {
+        /// `share.session.timeout.ms`
+        pub session_timeout_ms: i32 = 45_000,
+        /// `share.heartbeat.interval.ms`
+        pub heartbeat_interval_ms: i32 = 5_000,
+        /// `share.assignment.interval.ms`
+        pub assignment_interval_ms: i32 = 1_000,
+        /// `group.share.max.size`
+        pub max_size: usize = 200,
+        /// `group.share.initialize.retry.interval.ms`
+        pub initialize_retry_interval_ms: i32 = 30_000,
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Timer {}
+pub(super) enum Timer {
+    Session(Text),
+    /// The intent of the group's operation has not been committed.
+    Commit,
+}
 
-#[derive(Debug)]
-pub(super) struct Group {}
+pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command: Command) {
+    // Changes of offsets reply when their operation completes.
+    let reply = match command {
+        Command::Heartbeat(request) => heartbeat::heartbeat(groups, step, &request).map(Reply::Heartbeat).map(Some),
+        Command::Describe { group } => require_id(&group).and_then(|()| describe(groups, &group)).map(Some),
+        Command::ListPartitions { group } => {
+            let partitions = modern::find::<Group>(groups, &group).map(|group| group.ledger.initialized.clone());
+            Ok(Some(Reply::Partitions(partitions.unwrap_or_default())))
+        }
+        Command::AlterOffsets { group, offsets } => {
+            require_id(&group).and_then(|()| offsets::alter(groups, step, token, &group, offsets)).map(|()| None)
+        }
+        Command::DeleteOffsets { group, topics } => {
+            require_id(&group).and_then(|()| offsets::delete(groups, step, token, &group, &topics)).map(|()| None)
+        }
+    };
+    if let Some(reply) = reply.unwrap_or_else(|failure| Some(Reply::Failed(failure))) {
+        step.answer_when_stored(token, super::Reply::Share(reply));
+    }
+}
 
-pub(super) fn decide(_groups: &mut Groups, _step: &mut Step, _token: Token, command: Command) {
-    match command {}
+fn require_id(group: &Text) -> Result<(), Failure> {
+    if group.is_empty() { Err(ErrorCode::INVALID_GROUP_ID.into()) } else { Ok(()) }
+}
+
+fn describe(groups: &Groups, id: &Text) -> Result<Reply, Failure> {
+    let group = modern::find::<Group>(groups, id)?;
+    Ok(Reply::Described(Described {
+        state: group.state(),
+        group_epoch: group.epoch,
+        assignment_epoch: group.assignment_epoch,
+        assignor: assignor::NAME,
+        members: group.members.clone(),
+    }))
+}
+
+/// Handles a DeleteGroups command that names a share group. The broker sends one command for each group.
+pub(super) fn delete_groups(groups: &mut Groups, step: &mut Step, token: Token, command: DeleteGroups) {
+    let started = match &command.groups[..] {
+        [id] => offsets::delete_group(groups, step, token, id),
+        _ => Err(ErrorCode::INVALID_REQUEST.into()),
+    };
+    if let Err(failure) = started {
+        let results = command.groups.into_iter().map(|id| (id, failure.code)).collect();
+        step.answer_when_stored(token, super::Reply::DeleteGroups(results));
+    }
+}
+
+fn timer(group: &Text, timer: Timer) -> super::Timer {
+    super::Timer::Share { group: group.clone(), timer }
+}
+
+fn start_session(step: &mut Step, config: &Config, group: &Text, member: &Text) {
+    step.start_timer(timer(group, Timer::Session(member.clone())), config.session_timeout_ms);
 }
 
 /// The group or member may no longer exist.
-pub(super) fn timer_expired(_groups: &mut Groups, _step: &mut Step, _group: &Text, timer: Timer) {
-    match timer {}
+pub(super) fn timer_expired(groups: &mut Groups, step: &mut Step, id: &Text, timer: Timer) {
+    match timer {
+        Timer::Session(member) => {
+            if let Some(group) =
+                modern::find::<Group>(groups, id).ok().filter(|group| group.members.contains_key(&member))
+            {
+                group.remove_member(step, &member, "timed out");
+            }
+        }
+        Timer::Commit => operations::commit_timed_out(step, id),
+    }
+}
+
+/// Runs once, after `start_timers`.
+pub(super) fn loaded(groups: &mut Groups, step: &mut Step) {
+    for group in groups.values_mut().filter_map(|group| group.as_modern_mut::<Group>()) {
+        group.volatile.needs_verification = !group.ledger.initialized.is_empty();
+    }
+    // Topics may have been deleted while there was no coordinator, or under a release without share groups.
+    topics_deleted(groups, step, &[]);
+}
+
+/// Forgets these topics, which the cluster view may still have, and those that it lacks.
+pub(super) fn topics_deleted(groups: &mut Groups, step: &mut Step, topics: &[DeletedTopic]) {
+    let cluster = &*step.metadata.cluster;
+    let deleted: BTreeSet<TopicId> = topics.iter().map(|topic| topic.id).collect();
+    for group in groups.values().filter_map(|group| group.as_modern::<Group>()) {
+        let mut gone = group.ledger.topics();
+        gone.retain(|topic| deleted.contains(topic) || cluster.topic_by_id(*topic).is_none());
+        if !gone.is_empty() {
+            let mut ledger = group.ledger.clone();
+            ledger.remove(&gone);
+            step.out.records.push(group.ledger_record(cluster, &ledger));
+        }
+    }
 }
 
 impl Protocol for Group {
-    fn new(_id: &Text) -> Group {
-        Group {}
+    fn new(id: &Text) -> Group {
+        Group::empty(id)
     }
 
     fn group_type(&self) -> GroupType {
@@ -49,24 +152,29 @@ impl Protocol for Group {
     }
 
     fn state(&self) -> &'static str {
-        "Empty"
+        if self.members.is_empty() { "Empty" } else { "Stable" }
     }
 
     fn member_count(&self) -> usize {
-        0
+        self.members.len()
     }
 
-    fn is_subscribed(&self, _topic: &Text) -> bool {
-        false
+    fn is_subscribed(&self, topic: &Text) -> bool {
+        self.subscribers.contains_key(topic)
     }
 
-    fn replay(&mut self, _record_type: i16, _key: &mut Reader, _value: Option<&Bytes>) -> Result<(), Corrupt> {
-        Ok(())
+    fn replay(&mut self, record_type: i16, key: &mut Reader, value: Option<&Bytes>) -> Result<(), Corrupt> {
+        self.apply(record_type, key, value)
     }
 
-    fn tombstones(&self, _into: &mut Vec<Record>) {}
+    fn tombstones(&self, into: &mut Vec<Record>) {
+        self.group_tombstones(into);
+    }
 
-    fn start_timers(&self, _step: &mut Step) {}
+    fn start_timers(&self, step: &mut Step) {
+        let config = step.metadata.cluster.share_config(&self.id);
+        self.members.keys().for_each(|member| start_session(step, &config, &self.id, member));
+    }
 
     fn validate_commit(&self, _step: &Step, _commit: &OffsetCommit) -> Result<(), ErrorCode> {
         Err(ErrorCode::GROUP_ID_NOT_FOUND)
@@ -75,37 +183,4 @@ impl Protocol for Group {
     fn validate_fetch(&self, _fetch: &OffsetFetch) -> Result<(), ErrorCode> {
         Err(ErrorCode::GROUP_ID_NOT_FOUND)
     }
-}
-
-/// A continuation that runs once the records of its decision are committed.
-#[derive(Debug)]
-pub enum Next {}
-
-/// An action for the broker.
-#[derive(Debug)]
-pub enum Wish {}
-
-/// What one coordinator tracks across its share groups.
-#[derive(Debug, Default)]
-pub(super) struct Pending {}
-
-impl Pending {
-    /// Replies to the requests that are waiting when the coordinator is unloaded.
-    pub fn unloaded(&mut self) -> Vec<(Token, super::Reply)> {
-        Vec::new()
-    }
-}
-
-pub(super) fn go_on(_groups: &mut Groups, _step: &mut Step, next: Next) {
-    match next {}
-}
-
-/// Runs once, after `start_timers`.
-pub(super) fn loaded(_groups: &mut Groups, _step: &mut Step) {}
-
-pub(super) fn topics_deleted(_groups: &mut Groups, _step: &mut Step, _topics: &[DeletedTopic]) {}
-
-/// Handles a DeleteGroups command that names a share group.
-pub(super) fn delete_groups(groups: &mut Groups, step: &mut Step, token: Token, command: DeleteGroups) {
-    admin::delete_groups(groups, step, token, command);
 }
