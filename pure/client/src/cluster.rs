@@ -170,10 +170,21 @@ impl Cluster {
 
     /// As `call`, in none but these versions of the request: what it means differs from one to the next.
     pub fn call_in(&mut self, now: Instant, target: Target, request: impl Into<Request>, versions: Range) -> Call {
+        self.call_delayed(now, target, request, (versions, 0))
+    }
+
+    /// Like `call_in`, for a request whose response the broker may delay by `delay_ms`.
+    pub(crate) fn call_delayed(
+        &mut self,
+        now: Instant,
+        target: Target,
+        request: impl Into<Request>,
+        (versions, delay_ms): (Range, u64),
+    ) -> Call {
         let request = request.into();
         let (least, most) = versions_of(&request);
         let versions = (versions.0.max(least), versions.1.min(most));
-        self.hold(target, request, versions, now.plus_ms(self.options.request_timeout_ms), now)
+        self.hold(target, request, versions, now.plus_ms(self.options.request_timeout_ms).plus_ms(delay_ms), now)
     }
 
     fn hold(&mut self, target: Target, request: Request, versions: Range, deadline: Instant, now: Instant) -> Call {
@@ -199,6 +210,28 @@ impl Cluster {
         let id = self.link_to(now, Peer::Node(node))?;
         let (_, link) = self.links.get(&id)?;
         link.is_ready().then(|| link.load())
+    }
+
+    /// The open connection that requests to a node use. A share session lasts only as long as its connection.
+    pub(crate) fn link(&self, node: NodeId) -> Option<LinkId> {
+        self.links.iter().find(|(_, (peer, _))| *peer == Peer::Node(node)).map(|(id, _)| *id)
+    }
+
+    /// Closes the connection to a node or coordinator and fails its requests. The next request reconnects without
+    /// backoff.
+    pub(crate) fn disconnect(&mut self, target: Target) {
+        let peer = match target {
+            Target::Node(node) => Peer::Node(node),
+            Target::Coordinator(node) => Peer::Coordinator(node),
+            Target::Any | Target::Controller => return,
+        };
+        for (id, (_, link)) in self.links.extract_if(.., |_, (known, _)| *known == peer) {
+            link.close(Failure::Disconnected, &mut self.answers);
+            self.transmits.push_back(Transmit::Close { link: id, why: None, is_denied: false });
+        }
+        let (cancelled, held): (VecDeque<_>, _) = self.held.drain(..).partition(|(known, _)| *known == target);
+        self.held = held;
+        self.answers.extend(cancelled.into_iter().map(|(_, waiting)| (waiting.call, Err(Failure::NotSent))));
     }
 
     /// In which version the brokers that are connected all take a request.

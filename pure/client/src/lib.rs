@@ -1,4 +1,4 @@
-//! Deterministic state machines (engines) for a Kafka producer, consumer and admin client.
+//! Deterministic state machines (engines) for a Kafka producer, consumer, share consumer and admin client.
 //!
 //! They handle versions, metadata, batching, retries, fetching and group membership without sockets, threads or clocks.
 //! A driver calls `handle(now, event)`, executes what `poll_transmit` returns, and calls again at `next_wake`. The
@@ -14,6 +14,10 @@ mod protocol;
 
 pub use admin::Admin;
 pub use cluster::{Call, Cluster, Failure, Options, Target};
+pub use consumer::share::{
+    AcknowledgeError, AcknowledgeType, Acknowledged, AcknowledgementMode, AcquireMode, ShareConsumer,
+    ShareConsumerMetrics, ShareConsumerOptions, ShareEvent, ShareRecord, UsageError,
+};
 pub use consumer::{
     Assignment, Assignor, CommitError, Consumed, ConsumedRecord, Consumer, ConsumerEvent, ConsumerMetrics,
     ConsumerOptions, GroupMetadata, GroupOptions, GroupProtocol, Member, Members, OffsetAndMetadata, PartitionAssignor,

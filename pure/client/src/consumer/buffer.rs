@@ -201,7 +201,8 @@ fn is_cut(error: &record::Invalid) -> bool {
     matches!(error, record::Invalid::Truncated { .. })
 }
 
-fn shared(record: &record::Record<'_>, header: &Header, body: &Bytes) -> ConsumedRecord {
+/// Converts a decoded record without copying its bytes out of `body`.
+pub(super) fn shared(record: &record::Record<'_>, header: &Header, body: &Bytes) -> ConsumedRecord {
     let slice = |bytes: &[u8]| body.slice_ref(bytes);
     let name = |bytes: &[u8]| {
         Text::from_bytes(slice(bytes)).unwrap_or_else(|_| Text::from(String::from_utf8_lossy(bytes).as_ref()))

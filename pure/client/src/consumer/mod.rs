@@ -11,6 +11,7 @@ mod group;
 mod offsets;
 mod options;
 mod protocol;
+pub(crate) mod share;
 mod sticky;
 mod topic_errors;
 
