@@ -98,6 +98,15 @@ impl Error {
         Error::Refused(Refused { code, message: Some(why.to_owned()) })
     }
 
+    /// The error for a subscribed topic that is invalid or not authorized.
+    pub(crate) fn of_topic(topic: &str, code: ErrorCode) -> Error {
+        let why = match code {
+            ErrorCode::INVALID_TOPIC_EXCEPTION => "invalid topic name",
+            _ => "not authorized; grant this client's principal DESCRIBE and READ on the topic",
+        };
+        Error::refused(code, &format!("topic `{topic}`: {why}"))
+    }
+
     pub(crate) fn of_failure(failure: Failure, problem: Option<String>) -> Error {
         match failure {
             Failure::NotSent | Failure::TimedOut | Failure::Unanswered => Error::TimedOut { problem },

@@ -1,7 +1,8 @@
 //! An async Rust client for Apache Kafka and Vltava, built on Tokio.
 //!
-//! [`Producer`] sends records, [`Consumer`] reads them, and [`Client`] administers the cluster. All are configured with
-//! Kafka's option names through [`ClientConfig`], and [`definitions`] lists the options with their defaults.
+//! [`Producer`] sends records, [`Consumer`] reads them, [`ShareConsumer`] processes them as a queue, and [`Client`]
+//! administers the cluster. All are configured with Kafka's option names through [`ClientConfig`], and [`definitions`]
+//! lists the options with their defaults.
 //!
 //! ```no_run
 //! use vltava_client::{Client, ConsumerOptions, ProducerRecord, NewTopic, ProducerOptions};
@@ -47,8 +48,9 @@ mod options;
 mod producer;
 mod security;
 pub mod serial;
+mod share_consumer;
 
-pub use admin::{Client, addresses};
+pub use admin::*;
 pub use aliases::*;
 pub use bytes::Bytes;
 pub use client::admin::{
@@ -58,6 +60,9 @@ pub use client::admin::{
     Refused, Registered, ReplicaSize, Resource, Roster, TransactionState, VoterListener,
 };
 pub use client::admin::{GroupDescription, GroupType, MemberDescription, ShareOffset, Subtopology, Tasks, Topology};
+pub use client::{
+    AcknowledgeType, AcknowledgementMode, AcquireMode, ShareConsumerMetrics, ShareConsumerOptions, ShareRecord,
+};
 pub use client::{
     Acks, Assignment, Assignor, Broker, Codec, Consumed, ConsumedRecord, ConsumerMetrics, ConsumerOptions, ErrorCode,
     ErrorGroup, GroupMetadata, GroupOptions, GroupProtocol, LeaderEpoch, Member, Members, NodeId, Offset,
@@ -69,10 +74,11 @@ pub use consumer::{Consumer, ConsumerRecords, RebalanceFuture, RebalanceListener
 pub use error::Error;
 pub use options::{
     ADMIN, AdminConfig, CONSUMER, Config as ClientConfig, ConsumerConfig, Definition, PRODUCER, ProducerConfig,
-    definitions, read_properties,
+    SHARE_CONSUMER, ShareConsumerConfig, definitions, read_properties,
 };
 pub use producer::{DeliveryFuture, Producer, RecordMetadata, Undelivered};
 pub use security::{Token, TokenSupplier};
+pub use share_consumer::{AcknowledgementResult, CommitResults, ShareConsumer};
 
 /// Key and trust stores, shared with Vltava's broker. Not part of this crate's stable API.
 #[cfg(feature = "tls")]

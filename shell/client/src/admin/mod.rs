@@ -96,22 +96,25 @@ impl Client {
     /// `options.cluster` with this client's, except for `allow_auto_create_topics`.
     #[must_use]
     pub fn producer(&self, mut options: ProducerOptions) -> Producer {
-        let allow_auto_create_topics = options.cluster.allow_auto_create_topics;
-        options.cluster = Options { seed: seed(), allow_auto_create_topics, ..self.options.clone() };
+        options.cluster = self.derived_options(options.cluster.allow_auto_create_topics);
         Producer::start(options, self.clock, self.dialer.clone())
     }
 
     /// Creates a consumer with its own connections. It inherits the same settings as a [producer](Client::producer).
     #[must_use]
     pub fn consumer(&self, mut options: ConsumerOptions) -> Consumer {
-        let allow_auto_create_topics = options.cluster.allow_auto_create_topics;
-        options.cluster = Options { seed: seed(), allow_auto_create_topics, ..self.options.clone() };
+        options.cluster = self.derived_options(options.cluster.allow_auto_create_topics);
         Consumer::start(options, self.clone())
     }
 
     /// The clock and connection settings that a derived client shares.
     pub(crate) fn parts(&self) -> (Clock, Dialer) {
         (self.clock, self.dialer.clone())
+    }
+
+    /// The connection options of a derived client, with a seed of its own.
+    pub(crate) fn derived_options(&self, allow_auto_create_topics: bool) -> Options {
+        Options { seed: seed(), allow_auto_create_topics, ..self.options.clone() }
     }
 
     pub(crate) fn now(&self) -> Now {

@@ -212,13 +212,7 @@ impl Consumer {
                 self.shared.with(|state, _| state.events.push_back(ConsumerEvent::Refused { code, message }))?;
                 return Err(error);
             }
-            ConsumerEvent::TopicRefused { topic, code } => {
-                let why = match code {
-                    ErrorCode::INVALID_TOPIC_EXCEPTION => "invalid topic name",
-                    _ => "not authorized; grant this client's principal DESCRIBE and READ on the topic",
-                };
-                return Err(Error::refused(code, &format!("topic `{topic}`: {why}")));
-            }
+            ConsumerEvent::TopicRefused { topic, code } => return Err(Error::of_topic(&topic, code)),
             ConsumerEvent::PollOverdue { .. }
             | ConsumerEvent::Committed { .. }
             | ConsumerEvent::Found { .. }

@@ -10,11 +10,14 @@ use crate::clock::seed;
 use crate::connector::Dialer;
 use crate::error::Error;
 use crate::security::{Login, Security, Source, TokenSupplier};
-use client::{Acks, Codec, ConsumerOptions, GroupOptions, GroupProtocol, Options, ProducerOptions, SaslMechanism};
+use client::{
+    AcknowledgementMode, Acks, AcquireMode, Codec, ConsumerOptions, GroupOptions, GroupProtocol, Options,
+    ProducerOptions, SaslMechanism, ShareConsumerOptions,
+};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-pub use table::{ADMIN, CONSUMER, Definition, PRODUCER};
+pub use table::{ADMIN, CONSUMER, Definition, PRODUCER, SHARE_CONSUMER};
 
 /// A client's configuration: typed options plus socket, TLS and SASL settings.
 ///
@@ -60,6 +63,8 @@ pub struct Config<O> {
 pub type ProducerConfig = Config<ProducerOptions>;
 /// The configuration of a [`Consumer`](crate::Consumer).
 pub type ConsumerConfig = Config<ConsumerOptions>;
+/// The configuration of a [`ShareConsumer`](crate::ShareConsumer).
+pub type ShareConsumerConfig = Config<ShareConsumerOptions>;
 /// The configuration of an admin [`Client`](crate::Client).
 pub type AdminConfig = Config<Options>;
 
@@ -292,6 +297,42 @@ fn check_heartbeat(group: &GroupOptions) -> Result<(), String> {
     ))
 }
 
+impl Kind for ShareConsumerOptions {
+    const CLIENTS: u8 = SHARE_CONSUMER;
+
+    fn check(&mut self) -> Result<(), String> {
+        check_share_options(self)
+    }
+
+    fn build(settings: Settings) -> Result<ShareConsumerOptions, String> {
+        let Settings { cluster, consumer, group, acknowledgement_mode, acquire_mode, .. } = settings;
+        Ok(ShareConsumerOptions {
+            cluster: Options { allow_auto_create_topics: consumer.cluster.allow_auto_create_topics, ..cluster },
+            group_id: group.id,
+            acknowledgement_mode,
+            acquire_mode,
+            poll_records_max: consumer.poll_records_max,
+            poll_interval_max_ms: group.poll_interval_max_ms,
+            fetch_min_bytes: consumer.fetch_min_bytes,
+            fetch_wait_ms: consumer.fetch_wait_ms,
+            fetch_bytes_max: consumer.fetch_bytes_max,
+            check_crcs: consumer.check_crcs,
+            rack: consumer.rack,
+        })
+    }
+}
+
+pub(crate) fn check_share_options(options: &ShareConsumerOptions) -> Result<(), String> {
+    if options.group_id.trim().is_empty() {
+        return Err("a share consumer requires a share group: set group.id".to_owned());
+    }
+    // Brokers return nothing for a share fetch with either limit at zero.
+    if options.poll_records_max == 0 || options.fetch_bytes_max <= 0 {
+        return Err("a share consumer requires max.poll.records and fetch.max.bytes of at least 1".to_owned());
+    }
+    Ok(())
+}
+
 /// The parsed values of all options.
 #[derive(Debug)]
 struct Settings {
@@ -305,6 +346,8 @@ struct Settings {
     levels: [i32; 3],
     auto_commits: bool,
     auto_commit_ms: u64,
+    acknowledgement_mode: AcknowledgementMode,
+    acquire_mode: AcquireMode,
     /// The names that were set.
     given: BTreeSet<&'static str>,
 }
@@ -324,6 +367,8 @@ impl Settings {
             levels: [Codec::Gzip, Codec::Lz4, Codec::Zstd].map(Codec::default_level),
             auto_commits: true,
             auto_commit_ms: 5000,
+            acknowledgement_mode: AcknowledgementMode::default(),
+            acquire_mode: AcquireMode::default(),
             given: BTreeSet::new(),
         }
     }
@@ -380,7 +425,8 @@ fn unknown(clients: u8, name: &str, value: &str) -> String {
     format!("unknown option {name}: did you mean {}?", nearest.unwrap_or_default())
 }
 
-/// Returns the options of the given client types: a bit mask of [`PRODUCER`], [`CONSUMER`] and [`ADMIN`].
+/// Returns the options of the given client types: a bit mask of [`PRODUCER`], [`CONSUMER`], [`SHARE_CONSUMER`] and
+/// [`ADMIN`].
 pub fn definitions(clients: u8) -> impl Iterator<Item = &'static Definition> {
     table::TABLE.iter().filter(move |row| row.clients & clients != 0)
 }

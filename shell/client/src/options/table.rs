@@ -6,7 +6,9 @@ use super::value::*;
 use crate::admin::addresses;
 use crate::security::kerberos::Renewal;
 use crate::security::{Kind as StoreKind, Secret, ssl_options, tls};
-use client::{Acks, Assignor, Codec, GroupProtocol, Partitioning, Reset, SaslMechanism, Text};
+use client::{
+    AcknowledgementMode, Acks, AcquireMode, Assignor, Codec, GroupProtocol, Partitioning, Reset, SaslMechanism, Text,
+};
 
 /// Selects producer options in [`definitions`](crate::definitions).
 pub const PRODUCER: u8 = 1;
@@ -14,14 +16,17 @@ pub const PRODUCER: u8 = 1;
 pub const CONSUMER: u8 = 2;
 /// Selects admin client options in [`definitions`](crate::definitions).
 pub const ADMIN: u8 = 4;
-const ALL: u8 = PRODUCER | CONSUMER | ADMIN;
+/// Selects share consumer options in [`definitions`](crate::definitions).
+pub const SHARE_CONSUMER: u8 = 8;
+const CONSUMERS: u8 = CONSUMER | SHARE_CONSUMER;
+const ALL: u8 = PRODUCER | CONSUMERS | ADMIN;
 
 /// The definition of a client option.
 #[derive(Clone, Copy)]
 pub struct Definition {
     /// The option's name, such as `linger.ms`.
     pub name: &'static str,
-    /// The client types that accept it: a bit mask of [`PRODUCER`], [`CONSUMER`] and [`ADMIN`].
+    /// The client types that accept it: a bit mask of [`PRODUCER`], [`CONSUMER`], [`SHARE_CONSUMER`] and [`ADMIN`].
     pub clients: u8,
     /// The default, as written in a properties file.
     pub default: &'static str,
@@ -82,7 +87,7 @@ pub const TABLE: &[Definition] = &[
         "for Kerberos, set dns_canonicalize_hostname in krb5.conf and remove this option")),
         "DNS lookup mode; every address of a host name is tried"),
     row("request.timeout.ms", ALL, "30000", Ms(|s| &mut s.cluster.request_timeout_ms), "Timeout for one request"),
-    row("default.api.timeout.ms", CONSUMER | ADMIN, "60000", Ms(|s| &mut s.cluster.api_timeout_ms), "Timeout for an admin call, offset lookup or commit, including retries"),
+    row("default.api.timeout.ms", CONSUMERS | ADMIN, "60000", Ms(|s| &mut s.cluster.api_timeout_ms), "Timeout for an admin call, offset lookup or commit, including retries"),
     row("retry.backoff.ms", ALL, "100", Ms(|s| &mut s.cluster.retry_backoff_ms.0), "Initial retry backoff"),
     row("retry.backoff.max.ms", ALL, "1000", Ms(|s| &mut s.cluster.retry_backoff_ms.1), "Maximum retry backoff"),
     row("reconnect.backoff.ms", ALL, "50", Ms(|s| &mut s.cluster.reconnect_backoff_ms.0), "Initial reconnect backoff"),
@@ -192,9 +197,9 @@ pub const TABLE: &[Definition] = &[
     row("transaction.timeout.ms", PRODUCER, "60000", Ms(|s| &mut s.producer.transaction_timeout_ms),
         "Time after which the coordinator aborts an open transaction"),
     // Consumer options.
-    row("key.deserializer", CONSUMER, "bytes", Other(serializer), "Only bytes; use TypedConsumer for other key types"),
-    row("value.deserializer", CONSUMER, "bytes", Other(serializer), "Only bytes; use TypedConsumer for other value types"),
-    row("group.id", CONSUMER, "", Other(|s, v| put(&mut s.group.id, Ok(Text::from(v)))), "Consumer group for subscriptions and commits"),
+    row("key.deserializer", CONSUMERS, "bytes", Other(serializer), "Only bytes; use TypedConsumer for other key types"),
+    row("value.deserializer", CONSUMERS, "bytes", Other(serializer), "Only bytes; use TypedConsumer for other value types"),
+    row("group.id", CONSUMERS, "", Other(|s, v| put(&mut s.group.id, Ok(Text::from(v)))), "Consumer group for subscriptions and commits"),
     row("group.instance.id", CONSUMER, "", Other(|s, v| put(&mut s.group.instance_id,
         Ok(Some(Text::from(v)).filter(|id| !id.is_empty())))), "Identifies the member across restarts (static membership)"),
     row("group.protocol", CONSUMER, "classic", Other(|s, v| put(&mut s.group.protocol,
@@ -204,15 +209,15 @@ pub const TABLE: &[Definition] = &[
         Ok(Some(Text::from(v)).filter(|name| !name.is_empty())))), "Server-side assignor; empty uses the coordinator's default"),
     row("session.timeout.ms", CONSUMER, "45000", Ms(|s| &mut s.group.session_timeout_ms), "Time without heartbeats before the member is removed"),
     row("heartbeat.interval.ms", CONSUMER, "3000", Ms(|s| &mut s.group.heartbeat_ms), "Interval between heartbeats"),
-    row("max.poll.interval.ms", CONSUMER, "300000", Ms(|s| &mut s.group.poll_interval_max_ms), "Time without a poll before the member leaves its group"),
+    row("max.poll.interval.ms", CONSUMERS, "300000", Ms(|s| &mut s.group.poll_interval_max_ms), "Time without a poll before the member leaves its group"),
     row("enable.auto.commit", CONSUMER, "true", Boolean(|s| &mut s.auto_commits), "Whether polls commit offsets automatically"),
     row("auto.commit.interval.ms", CONSUMER, "5000", Ms(|s| &mut s.auto_commit_ms), "Interval between auto-commits"),
     row("partition.assignment.strategy", CONSUMER, "range,cooperative-sticky", Other(|s, v| put(&mut s.group.assignors,
         v.split(',').map(|name| assignor(name.trim())).collect())), "Assignors in order of preference: range, roundrobin, sticky, cooperative-sticky"),
-    row("max.poll.records", CONSUMER, "500", Other(|s, v| put(&mut s.consumer.poll_records_max,
+    row("max.poll.records", CONSUMERS, "500", Other(|s, v| put(&mut s.consumer.poll_records_max,
         number(v, 1..=i32::MAX as usize))), "Maximum records per poll"),
-    row("check.crcs", CONSUMER, "true", Boolean(|s| &mut s.consumer.check_crcs), "Whether to verify batch checksums"),
-    row("client.rack", CONSUMER, "", Other(|s, v| put(&mut s.consumer.rack, Ok(Text::from(v)))), "The client's rack, for follower fetching"),
+    row("check.crcs", CONSUMERS, "true", Boolean(|s| &mut s.consumer.check_crcs), "Whether to verify batch checksums"),
+    row("client.rack", CONSUMERS, "", Other(|s, v| put(&mut s.consumer.rack, Ok(Text::from(v)))), "The client's rack, for follower fetching"),
     row("exclude.internal.topics", CONSUMER, "true", Boolean(|s| &mut s.consumer.exclude_internal_topics),
         "Whether pattern subscriptions exclude internal topics"),
     row("auto.offset.reset", CONSUMER, "latest", Other(|s, v| put(&mut s.consumer.reset, reset(v))),
@@ -220,13 +225,20 @@ pub const TABLE: &[Definition] = &[
     row("isolation.level", CONSUMER, "read_uncommitted", Other(|s, v| put(&mut s.consumer.read_committed,
         choice(v, &[("read_uncommitted", false), ("read_committed", true)]))),
         "read_committed hides records of open and aborted transactions; read_uncommitted does not"),
-    row("fetch.min.bytes", CONSUMER, "1", Number(|s| &mut s.consumer.fetch_min_bytes, 0, i32::MAX), "Bytes that a fetch waits for"),
-    row("fetch.max.wait.ms", CONSUMER, "500", Number(|s| &mut s.consumer.fetch_wait_ms, 0, i32::MAX), "Maximum wait for fetch.min.bytes"),
-    row("fetch.max.bytes", CONSUMER, "52428800", Number(|s| &mut s.consumer.fetch_bytes_max, 0, i32::MAX), "Maximum bytes per fetch response"),
+    row("fetch.min.bytes", CONSUMERS, "1", Number(|s| &mut s.consumer.fetch_min_bytes, 0, i32::MAX), "Bytes that a fetch waits for"),
+    row("fetch.max.wait.ms", CONSUMERS, "500", Number(|s| &mut s.consumer.fetch_wait_ms, 0, i32::MAX), "Maximum wait for fetch.min.bytes"),
+    row("fetch.max.bytes", CONSUMERS, "52428800", Number(|s| &mut s.consumer.fetch_bytes_max, 0, i32::MAX), "Maximum bytes per fetch response"),
     row("max.partition.fetch.bytes", CONSUMER, "1048576", Number(|s| &mut s.consumer.partition_bytes_max, 0, i32::MAX),
         "Maximum bytes per partition in a fetch response"),
-    row("allow.auto.create.topics", CONSUMER, "true", Boolean(|s| &mut s.consumer.cluster.allow_auto_create_topics),
+    row("allow.auto.create.topics", CONSUMERS, "true", Boolean(|s| &mut s.consumer.cluster.allow_auto_create_topics),
         "Whether subscribing to or assigning a missing topic may create it"),
+    // Share consumer options.
+    row("share.acknowledgement.mode", SHARE_CONSUMER, "implicit", Other(|s, v| put(&mut s.acknowledgement_mode,
+        choice(v, &[("implicit", AcknowledgementMode::Implicit), ("explicit", AcknowledgementMode::Explicit)]))),
+        "implicit (the next poll or commit accepts all records) or explicit (each record is acknowledged)"),
+    row("share.acquire.mode", SHARE_CONSUMER, "batch_optimized", Other(|s, v| put(&mut s.acquire_mode,
+        choice(v, &[("batch_optimized", AcquireMode::BatchOptimized), ("record_limit", AcquireMode::RecordLimit)]))),
+        "batch_optimized (whole batches are acquired) or record_limit (at most max.poll.records)"),
 ];
 
 /// Unsupported options of other Kafka clients: the name or prefix, the client types, and the alternative.
@@ -254,8 +266,22 @@ pub const REFUSED: &[(&str, u8, &str)] = &[
     ("ssl.key.location", ALL, "this is a librdkafka option: put the key and certificates in one file, ssl.keystore.location"),
     ("sasl.mechanisms", ALL, "this is a librdkafka option: use sasl.mechanism"),
     ("security.providers", ALL, "Java classes cannot be loaded: this client uses rustls"),
-    ("share.", CONSUMER, "share groups are not supported: remove this option"),
+    ("share.", CONSUMER, "this option is for share groups: use a share consumer, or remove it"),
+    ("auto.offset.reset", SHARE_CONSUMER, "a share group has one start position: set the group config share.auto.offset.reset"),
+    ("isolation.level", SHARE_CONSUMER, "a share group has one isolation level: set the group config share.isolation.level"),
+    ("session.timeout.ms", SHARE_CONSUMER, "the coordinator decides this: set the group config share.session.timeout.ms"),
+    ("heartbeat.interval.ms", SHARE_CONSUMER, "the coordinator decides this: set the group config share.heartbeat.interval.ms"),
+    ("enable.auto.commit", SHARE_CONSUMER, "a share consumer acknowledges records: set share.acknowledgement.mode"),
+    ("auto.commit.interval.ms", SHARE_CONSUMER, "a share consumer acknowledges records: set share.acknowledgement.mode"),
+    ("group.instance.id", SHARE_CONSUMER, "share groups have no static members: remove this option"),
+    ("max.partition.fetch.bytes", SHARE_CONSUMER, "share fetches have no limit per partition: set fetch.max.bytes or max.poll.records"),
+    ("share.auto.offset.reset", SHARE_CONSUMER, GROUP_CONFIG),
+    ("share.isolation.level", SHARE_CONSUMER, GROUP_CONFIG),
+    ("share.record.lock.duration.ms", SHARE_CONSUMER, GROUP_CONFIG),
+    ("share.delivery.count.limit", SHARE_CONSUMER, GROUP_CONFIG),
 ];
+
+const GROUP_CONFIG: &str = "this is a group config, not a client option: set it on the group";
 
 /// Takes no other value, whose reason is given.
 fn only(text: &str, words: &[&str], why: &str) -> Result<(), String> {

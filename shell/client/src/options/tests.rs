@@ -93,3 +93,41 @@ fn what_is_wrong_is_said_with_its_remedy() {
     let late = ConsumerConfig::from_map([("heartbeat.interval.ms", "9000"), ("session.timeout.ms", "6000")]);
     assert!(problem(late).contains("set it to 2000 or less"));
 }
+
+#[test]
+fn share_consumers_take_their_options_and_reject_the_rest() {
+    let text = "group.id=g\nshare.acknowledgement.mode=explicit\nshare.acquire.mode=record_limit\nmax.poll.records=7\n\
+                max.poll.interval.ms=8\nfetch.min.bytes=9\nfetch.max.wait.ms=10\nfetch.max.bytes=11\ncheck.crcs=false\n\
+                client.rack=east\nallow.auto.create.topics=false";
+    let options = ShareConsumerConfig::from_text(text).expect("it is valid").options;
+    assert_eq!(
+        (options.acknowledgement_mode, options.acquire_mode),
+        (AcknowledgementMode::Explicit, AcquireMode::RecordLimit)
+    );
+    assert_eq!((options.poll_records_max, options.poll_interval_max_ms), (7, 8));
+    assert_eq!((options.fetch_min_bytes, options.fetch_wait_ms, options.fetch_bytes_max), (9, 10, 11));
+    assert_eq!((options.group_id.as_str(), options.rack.as_str()), ("g", "east"));
+    assert!(!options.check_crcs && !options.cluster.allow_auto_create_topics);
+    for (name, expected) in [
+        ("auto.offset.reset", "set the group config share.auto.offset.reset"),
+        ("isolation.level", "set the group config share.isolation.level"),
+        ("session.timeout.ms", "set the group config share.session.timeout.ms"),
+        ("heartbeat.interval.ms", "set the group config share.heartbeat.interval.ms"),
+        ("enable.auto.commit", "set share.acknowledgement.mode"),
+        ("group.instance.id", "no static members"),
+        ("group.protocol", "does not apply"),
+        ("group.remote.assignor", "does not apply"),
+        ("partition.assignment.strategy", "does not apply"),
+        ("max.partition.fetch.bytes", "no limit per partition"),
+        ("share.auto.offset.reset", "this is a group config"),
+        ("share.acquire.mode", "expected one of `batch_optimized`, `record_limit`"),
+    ] {
+        let message = problem(ShareConsumerConfig::from_map([(name, "1")]));
+        assert!(message.contains(expected), "{name}: {message}");
+    }
+    assert!(problem(ConsumerConfig::from_text("share.acquire.mode=record_limit")).contains("use a share consumer"));
+    for (text, expected) in [("", "set group.id"), ("group.id=g\nfetch.max.bytes=0", "at least 1")] {
+        let config = ShareConsumerConfig::from_text(&format!("bootstrap.servers=a:1\n{text}")).expect("it parses");
+        assert!(problem(config.ready(|options| &mut options.cluster)).contains(expected), "{text}");
+    }
+}

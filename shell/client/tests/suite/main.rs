@@ -9,4 +9,5 @@ mod guides;
 mod harness;
 mod producing;
 mod security;
+mod sharing;
 mod transactions;
