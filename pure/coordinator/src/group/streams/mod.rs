@@ -1,47 +1,67 @@
-//! Streams groups (KIP-1071).
+//! Streams groups (KIP-1071): the coordinator derives tasks from an application's topology and assigns them to members.
 
-use super::command::{OffsetCommit, OffsetFetch};
-use super::modern::{GroupType, Protocol};
+mod assignor;
+mod describe;
+mod endpoints;
+mod heartbeat;
+pub mod limits;
+mod membership;
+mod messages;
+mod offsets;
+mod reconciliation;
+mod records;
+mod state;
+mod target;
+mod tasks;
+#[cfg(test)]
+mod tests;
+mod topology;
+mod validation;
+
+pub(super) use membership::Timer;
+pub use messages::*;
+pub(super) use state::Group;
+pub use tasks::Assignment;
+pub use topology::topics_of;
+
+use super::command::{self, Failure, OffsetCommit, OffsetFetch};
+use super::modern::{self, GroupType, Protocol};
 use super::{Corrupt, Groups, Record, Step, Token};
 use bytes::Bytes;
 use types::codec::Reader;
 use types::{ErrorCode, Text};
 
-/// The effective settings of one group.
-#[derive(Clone, Debug, Default)]
-pub struct Config {}
-
-#[derive(Clone, Debug)]
-pub enum Command {}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {}
-
-impl Reply {
-    /// The reply to send instead if the records could not be committed.
-    pub(super) fn failed(self, _error: ErrorCode) -> Reply {
-        match self {}
-    }
+pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command: Command) {
+    let reply = match command {
+        Command::Heartbeat(request) => Reply::Heartbeat(heartbeat(groups, step, &request).map(Box::new)),
+        Command::Describe(id) => {
+            Reply::Describe(modern::find::<Group>(groups, &id).map(|group| Box::new(group.describe())))
+        }
+    };
+    step.answer_when_stored(token, command::Reply::Streams(reply));
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Timer {}
-
-#[derive(Debug)]
-pub(super) struct Group {}
-
-pub(super) fn decide(_groups: &mut Groups, _step: &mut Step, _token: Token, command: Command) {
-    match command {}
+fn heartbeat(groups: &mut Groups, step: &mut Step, request: &Heartbeat) -> Result<HeartbeatReply, Failure> {
+    request.validate()?;
+    let id = &request.group;
+    if request.member_epoch == LEAVE_EPOCH {
+        modern::find::<Group>(groups, id)?;
+        return modern::with_group(groups, step, id, false, |group: &mut Group, step| group.leave(step, request));
+    }
+    let is_joining = request.member_epoch == JOIN_EPOCH;
+    modern::with_group(groups, step, id, is_joining, |group: &mut Group, step| group.heartbeat(step, request))
 }
 
 /// The group or member may no longer exist.
-pub(super) fn timer_expired(_groups: &mut Groups, _step: &mut Step, _group: &Text, timer: Timer) {
-    match timer {}
+pub(super) fn timer_expired(groups: &mut Groups, step: &mut Step, group: &Text, timer: Timer) {
+    if let Ok(group) = modern::find::<Group>(groups, group) {
+        group.timer_expired(step, timer);
+    }
 }
 
 impl Protocol for Group {
-    fn new(_id: &Text) -> Group {
-        Group {}
+    fn new(id: &Text) -> Group {
+        Group::empty(id)
     }
 
     fn group_type(&self) -> GroupType {
@@ -49,30 +69,35 @@ impl Protocol for Group {
     }
 
     fn state(&self) -> &'static str {
-        "Empty"
+        self.stored.state().name()
     }
 
     fn member_count(&self) -> usize {
-        0
+        self.stored.members.len()
     }
 
-    fn is_subscribed(&self, _topic: &Text) -> bool {
-        false
+    fn is_subscribed(&self, topic: &Text) -> bool {
+        self.member_count() > 0 && self.stored.topology.as_ref().is_some_and(|it| it.reader_of(topic).is_some())
     }
 
-    fn replay(&mut self, _record_type: i16, _key: &mut Reader, _value: Option<&Bytes>) -> Result<(), Corrupt> {
+    fn replay(&mut self, record_type: i16, key: &mut Reader, value: Option<&Bytes>) -> Result<(), Corrupt> {
+        self.apply(records::read(record_type, key, value)?);
         Ok(())
     }
 
-    fn tombstones(&self, _into: &mut Vec<Record>) {}
-
-    fn start_timers(&self, _step: &mut Step) {}
-
-    fn validate_commit(&self, _step: &Step, _commit: &OffsetCommit) -> Result<(), ErrorCode> {
-        Ok(())
+    fn tombstones(&self, into: &mut Vec<Record>) {
+        records::group_tombstones(&self.id, &self.stored, into);
     }
 
-    fn validate_fetch(&self, _fetch: &OffsetFetch) -> Result<(), ErrorCode> {
-        Ok(())
+    fn start_timers(&self, step: &mut Step) {
+        self.start_member_timers(step);
+    }
+
+    fn validate_commit(&self, _step: &Step, commit: &OffsetCommit) -> Result<(), ErrorCode> {
+        self.stored.validate_commit(commit)
+    }
+
+    fn validate_fetch(&self, fetch: &OffsetFetch) -> Result<(), ErrorCode> {
+        self.stored.validate_fetch(fetch)
     }
 }
