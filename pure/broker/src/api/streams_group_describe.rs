@@ -1,7 +1,133 @@
-//! StreamsGroupDescribe.
+//! StreamsGroupDescribe 0 (KIP-1071).
 
-use super::{Disk, Request, Shard, Step};
+use super::authorization::Caller;
+use super::request_limits::refuse_repeats;
+use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use crate::coordinators::Groups;
+use ::metadata::GroupProtocol;
+use ::metadata::acl::{Operation, ResourceType};
+use coordinator::generated::{
+    StreamsGroupTopologyValue, streams_group_target_assignment_member_value as stored_tasks,
+    streams_group_topology_value as stored,
+};
+use coordinator::group::command::{Command, Failure, Reply};
+use coordinator::group::streams::{self, Described, DescribedMember, topics_of};
+use types::{ErrorCode, Text};
+use wire::streams_group_describe_response::{
+    Assignment, DescribedGroup, Endpoint, KeyValue, Member, Subtopology, TaskIds, TopicInfo, Topology,
+};
+use wire::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 
-pub(crate) fn start<D: Disk>(_: &mut Shard<D>, request: Request, _: wire::StreamsGroupDescribeRequest) -> Step<D> {
-    Step::Close(format!("{:?} is not supported", request.key))
+pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: StreamsGroupDescribeRequest) -> Step<D> {
+    if let Some(refused) = refuse_repeats(&request, body.group_ids.iter()) {
+        return refused;
+    }
+    let caller = Caller::of(shard, &request);
+    let enabled = shard.context.require_protocol(GroupProtocol::Streams).map_err(|error| error.code);
+    let describe = |group: &Text| {
+        let allowed = enabled.and_then(|()| caller.may(shard, Operation::Describe, ResourceType::Group, group));
+        match allowed {
+            Err(code) => ShardOp::refused(code, String::new()),
+            Ok(()) if group.is_empty() => ShardOp::refused(ErrorCode::INVALID_GROUP_ID, String::new()),
+            Ok(()) => {
+                Groups::shard_op(&shard.context, group, Command::Streams(streams::Command::Describe(group.detached())))
+            }
+        }
+    };
+    let shard_ops = body.group_ids.iter().map(describe).collect();
+    Step::all(shard_ops, move |shard, outcomes| {
+        let mut groups = Vec::with_capacity(outcomes.len());
+        for (group_id, outcome) in body.group_ids.into_iter().zip(outcomes) {
+            let mut group = visible_group(shard, &caller, outcome).map_or_else(failed_group, |it| described_group(*it));
+            if body.include_authorized_operations && group.error_code.is_ok() {
+                group.authorized_operations = caller.operations(shard, ResourceType::Group, &group_id);
+            }
+            shard.context.metrics.error(request.key, group.error_code);
+            groups.push(DescribedGroup { group_id, ..group });
+        }
+        request.reply(&StreamsGroupDescribeResponse { groups, ..Default::default() })
+    })
+}
+
+fn visible_group<D: Disk>(shard: &Shard<D>, caller: &Caller, outcome: Outcome<D>) -> Result<Box<Described>, Failure> {
+    let group = match outcome {
+        Outcome::Group(Reply::Streams(streams::Reply::Describe(result))) => result?,
+        other => return Err(other.into_failure().0.into()),
+    };
+    let may_describe = |topic| caller.may(shard, Operation::Describe, ResourceType::Topic, topic);
+    let message = "The described group uses topics that the client is not authorized to describe.";
+    group.topology.iter().flat_map(topics_of).try_for_each(may_describe).map_err(|code| Failure::new(code, message))?;
+    Ok(group)
+}
+
+fn failed_group(failure: Failure) -> DescribedGroup {
+    DescribedGroup { error_code: failure.code, error_message: failure.message.map(Text::from), ..Default::default() }
+}
+
+fn described_group(group: Described) -> DescribedGroup {
+    DescribedGroup {
+        group_state: Text::from_static(group.state),
+        group_epoch: group.group_epoch,
+        assignment_epoch: group.assignment_epoch,
+        topology: group.topology.map(topology),
+        members: group.members.into_iter().map(member).collect(),
+        ..Default::default()
+    }
+}
+
+fn topology(topology: StreamsGroupTopologyValue) -> Topology {
+    let subtopology = |subtopology: stored::Subtopology| Subtopology {
+        subtopology_id: subtopology.subtopology_id,
+        source_topics: subtopology.source_topics,
+        repartition_sink_topics: subtopology.repartition_sink_topics,
+        state_changelog_topics: subtopology.state_changelog_topics.into_iter().map(topic).collect(),
+        repartition_source_topics: subtopology.repartition_source_topics.into_iter().map(topic).collect(),
+        ..Default::default()
+    };
+    let subtopologies = Some(topology.subtopologies.into_iter().map(subtopology).collect());
+    Topology { epoch: topology.epoch, subtopologies, ..Default::default() }
+}
+
+fn topic(topic: stored::TopicInfo) -> TopicInfo {
+    TopicInfo {
+        name: topic.name,
+        partitions: topic.partitions,
+        replication_factor: topic.replication_factor,
+        topic_configs: topic.topic_configs.into_iter().map(|config| key_value(config.key, config.value)).collect(),
+        ..Default::default()
+    }
+}
+
+fn key_value(key: Text, value: Text) -> KeyValue {
+    KeyValue { key, value, ..Default::default() }
+}
+
+fn member(member: DescribedMember) -> Member {
+    let metadata = member.metadata;
+    Member {
+        member_id: member.id,
+        member_epoch: member.epoch,
+        instance_id: metadata.instance_id,
+        rack_id: metadata.rack_id,
+        client_id: metadata.client_id,
+        client_host: metadata.client_host,
+        topology_epoch: metadata.topology_epoch,
+        process_id: metadata.process_id,
+        user_endpoint: metadata.user_endpoint.map(|it| Endpoint { host: it.host, port: it.port, ..Default::default() }),
+        client_tags: metadata.client_tags.into_iter().map(|tag| key_value(tag.key, tag.value)).collect(),
+        assignment: assignment(member.assignment),
+        target_assignment: assignment(member.target),
+        ..Default::default()
+    }
+}
+
+fn assignment(assignment: streams::Assignment) -> Assignment {
+    let task_ids = |ids: stored_tasks::TaskIds| TaskIds {
+        subtopology_id: ids.subtopology_id,
+        partitions: ids.partitions,
+        ..Default::default()
+    };
+    let [active_tasks, standby_tasks, warmup_tasks] =
+        [assignment.active, assignment.standby, assignment.warmup].map(|list| list.into_iter().map(task_ids).collect());
+    Assignment { active_tasks, standby_tasks, warmup_tasks, ..Default::default() }
 }

@@ -3,6 +3,14 @@
 use coordinator::group::streams::Config;
 use metadata::config::{GroupConfig, Settings};
 
-pub(super) fn of(_settings: &Settings, _group: &GroupConfig) -> Config {
-    Config::default()
+pub(super) fn of(settings: &Settings, group: &GroupConfig) -> Config {
+    let ms = |ms: u32| i32::try_from(ms).unwrap_or(i32::MAX);
+    Config {
+        session_timeout_ms: ms(group.streams.session_timeout_ms),
+        heartbeat_interval_ms: ms(group.streams.heartbeat_interval_ms),
+        assignment_interval_ms: ms(group.streams.assignment_interval_ms),
+        initial_rebalance_delay_ms: ms(group.initial_rebalance_delay_ms),
+        standby_replicas: group.standby_replicas as usize,
+        max_size: usize::try_from(settings.i64("group.streams.max.size")).unwrap_or(usize::MAX),
+    }
 }
