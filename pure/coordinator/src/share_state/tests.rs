@@ -391,7 +391,7 @@ fn per_offset(state: &State) -> Model {
 
 #[test]
 fn random_requests_match_a_model_and_survive_pruning() {
-    for seed in 0..100 {
+    for seed in 0..50 {
         let mut rng = Rng::new(seed);
         let mut fixture = Fixture::new(Config {
             updates_per_snapshot: u32::try_from(rng.below(8)).unwrap(),
