@@ -205,13 +205,13 @@ fn delete_topic(brokers: &mut Brokers, name: &str) {
 }
 
 #[test]
-fn the_first_member_of_a_new_cluster_has_its_partitions_within_300_ms() {
+fn the_first_member_of_a_group_has_its_partitions_within_100_ms() {
     let mut brokers = cluster();
-    let start = brokers.now.at;
-    let mut client = Client::of(&mut brokers);
+    let mut client = Client::of(&mut brokers).ready();
+    let start = client.brokers.now.at;
     assert_eq!(client.join("a"), (3, vec![0, 1, 2, 3, 4, 5]));
     let elapsed_ms = client.brokers.now.at.ms_since(start);
-    assert!(elapsed_ms < 300, "{elapsed_ms} ms");
+    assert!(elapsed_ms < 100, "{elapsed_ms} ms");
     assert_eq!(client.heartbeat("b", 0).assignment.expect("it joined").topic_partitions[0].partitions, [3, 4, 5]);
     let group = client.describe();
     assert_eq!((&*group.group_state, &*group.assignor_name, group.members.len()), ("Stable", "simple", 2));

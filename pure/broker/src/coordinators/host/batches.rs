@@ -1,4 +1,4 @@
-//! Appends a coordinator's records in batches that its topic accepts.
+//! Appends a coordinator's records in batches of at most its topic's `max.message.bytes`.
 
 use crate::context::Context;
 use crate::replicas::Replicas;
@@ -45,13 +45,14 @@ pub(super) fn append_batch<D: Disk>(
     appended.map(|appended| (appended.base_offset, count)).map_err(|rejected| rejected.code)
 }
 
-/// If one of the records is too large for any batch, they stay together, so that none of them is appended.
+/// A record that is larger than the limit gets a batch of its own, which the replica accepts from a coordinator.
 fn count_fitting(records: &[Record], batch_bytes_max: usize) -> usize {
-    let mut room = batch_bytes_max.saturating_sub(BATCH_OVERHEAD_BYTES);
-    if records.iter().any(|record| record.size_bytes() > room) {
-        return records.len();
-    }
-    records.iter().take_while(|record| room.checked_sub(record.size_bytes()).map(|rest| room = rest).is_some()).count()
+    let mut bytes = BATCH_OVERHEAD_BYTES;
+    let fits = |record: &&Record| {
+        bytes += record.size_bytes();
+        bytes <= batch_bytes_max
+    };
+    records.iter().take_while(fits).count().max(1)
 }
 
 #[cfg(test)]
@@ -59,11 +60,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_are_split_unless_one_of_them_cannot_be_appended() {
+    fn records_are_split_at_the_limit() {
         let record = |bytes: usize| Record { key: vec![0; bytes].into(), value: None };
         let count = |sizes: &[usize]| count_fitting(&sizes.iter().copied().map(record).collect::<Vec<_>>(), 10_000);
         assert_eq!(count(&[4_000, 4_000]), 2);
         assert_eq!(count(&[4_000, 4_000, 4_000, 1]), 2);
-        assert_eq!(count(&[4_000, 4_000, 4_000, 10_000]), 4);
+        assert_eq!(count(&[10_000, 1]), 1);
     }
 }

@@ -55,14 +55,16 @@ fn membership() -> Vec<Case> {
             let group = client.describe();
             (group.group_epoch - group.assignment_epoch).into()
         }),
-        // The first attempt fails after 20 s, because the state topic needs a second broker.
-        case("group.share.initialize.retry.interval.ms=1000", 0..=2_000, |f| {
-            f.ask(1, 3, &message!(FindCoordinatorRequest { key: "g".into() }));
-            Client::of(f.wait(1_000)).heartbeat("a", 0);
-            f.wait(21_000).add(1);
-            f.duration_ms(|f| drop(Client::of(f).join("a")))
+        // The first attempt fails after 20 s, because the share coordinator is paused.
+        case("group.share.initialize.retry.interval.ms=1000", 0..=3_000, |f| {
+            client(f);
+            f.lead("__consumer_offsets", &[1]);
+            f.lead(STATE, &[2]);
+            f.hold(2, 22_000);
+            Client::of(f).heartbeat("a", 0);
+            f.wait(24_000).duration_ms(|f| drop(Client::of(f).join("a")))
         })
-        .given("share.coordinator.state.topic.num.partitions=1 share.coordinator.state.topic.replication.factor=2"),
+        .brokers(2),
     ]
 }
 
