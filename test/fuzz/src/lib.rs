@@ -2,6 +2,7 @@
 //! configuration and stored files. A case number determines its input.
 
 mod allocations;
+mod cidr;
 mod damage;
 mod local_copy;
 mod placeholders;
@@ -39,6 +40,7 @@ impl Tally {
         if case.is_multiple_of(16) {
             sasl::run(&mut Rng::new(case));
             scram_users::run(&mut Rng::new(case));
+            cidr::run(&mut Rng::new(case));
             stores::run(case);
             local_copy::run(case);
             placeholders::run(&mut Rng::new(case));
