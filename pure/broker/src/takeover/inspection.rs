@@ -2,7 +2,7 @@
 
 use crate::replicas::{META_PROPERTIES, has_metadata_log};
 use crate::takeover::log_scan::{note_groups, partitions, segments};
-use crate::takeover::rollback::older_properties;
+use crate::takeover::rollback::{older_properties, oldest_kafka};
 use crate::takeover::{LastUser, last_user, read_image, read_properties, tiered};
 use log::Disk;
 use metadata::Image;
@@ -27,6 +27,8 @@ pub struct Found {
     /// Of the cluster.
     pub topics: usize,
     pub metadata_version: i16,
+    /// The oldest release line of Kafka that supports the finalized features.
+    pub oldest_kafka: &'static str,
     /// Of this node, without the metadata log.
     pub replicas: usize,
     pub bytes: u64,
@@ -36,7 +38,7 @@ pub struct Found {
     pub passwords: usize,
     /// Delegation tokens.
     pub tokens: usize,
-    /// Groups of protocols that are not served here, by the name of that.
+    /// Consumer, share and streams groups, by protocol.
     pub newer_groups: BTreeMap<&'static str, BTreeSet<Text>>,
     /// Topics with records in a format of before Kafka 0.11.
     pub old_formats: BTreeSet<String>,
@@ -94,6 +96,7 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
         begun_here: Vec::new(),
         topics: image.topic_count(),
         metadata_version: image.feature("metadata.version").unwrap_or(0),
+        oldest_kafka: oldest_kafka(image),
         replicas: 0,
         bytes: 0,
         rules: image.rules().len(),

@@ -1,4 +1,4 @@
-//! Scans a stopped node's segments for unsupported message formats and group protocols.
+//! Scans a stopped node's segments for unsupported message formats, and for consumer, share and streams groups.
 
 use log::{Disk, DiskFile, Open};
 use metadata::names::CLUSTER_METADATA;
@@ -16,7 +16,7 @@ pub(super) const SIZE_AT: std::ops::Range<usize> = 8..12;
 pub(super) const MAGIC: u8 = 2;
 /// Segments of a topic of Kafka's own are not larger.
 const SEGMENT_BYTES_MAX: usize = 1 << 30;
-/// By the kind of their keys, groups of newer protocols, each with its name for people.
+/// The record type that holds the epoch of each kind of group, and the name of its protocol.
 const NEWER_GROUPS: [(i16, &str); 3] = [(3, "consumer"), (11, "share"), (17, "streams")];
 
 /// Topics with records that this broker cannot read, in directories that it has not served from yet.
@@ -65,7 +65,7 @@ pub(super) fn segments<D: Disk>(disk: &D, folder: &str) -> Result<Vec<Segment>, 
     Ok(segments)
 }
 
-/// Groups whose protocol is newer, from the records that say so; one that was deleted is none.
+/// Collects the consumer, share and streams groups that have not been deleted.
 pub(super) fn note_groups<D: Disk>(
     disk: &D,
     segments: &[Segment],

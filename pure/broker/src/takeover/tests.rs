@@ -5,6 +5,7 @@ use super::log_scan::{MAGIC, MAGIC_AT, SIZE_AT};
 use super::*;
 use crate::replicas::META_PROPERTIES;
 use log::{DiskFile, MemoryDisk, Open};
+use metadata::FeatureLevelRecord;
 use metadata::zookeeper::{Cluster, Tree};
 use std::collections::BTreeSet;
 use types::{Rng, Uuid};
@@ -45,6 +46,25 @@ fn metadata_that_brokers_of_ours_keep_in_zookeeper_stays_there() {
     assert!(refused.is_err_and(|why| why.contains("`vltava cluster move-metadata`")));
     cluster.is_kept = false;
     assert_eq!(begin_from(&disks, &cluster, &mut Rng::new(1)), Ok(()));
+}
+
+#[test]
+fn every_feature_level_counts_for_the_oldest_kafka() {
+    let check = |levels: &[(&'static str, i16)], expected: &str| {
+        let record = |&(name, feature_level): &(&'static str, i16)| {
+            Record::FeatureLevel(FeatureLevelRecord { name: name.into(), feature_level, ..Default::default() })
+        };
+        let mut image = Image::default();
+        image.apply_all(&levels.iter().map(record).collect::<Vec<_>>()).unwrap();
+        assert_eq!(rollback::oldest_kafka(&image), expected, "{levels:?}");
+    };
+    for (level, expected) in [(19, "3.9"), (21, "3.9"), (25, "4.0"), (27, "4.1"), (29, "4.2"), (30, "4.3"), (33, "4.4")]
+    {
+        check(&[("metadata.version", level)], expected);
+    }
+    check(&[("metadata.version", 21), ("group.version", 1)], "4.0");
+    check(&[("metadata.version", 30), ("share.version", 1), ("streams.version", 1)], "4.3");
+    check(&[("metadata.version", 30), ("share.version", 2)], "4.4");
 }
 
 #[test]

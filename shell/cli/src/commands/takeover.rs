@@ -12,8 +12,6 @@ use server::inspect::reimport::{self, Earlier};
 use server::{Found, LastUser};
 use std::path::PathBuf;
 
-/// Kafka before 3.9 does not know that the metadata log names the voters.
-const OLDEST: &str = "3.9";
 /// An empty file, so that only the environment configures the node.
 const NO_FILE: &str = "/dev/null";
 const IMAGE: &str = "VLTAVA_KAFKA_ENV";
@@ -246,14 +244,6 @@ impl Report {
                 found.rules
             ));
         }
-        for (protocol, groups) in &found.newer_groups {
-            let groups: Vec<String> = groups.iter().map(ToString::to_string).collect();
-            let advice = match *protocol {
-                "consumer" => "keep their offsets, but their members must use group.protocol=classic",
-                _ => "are not supported, and are preserved for rollback unless another group reuses their ids",
-            };
-            self.notes.push(format!("groups of the protocol `{protocol}` {advice}: {}", groups.join(", ")));
-        }
         self.notes.extend(config.notes.iter().cloned());
     }
 
@@ -287,11 +277,7 @@ impl Report {
                  `vltava config delete`, and set it in the configuration file"
             )
         }));
-        let name = metadata_version(found.metadata_version);
-        let version = name.split('-').next().unwrap_or_default();
-        let is_older = found.metadata_version < THREE_NINE;
-        let oldest = if is_older { OLDEST } else { version };
-        self.notes.push(format!("Apache Kafka {oldest} or newer can read this metadata"));
+        self.notes.push(format!("Apache Kafka {} or newer can read this metadata", found.oldest_kafka));
         let is_set = |name: &str| config.settings.is_set(name);
         for name in ["process.roles", "controller.listener.names", "controller.quorum.voters"] {
             let is_there =
@@ -319,6 +305,3 @@ impl Report {
         format!("{report}\n")
     }
 }
-
-/// The level of metadata.version of Kafka 3.9.
-const THREE_NINE: i16 = 21;
