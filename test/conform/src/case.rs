@@ -14,20 +14,34 @@ const CASE_MAX: Duration = Duration::from_secs(180);
 /// Runs a case against a fresh broker, or the one that the environment gives.
 #[track_caller]
 pub fn check(case: &str, arguments: &[&str]) {
+    check_program(case, command(case), arguments);
+}
+
+/// As `check`, for a case that needs its own command, such as a compiled program or another client version.
+#[track_caller]
+pub fn check_program(case: &str, mut program: Command, arguments: &[&str]) {
+    program.args(arguments);
     if let Some(bootstrap) = given() {
         let folder = std::env::temp_dir().join(format!("vltava-case-{}", std::process::id()));
         std::fs::create_dir_all(&folder).expect("the folder for temporary files takes a folder");
-        return run(case, arguments, &bootstrap, &folder).unwrap_or_else(|said| panic!("{case} failed:\n{said}"));
+        return run(case, program, &bootstrap, &folder).unwrap_or_else(|said| panic!("{case} failed:\n{said}"));
     }
-    let broker = Broker::start(&[]);
-    check_on(&broker, case, arguments);
+    run_on(&Broker::start(&[]), case, program);
 }
 
 /// Runs a case against this broker.
 #[track_caller]
 pub fn check_on(broker: &Broker, case: &str, arguments: &[&str]) {
-    if let Err(said) = run(case, arguments, &broker.bootstrap(), broker.folder()) {
-        panic!("{case} {arguments:?} failed:\n{said}\n-- the broker's log ends with\n{}", broker.log_tail());
+    let mut program = command(case);
+    program.args(arguments);
+    run_on(broker, case, program);
+}
+
+#[track_caller]
+fn run_on(broker: &Broker, case: &str, program: Command) {
+    let arguments = format!("{:?}", Vec::from_iter(program.get_args()));
+    if let Err(said) = run(case, program, &broker.bootstrap(), broker.folder()) {
+        panic!("{case} {arguments} failed:\n{said}\n-- the broker's log ends with\n{}", broker.log_tail());
     }
 }
 
@@ -43,23 +57,28 @@ pub fn prepare(case: &str, arguments: &[&str], bootstrap: &str) -> Result<(), St
 pub fn command(case: &str) -> Command {
     let path = crate::home().join("cases").join(case);
     if let Some(class) = case.strip_prefix("java/").and_then(|name| name.strip_suffix(".java")) {
-        let mut java = Command::new("java");
-        // A short-lived process: the cheap compiler and collector start faster.
-        java.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx256m", "-cp", &foreign::classpath(), class]);
-        return java;
+        return java(&foreign::classpath(), class);
     }
     let mut command = if case.ends_with(".py") { Command::new(foreign::python()) } else { Command::new("bash") };
     command.arg(path);
     command
 }
 
-fn run(case: &str, arguments: &[&str], bootstrap: &str, folder: &Path) -> Result<(), String> {
+/// The command that runs a class of `cases/java`.
+#[must_use]
+pub fn java(classpath: &str, class: &str) -> Command {
+    let mut java = Command::new("java");
+    // A short-lived process: the cheap compiler and collector start faster.
+    java.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx256m", "-cp", classpath, class]);
+    java
+}
+
+fn run(case: &str, mut command: Command, bootstrap: &str, folder: &Path) -> Result<(), String> {
     foreign::install()?;
     let said = folder.join(format!("{}.out", case.replace('/', "-")));
     let output = File::create(&said).map_err(|error| format!("{}: {error}", said.display()))?;
     let errors = output.try_clone().map_err(|error| format!("{}: {error}", said.display()))?;
-    let mut command = command(case);
-    command.args(arguments).current_dir(folder).stdin(Stdio::null()).stdout(output).stderr(errors);
+    command.current_dir(folder).stdin(Stdio::null()).stdout(output).stderr(errors);
     command.env("BOOTSTRAP", bootstrap).env("PREFIX", prefix(case)).env("CLASSPATH", foreign::classpath());
     command.env("PYTHONDONTWRITEBYTECODE", "1").env("PYTHONUNBUFFERED", "1");
     let mut child = command.spawn().map_err(|error| format!("cannot start {command:?}: {error}"))?;

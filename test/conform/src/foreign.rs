@@ -6,6 +6,8 @@ use std::process::Command;
 
 /// 3.9 is the last release line that supports ZooKeeper.
 const KAFKA3_VERSION: &str = "3.9.1";
+/// The second oracle, beside the version in `clients/pom.xml`.
+const KAFKA44_VERSION: &str = "4.4.0";
 
 /// The folder of all that is installed.
 fn cache() -> PathBuf {
@@ -21,7 +23,13 @@ pub fn python() -> PathBuf {
 /// What `java -cp` needs: the cases' classes, then the clients and tools.
 #[must_use]
 pub fn classpath() -> String {
-    format!("{}:{}/*", cache().join("java/classes").display(), cache().join("java/jars").display())
+    classpath_with(&format!("{}/*", cache().join("java/jars").display()))
+}
+
+/// The cases' classes with the jars of another Kafka version.
+#[must_use]
+pub fn classpath_with(jars: &str) -> String {
+    format!("{}:{jars}", cache().join("java/classes").display())
 }
 
 /// Installs what is not installed yet; the error says what is missing and what to do.
@@ -42,10 +50,19 @@ pub fn install_kafka() -> Result<(), String> {
 
 /// Installs a Kafka that supports ZooKeeper, and returns its classpath.
 pub fn install_kafka3() -> Result<String, String> {
+    install_version(KAFKA3_VERSION)
+}
+
+/// Installs Kafka 4.4's broker, clients and tools, and returns their classpath.
+pub fn install_kafka44() -> Result<String, String> {
+    install_version(KAFKA44_VERSION)
+}
+
+fn install_version(version: &str) -> Result<String, String> {
     let _lock = lock()?;
-    let name = format!("kafka-{KAFKA3_VERSION}");
+    let name = format!("kafka-{version}");
     let jars = cache().join(&name);
-    once(&name, &["clients/pom.xml"], || copy_jars(&jars, &[format!("-Dkafka.version={KAFKA3_VERSION}")]))?;
+    once(&name, &["clients/pom.xml"], || copy_jars(&jars, &[format!("-Dkafka.version={version}")]))?;
     Ok(format!("{}/*", jars.display()))
 }
 
@@ -59,12 +76,7 @@ pub fn install_python_clients() -> Result<(), String> {
 pub fn secured() -> Result<Vec<(&'static str, Command)>, String> {
     let _lock = lock()?;
     let mut programs = Vec::new();
-    if Command::new("go").arg("version").output().is_ok() {
-        let program = cache().join("go-secured");
-        once("go", &["clients/go/go.mod", "clients/go/go.sum", "clients/go/main.go"], || {
-            let folder = crate::home().join("clients/go");
-            run(Command::new("go").args(["build", "-o"]).arg(&program).current_dir(folder))
-        })?;
+    if let Some(program) = build_go("go-secured", "clients/go")? {
         for name in ["franz", "sarama"] {
             let mut command = Command::new(&program);
             command.arg(name);
@@ -90,6 +102,23 @@ pub fn secured() -> Result<Vec<(&'static str, Command)>, String> {
         programs.push(("kafkajs", command));
     }
     Ok(programs)
+}
+
+/// Builds franz-go's cases for the consumer and share protocols. Returns `None` if Go is not installed.
+pub fn install_franz_groups() -> Result<Option<PathBuf>, String> {
+    let _lock = lock()?;
+    build_go("go-groups", "clients/go/groups")
+}
+
+fn build_go(name: &str, package: &str) -> Result<Option<PathBuf>, String> {
+    if Command::new("go").arg("version").output().is_err() {
+        return Ok(None);
+    }
+    let program = cache().join(name);
+    once(name, &["clients/go/go.mod", "clients/go/go.sum", &format!("{package}/main.go")], || {
+        run(Command::new("go").args(["build", "-o"]).arg(&program).current_dir(crate::home().join(package)))
+    })?;
+    Ok(Some(program))
 }
 
 /// Several test binaries may come here at once.

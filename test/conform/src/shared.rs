@@ -93,7 +93,12 @@ mod tests {
     #[test]
     fn every_exclusion_has_a_reason() {
         let patterns = not_yet().expect("the file is whole");
-        assert!(patterns.iter().any(|pattern| matches(pattern, "java_cli/share_groups")));
-        assert!(!patterns.iter().any(|pattern| matches(pattern, "kcat/group")));
+        assert_eq!(patterns, [""; 0], "no case is excluded");
+    }
+
+    #[test]
+    fn a_pattern_is_a_name_or_a_prefix() {
+        assert!(matches("kcat/group", "kcat/group") && matches("kcat/*", "kcat/group"));
+        assert!(!matches("kcat/", "kcat/group") && !matches("franz/*", "kcat/group"));
     }
 }

@@ -2,15 +2,30 @@
 //! switch.
 
 use crate::broker::vltava;
-use crate::case::command;
+use crate::case::{command, java};
 use crate::foreign;
 use crate::kafka::{self, Kafka};
+use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 const SECURED: &[&str] =
     &["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"];
+/// Small internal topics for one node, and short heartbeat intervals so that Kafka rebalances quickly.
+const FAST_GROUPS: &[&str] = &[
+    "transaction.state.log.num.partitions=2",
+    "share.coordinator.state.topic.num.partitions=2",
+    "share.coordinator.state.topic.replication.factor=1",
+    "share.coordinator.state.topic.min.isr=1",
+    "group.consumer.min.heartbeat.interval.ms=500",
+    "group.consumer.heartbeat.interval.ms=500",
+    "group.share.min.heartbeat.interval.ms=500",
+    "group.share.heartbeat.interval.ms=500",
+    "group.streams.min.heartbeat.interval.ms=500",
+    "group.streams.heartbeat.interval.ms=500",
+    "group.streams.initial.rebalance.delay.ms=0",
+];
 pub(crate) const START_MAX: Duration = Duration::from_secs(60);
 
 pub struct Options {
@@ -23,7 +38,7 @@ pub struct Options {
     pub kafka: Option<String>,
 }
 
-/// Brokers in the place of Kafka's, which do not outlive a run that fails.
+/// Processes that do not outlive a failed run.
 struct Nodes(Vec<Child>);
 
 impl Nodes {
@@ -140,4 +155,32 @@ pub fn migrate_and_roll_back(options: &Options) {
     assert_eq!(security, &secured[old.len()..], "ACLs, quotas or users changed");
     ask(&bootstrap, "java/Fill.java", &["newest", "100", &replicas]);
     step("rolled back to Kafka: the contents are unchanged");
+}
+
+/// Migrates one node and rolls it back under running consumer, share and streams groups. `version` is the release line
+/// of Kafka and its clients, and `jars` is its classpath unless it is the default one. Panics if a group loses state.
+pub fn migrate_live_groups(version: &str, jars: Option<&str>) {
+    foreign::install().expect("the clients can be installed");
+    let mut kafka = Kafka::start_of(jars, 1, FAST_GROUPS);
+    let mut program = java(&jars.map_or_else(foreign::classpath, foreign::classpath_with), "LiveGroups");
+    program.arg(version).env("BOOTSTRAP", &kafka.bootstrap).current_dir(&kafka.folder);
+    let mut clients = Nodes(vec![program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("java starts")]);
+    let mut input = clients.0[0].stdin.take().expect("it is piped");
+    let mut output = BufReader::new(clients.0[0].stdout.take().expect("it is piped")).lines();
+    // Every wait in the program has a deadline, so it responds or exits.
+    let mut round = || writeln!(input).is_ok() && output.next().is_some_and(|line| line.is_ok_and(|it| it == "done"));
+    assert!(round(), "the groups failed on Kafka, before the takeover");
+
+    kafka.stop();
+    let (is_ready, report) = takeover(&kafka, 0, &["--json"]);
+    assert!(is_ready && report.contains(r#""newer_groups":["consumers","abandoned","queue","counter"]"#), "{report}");
+    let nodes = serve(&kafka, 1);
+    let log = || std::fs::read_to_string(kafka.folder.join("0.log")).unwrap_or_default();
+    assert!(round(), "the groups failed after the takeover; the broker logged:\n{}", log());
+
+    nodes.stop();
+    let (is_ready, report) = takeover(&kafka, 0, &["--back"]);
+    assert!(is_ready && report.contains(&format!("Apache Kafka {version} or newer")), "{report}");
+    kafka.again();
+    assert!(round(), "the groups failed after the rollback");
 }

@@ -1,15 +1,23 @@
-"""A group of three shares six partitions; one leaves, and nothing is lost or left over. Argument: the strategy."""
+"""A group of three shares six partitions; one leaves, and nothing is lost or left over.
+
+Argument: a classic assignment strategy, or "consumer" for the consumer protocol (KIP-848).
+"""
 import collections
 import os
 import sys
 import threading
 import time
 
-from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer, TopicPartition
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, ConsumerGroupType, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 BOOTSTRAP, PREFIX, STRATEGY = os.environ["BOOTSTRAP"], os.environ["PREFIX"], sys.argv[1]
 TOPIC, GROUP, PARTITIONS = PREFIX + "topic", PREFIX + "group", 6
+if STRATEGY == "consumer":
+    TYPE, PROTOCOL = ConsumerGroupType.CONSUMER, {"group.protocol": "consumer"}
+else:
+    TYPE = ConsumerGroupType.CLASSIC
+    PROTOCOL = {"partition.assignment.strategy": STRATEGY, "session.timeout.ms": 10000, "heartbeat.interval.ms": 500}
 
 admin = AdminClient({"bootstrap.servers": BOOTSTRAP})
 admin.create_topics([NewTopic(TOPIC, PARTITIONS, 1)])[TOPIC].result(30)
@@ -27,8 +35,7 @@ class Member(threading.Thread):
     def run(self):
         try:
             consumer = Consumer({"bootstrap.servers": BOOTSTRAP, "group.id": GROUP, "auto.offset.reset": "earliest",
-                                 "partition.assignment.strategy": STRATEGY, "session.timeout.ms": 10000,
-                                 "heartbeat.interval.ms": 500, "auto.commit.interval.ms": 500})
+                                 "auto.commit.interval.ms": 500, **PROTOCOL})
             consumer.subscribe([TOPIC])
             while not self.leaving:
                 message = consumer.poll(0.1)
@@ -64,6 +71,8 @@ def produce(start, count):
 
 members = [Member() for _ in range(3)]
 wait("three members with two partitions each", lambda: shared(members), members)
+described = admin.describe_consumer_groups([GROUP])[GROUP].result(30)
+assert (described.type, len(described.members)) == (TYPE, 3), (described.type, described.members)
 produce(0, 600)
 wait("all records of three members", lambda: len(seen) == 600, members)
 
