@@ -6,8 +6,14 @@ use serde_json::{Map, Value, json};
 use std::io::Write;
 use vltava_client::{Bytes, ConsumedRecord, PartitionIndex, ProducerRecord, Spot, Text, Timestamp};
 
-/// One line of JSON. Bytes that are no text stand in base64 under a name that says so.
-pub fn json_line((topic, partition): &Spot, record: &ConsumedRecord, out: &mut Vec<u8>) {
+/// Appends a record as one line of JSON.
+pub fn json_line(partition: &Spot, record: &ConsumedRecord, out: &mut Vec<u8>) {
+    // Writing to a vector cannot fail.
+    let _ = writeln!(out, "{}", json(partition, record));
+}
+
+/// A record as a JSON object. Bytes that are not UTF-8 are in base64, in a field whose name ends with `_base64`.
+pub fn json((topic, partition): &Spot, record: &ConsumedRecord) -> Value {
     let (offset, timestamp) = (record.offset.0, record.timestamp.0);
     let mut line =
         json!({ "topic": topic.as_str(), "partition": partition.0, "offset": offset, "timestamp": timestamp });
@@ -19,8 +25,7 @@ pub fn json_line((topic, partition): &Spot, record: &ConsumedRecord, out: &mut V
         header
     };
     line["headers"] = record.headers.iter().map(header).collect();
-    // Writing to a vector cannot fail.
-    let _ = writeln!(out, "{line}");
+    line
 }
 
 fn put_bytes(line: &mut Value, name: &str, bytes: Option<&[u8]>) {
@@ -31,9 +36,19 @@ fn put_bytes(line: &mut Value, name: &str, bytes: Option<&[u8]>) {
     }
 }
 
-/// What `json_line` prints. Where a record lay before says nothing of where it goes.
-const FIELDS: [&str; 9] =
-    ["key", "key_base64", "value", "value_base64", "headers", "partition", "timestamp", "topic", "offset"];
+/// The fields that `consume --json` prints. The last three describe the source, and are ignored on input.
+const FIELDS: [&str; 10] = [
+    "key",
+    "key_base64",
+    "value",
+    "value_base64",
+    "headers",
+    "partition",
+    "timestamp",
+    "topic",
+    "offset",
+    "delivery_count",
+];
 
 /// Reads what `json_line` prints; what is left out is as in the given record.
 pub fn from_json(line: &[u8], mut record: ProducerRecord) -> Result<ProducerRecord, String> {

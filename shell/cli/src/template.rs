@@ -22,6 +22,7 @@ enum Part {
     Partition,
     Offset,
     Timestamp,
+    DeliveryCount,
 }
 
 /// A template such as `%p %o %k=%v`.
@@ -53,6 +54,7 @@ impl Template {
                 ('%', Some('p')) => Part::Partition,
                 ('%', Some('o')) => Part::Offset,
                 ('%', Some('T')) => Part::Timestamp,
+                ('%', Some('d')) => Part::DeliveryCount,
                 ('%', Some('%')) => Part::Text(b"%".to_vec()),
                 ('\\', Some('n')) => Part::Text(b"\n".to_vec()),
                 ('\\', Some('r')) => Part::Text(b"\r".to_vec()),
@@ -94,7 +96,22 @@ impl Template {
         Template { null: null.to_vec(), ..self }
     }
 
-    pub fn print(&self, (topic, partition): &Spot, record: &ConsumedRecord, out: &mut Vec<u8>) {
+    pub fn has_delivery_count(&self) -> bool {
+        self.parts.contains(&Part::DeliveryCount)
+    }
+
+    pub fn print(&self, partition: &Spot, record: &ConsumedRecord, out: &mut Vec<u8>) {
+        self.print_delivery(partition, record, 1, out);
+    }
+
+    /// Prints a record of a share group.
+    pub fn print_delivery(
+        &self,
+        (topic, partition): &Spot,
+        record: &ConsumedRecord,
+        delivery_count: u16,
+        out: &mut Vec<u8>,
+    ) {
         let size =
             |part: &Option<Bytes>| part.as_ref().map_or(-1, |bytes| i32::try_from(bytes.len()).unwrap_or(i32::MAX));
         for part in &self.parts {
@@ -113,6 +130,7 @@ impl Template {
                 Part::Partition => write!(out, "{partition}"),
                 Part::Offset => write!(out, "{}", record.offset),
                 Part::Timestamp => write!(out, "{}", record.timestamp),
+                Part::DeliveryCount => write!(out, "{delivery_count}"),
             };
         }
     }

@@ -3,6 +3,7 @@
 mod acl;
 mod admin;
 mod cluster;
+mod consume_share;
 mod examples;
 mod help;
 mod kafka;

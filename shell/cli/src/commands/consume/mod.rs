@@ -1,6 +1,7 @@
-//! `vltava consume`: prints records from assigned partitions or as a member of a consumer group.
+//! `vltava consume`: prints records from assigned partitions or as a member of a consumer or share group.
 
 mod export;
+mod share;
 
 use super::produce::escaped;
 use crate::error::CliError;
@@ -34,7 +35,8 @@ const OUT_BYTES: usize = 256 << 10;
 /// Consume records and print them to standard output.
 ///
 /// By default, only new records are printed. With --group, the consumer shares partitions with the other members,
-/// resumes at the committed offsets, and commits the records that it prints.
+/// resumes at the committed offsets, and commits the records that it prints. With --share-group, it takes records from
+/// a queue, and acknowledges each one after printing it.
 #[derive(Debug, Args)]
 #[command(after_help = "Placeholders in --format, as in kcat:
   %k      key            %K  key size         %t  topic
@@ -42,6 +44,7 @@ const OUT_BYTES: usize = 256 << 10;
   %h      headers        %T  timestamp (ms)   %o  offset
   %H      headers as kafka-console-consumer prints them
   %R      value size as a big-endian 32-bit integer
+  %d      delivery count, with --share-group
 Escapes: %% \\n \\r \\t \\0 \\xHH \\\\
 
 With --json, each line is an object. Keys and values that are not UTF-8 are printed as \
@@ -53,6 +56,8 @@ Examples:
     --format '%o %k=%v'
   vltava consume rivers --offset -10m --exit-at-end
   vltava consume rivers --group readers --from-beginning --json
+  vltava consume rivers --share-group workers --format '%d %v' \\
+    --idle-ms 500 --tally
   vltava consume --matching 'orders\\..*' --format '%t %v' --offset -10")]
 pub struct Consume {
     /// Topic names
@@ -77,6 +82,16 @@ pub struct Consume {
     /// Join this consumer group
     #[arg(long, short = 'G', value_name = "GROUP")]
     group: Option<String>,
+    /// Join this share group, and accept each record after printing it
+    #[arg(long, value_name = "GROUP")]
+    #[arg(conflicts_with_all = ["group", "matching", "offset", "partition", "from_end", "exit_at_end"])]
+    share_group: Option<String>,
+    /// Release printed records, so that the share group delivers them again
+    #[arg(long, requires = "share_group", conflicts_with = "reject")]
+    release: bool,
+    /// Reject printed records, so that the share group archives or dead-letters them
+    #[arg(long, requires = "share_group")]
+    reject: bool,
     /// Exit after this many records
     #[arg(long, short = 'n', visible_short_alias = 'c', visible_alias = "count", value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
@@ -146,6 +161,12 @@ pub fn given(session: &Session, group: Option<&str>) -> Result<ConsumerOptions, 
 
 impl Consume {
     pub fn run(self) -> Result<(), CliError> {
+        if let Some(group) = &self.share_group {
+            return share::run(&self, group);
+        }
+        if self.format.has_delivery_count() {
+            return Err(CliError::usage("--format: only share groups have a delivery count (%d): add --share-group"));
+        }
         self.connection.clone().run_as(CONSUMER, async |session| self.consume(session).await)
     }
 
@@ -155,7 +176,7 @@ impl Consume {
             command: self,
             session,
             consumer: session.client.consumer(self.options(session)?),
-            format: self.format.clone().ended(self.delimiter.as_bytes()).with_null(self.null_marker.as_bytes()),
+            format: self.template(),
             out: Vec::new(),
             ends: BTreeMap::new(),
             assigned: BTreeSet::new(),
@@ -164,12 +185,27 @@ impl Consume {
         };
         let done = reading.run(&topics).await;
         reading.bar.finish_and_clear();
-        if self.tally {
-            eprintln!("Processed a total of {} messages", reading.records);
-        }
+        self.print_tally(reading.records);
         // What was printed is committed by that, whatever ended the reading.
         reading.consumer.close().await;
         done
+    }
+
+    fn template(&self) -> Template {
+        self.format.clone().ended(self.delimiter.as_bytes()).with_null(self.null_marker.as_bytes())
+    }
+
+    fn print_tally(&self, records: u64) {
+        if self.tally {
+            eprintln!("Processed a total of {records} messages");
+        }
+    }
+
+    /// The command's result, if `--idle-ms` has passed since the last record.
+    fn idle_result(&self, last_record_at: Instant, records: u64) -> Option<Result<(), CliError>> {
+        self.idle_ms.filter(|ms| last_record_at.elapsed() >= Duration::from_millis(*ms))?;
+        let problem = format!("no record arrived within --idle-ms, after {records} records");
+        Some(if self.tally { Ok(()) } else { Err(CliError::failed(problem)) })
     }
 
     /// Whether the output is a finite set of records that `vltava produce --from-json` can import.
@@ -306,14 +342,8 @@ impl ConsumeLoop<'_> {
             if self.command.group.is_some() && assigned != self.assigned {
                 self.ends = self.end(assigned.iter().cloned().collect()).await?;
             }
-            if self.command.idle_ms.is_some_and(|ms| came_at.elapsed() >= Duration::from_millis(ms)) {
-                if self.command.tally {
-                    return Ok(());
-                }
-                return Err(CliError::failed(format!(
-                    "no record arrived within --idle-ms, after {} records",
-                    self.records
-                )));
+            if let Some(result) = self.command.idle_result(came_at, self.records) {
+                return result;
             }
             self.assigned = assigned;
         }
