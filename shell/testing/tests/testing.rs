@@ -1,5 +1,7 @@
 //! Tests the embedded broker and its fault injection with the Rust client.
 
+mod share;
+
 use std::time::{Duration, Instant};
 use vltava_client::{Client, Error, NewTopic, Offset, OffsetAt, PartitionIndex, ProducerOptions, ProducerRecord};
 use vltava_testing::{Fault, Operation, Options, TestBroker, TestCluster};

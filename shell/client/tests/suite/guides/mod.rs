@@ -2,6 +2,7 @@
 
 mod clients;
 mod security;
+mod share_consumer;
 
 /// The contents of a page's code blocks in one language.
 fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
@@ -13,6 +14,7 @@ fn every_rust_block_appears_verbatim_in_these_tests() {
     for (page, source) in [
         (include_str!("../../../../../docs/producer.md"), include_str!("clients.rs")),
         (include_str!("../../../../../docs/consumer.md"), include_str!("clients.rs")),
+        (include_str!("../../../../../docs/share-consumer.md"), include_str!("share_consumer.rs")),
         (security::PAGE, include_str!("security.rs")),
     ] {
         let examples = blocks(page, "rust");

@@ -1,0 +1,132 @@
+//! The examples of the share consumer guide, followed by the tests that run them.
+
+use crate::harness::*;
+use std::cell::RefCell;
+use std::time::{Duration, Instant};
+use vltava_client::*;
+
+fn join_queue(bootstrap: &str, group: &str, topic: &str, mode: &str) -> Result<ShareConsumer, Error> {
+    let consumer = ShareConsumer::new(ShareConsumerConfig::from_map([
+        ("bootstrap.servers", bootstrap),
+        ("group.id", group),
+        ("share.acknowledgement.mode", mode),
+        ("share.acquire.mode", "record_limit"),
+        ("max.poll.records", "10"),
+    ])?)?;
+    consumer.subscribe([topic])?;
+    Ok(consumer)
+}
+
+async fn start_at_earliest(client: &Client, group: &str) -> Result<(), Error> {
+    let change = ("share.auto.offset.reset".into(), ConfigChange::Set("earliest".into()));
+    client.alter_configs(Resource::Group(group.into()), vec![change], false).await
+}
+
+async fn drain(consumer: ShareConsumer, idle: Duration) -> Result<usize, Error> {
+    let mut count = 0;
+    loop {
+        let records = consumer.poll(idle).await?;
+        if records.is_empty() {
+            consumer.close().await?;
+            return Ok(count);
+        }
+        for record in &records {
+            println!("{:?} at {}: {:?}", record.partition, record.offset, record.value);
+        }
+        count += records.len();
+    }
+}
+
+async fn work(consumer: &ShareConsumer, handle: impl Fn(&ShareRecord) -> Result<(), String>) -> Result<(), Error> {
+    for record in consumer.poll(Duration::from_secs(1)).await? {
+        let outcome = match handle(&record) {
+            Ok(()) => AcknowledgeType::Accept,
+            Err(_) if record.delivery_count < 3 => AcknowledgeType::Release,
+            Err(_) => AcknowledgeType::Reject,
+        };
+        consumer.acknowledge(&record, outcome)?;
+    }
+    for (partition, result) in consumer.commit_sync().await? {
+        if let Err(error) = result {
+            eprintln!("records of {partition:?} may be delivered again: {error}");
+        }
+    }
+    Ok(())
+}
+
+async fn run_long_job(
+    consumer: &ShareConsumer,
+    record: &ShareRecord,
+    renew_every: Duration,
+    job: impl Future<Output = ()>,
+) -> Result<(), Error> {
+    let mut job = std::pin::pin!(job);
+    while tokio::time::timeout(renew_every, &mut job).await.is_err() {
+        consumer.acknowledge(record, AcknowledgeType::Renew)?;
+        consumer.commit_sync().await?.into_values().collect::<Result<(), Error>>()?;
+    }
+    consumer.acknowledge(record, AcknowledgeType::Accept)?;
+    consumer.commit_sync().await?.into_values().collect()
+}
+
+fn report_failures(consumer: &ShareConsumer) -> Result<(), Error> {
+    consumer.set_acknowledgement_callback(|outcome| {
+        if let Err(error) = outcome.result {
+            eprintln!("{:?} of {:?} may be delivered again: {error}", outcome.offsets, outcome.partition);
+        }
+    })
+}
+
+async fn queue(bootstrap: &str, mode: &str, values: &[&'static str]) -> Result<ShareConsumer, Error> {
+    let client = Client::connect(bootstrap).await?;
+    start_at_earliest(&client, &readers()).await?;
+    produce(&client, values.iter().map(|value| record(0, value)).collect()).await?;
+    join_queue(bootstrap, &readers(), &topic(), mode)
+}
+
+#[test]
+fn a_queue_is_drained() {
+    with_cluster(async |bootstrap| {
+        let consumer = queue(&bootstrap, "implicit", &["job"; 25]).await?;
+        report_failures(&consumer)?;
+        assert_eq!(consumer.poll(PATIENCE).await?.len(), 10);
+        assert_eq!(drain(consumer, Duration::from_secs(3)).await?, 15);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_failing_record_is_retried_and_then_rejected() {
+    with_cluster(async |bootstrap| {
+        let consumer = queue(&bootstrap, "explicit", &["good", "bad"]).await?;
+        let attempts = RefCell::new(Vec::new());
+        let handle = |record: &ShareRecord| {
+            attempts.borrow_mut().push((record.offset.0, record.delivery_count));
+            if record.value.as_deref() == Some(b"good") { Ok(()) } else { Err("bad".to_owned()) }
+        };
+        let start = Instant::now();
+        while attempts.borrow().len() < 4 {
+            assert!(start.elapsed() < PATIENCE, "{attempts:?}");
+            work(&consumer, handle).await?;
+        }
+        work(&consumer, handle).await?;
+        assert_eq!(*attempts.borrow(), [(0, 1), (1, 1), (1, 2), (1, 3)]);
+        consumer.close().await
+    });
+}
+
+#[test]
+fn a_long_job_renews_its_lock() {
+    with_cluster(async |bootstrap| {
+        let consumer = queue(&bootstrap, "explicit", &["slow"]).await?;
+        let records = consumer.poll_up_to(1, PATIENCE).await?;
+        let job = async {
+            while consumer.metrics().acknowledgements < 2 {
+                tokio::task::yield_now().await;
+            }
+        };
+        run_long_job(&consumer, &records[0], Duration::from_millis(20), job).await?;
+        assert_eq!(consumer.metrics().acknowledgements, 3, "two renewals and one accept");
+        consumer.close().await
+    });
+}
