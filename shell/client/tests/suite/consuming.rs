@@ -7,7 +7,7 @@ use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use vltava_client::{
-    Assignor, Client, Consumer, ConsumerConfig, ConsumerOptions, Error, ErrorCode, GroupOptions, Offset,
+    Assignor, Client, Consumer, ConsumerConfig, ConsumerOptions, Error, ErrorCode, GroupOptions, GroupProtocol, Offset,
     PartitionIndex, ProducerRecord, RebalanceListener, RecordStream, Reset, Spot, Timestamp, Told,
 };
 
@@ -30,6 +30,27 @@ fn options(assignor: Assignor) -> ConsumerOptions {
         ..GroupOptions::default()
     };
     ConsumerOptions { group: Some(group), reset: Reset::Earliest, ..ConsumerOptions::default() }
+}
+
+/// Whether the cluster supports `group.protocol=consumer`. Only an external one may lack it.
+async fn has_consumer_protocol(client: &Client) -> Result<bool, Error> {
+    let level = client.features().await?.features.get("group.version").map_or(0, |feature| feature.level);
+    assert!(level > 0 || is_outside(), "group.version is 0");
+    Ok(level > 0)
+}
+
+/// Runs a test with each group protocol. Only the classic one uses `assignor`.
+fn with_each_protocol(assignor: &Assignor, test: impl AsyncFn(Client, ConsumerOptions) -> Result<(), Error>) {
+    for protocol in [GroupProtocol::Classic, GroupProtocol::Consumer] {
+        with_client(async |client| {
+            if protocol == GroupProtocol::Consumer && !has_consumer_protocol(&client).await? {
+                return Ok(());
+            }
+            let mut options = options(assignor.clone());
+            options.group.as_mut().expect("it has one").protocol = protocol;
+            test(client, options).await
+        });
+    }
 }
 
 /// Polls until `count` records have come: their places.
@@ -267,9 +288,8 @@ fn listeners_commit_what_is_taken_away() {
 
 #[test]
 fn who_does_not_poll_loses_its_place_and_gets_it_again() {
-    with_client(async |client| {
+    with_each_protocol(&Assignor::Range, async |client, mut options| {
         write(&client, 4).await?;
-        let mut options = options(Assignor::Range);
         options.group.as_mut().expect("it has one").poll_interval_max_ms = 1000;
         let consumer = client.consumer(options);
         let notes = Notes::default();
@@ -290,8 +310,7 @@ fn who_does_not_poll_loses_its_place_and_gets_it_again() {
 
 #[test]
 fn patterns_take_in_topics_that_come_later() {
-    with_client(async |client| {
-        let mut options = options(Assignor::Range);
+    with_each_protocol(&Assignor::Range, async |client, mut options| {
         options.cluster.metadata_max_age_ms = 300;
         let client = client.clone();
         let consumer = client.consumer(options);
@@ -308,9 +327,8 @@ fn patterns_take_in_topics_that_come_later() {
 
 #[test]
 fn a_static_member_that_comes_back_keeps_its_partitions() {
-    with_client(async |client| {
+    with_each_protocol(&Assignor::CooperativeSticky, async |client, mut options| {
         write(&client, 4).await?;
-        let mut options = options(Assignor::CooperativeSticky);
         options.group.as_mut().expect("it has one").instance_id = Some("first".into());
         let consumer = client.consumer(options.clone());
         consumer.subscribe([topic()]).await?;
@@ -403,14 +421,14 @@ fn the_newer_protocol_shares_what_there_is() {
         let newer = ("group.protocol", "consumer");
         let one = configured(&bootstrap, &[newer, ("group.remote.assignor", "uniform")])?;
         one.subscribe([topic()]).await?;
-        let level = client.features().await?.features.get("group.version").map_or(0, |feature| feature.level);
-        if level == 0 {
+        if !has_consumer_protocol(&client).await? {
             let refused = one.poll(PATIENCE).await.expect_err("these brokers do not know it");
             assert_eq!(refused.code(), Some(ErrorCode::UNSUPPORTED_VERSION));
             assert!(refused.to_string().contains("group.protocol=classic"), "{refused}");
             return Ok(());
         }
         places(&one, 6).await?;
+        assert_eq!(client.describe_group(readers()).await?.group_type, vltava_client::GroupType::Consumer);
         let other = configured(&bootstrap, &[newer, ("group.instance.id", "other")])?;
         other.subscribe_pattern(&format!("{}.*", topic())).await?;
         share(&one, &other).await?;
