@@ -2,7 +2,7 @@
 
 use crate::actor::{ActorInput, ActorOutput, LinkId};
 use bytes::BytesMut;
-use client::{Admin, Consumer, Event, Producer, Transmit};
+use client::{Admin, Cluster, Consumer, Event, Producer, Transmit};
 use std::collections::BTreeMap;
 use types::{Instant, Now};
 
@@ -37,6 +37,18 @@ impl Engine for Consumer {
 }
 
 impl Engine for Admin {
+    fn handle(&mut self, now: Now, event: Event<'_>) {
+        self.handle(now.at, event);
+    }
+    fn poll_transmit(&mut self) -> Option<Transmit> {
+        self.poll_transmit()
+    }
+    fn next_wake(&self) -> Option<Instant> {
+        self.next_wake()
+    }
+}
+
+impl Engine for Cluster {
     fn handle(&mut self, now: Now, event: Event<'_>) {
         self.handle(now.at, event);
     }

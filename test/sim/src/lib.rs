@@ -8,6 +8,7 @@ mod actors;
 mod broker;
 mod clock;
 mod cluster;
+mod groups;
 mod host;
 mod kerberos;
 mod ledger;

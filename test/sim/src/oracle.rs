@@ -198,6 +198,12 @@ impl Oracle {
         *latest = (epoch, leader).max(*latest);
     }
 
+    /// The leader of a partition in an epoch, if any metadata response named it.
+    #[must_use]
+    pub fn leader(&self, topic: TopicId, partition: PartitionIndex, epoch: LeaderEpoch) -> Option<NodeId> {
+        self.leaders.get(&(topic, partition, epoch)).copied()
+    }
+
     /// A broker says who leads the quorum.
     pub fn presided(&mut self, epoch: LeaderEpoch, leader: NodeId) {
         let known = *self.presidents.entry(epoch).or_insert(leader);

@@ -73,7 +73,7 @@ const LONG: Tier = Tier {
         "VLTAVA_FUZZ_CASES=100000 cargo test --workspace --bin vltava kafka::tests",
         r#""$BIN"/vltava-fuzz --seconds 600"#,
         r#""$BIN"/vltava-sim --seconds 600"#,
-        r#"for kind in cluster exact zookeeper rights kafka sasl; do "$BIN"/vltava-sim --seconds 600 --kind $kind || exit; done"#,
+        r#"for kind in cluster exact zookeeper rights kafka sasl groups; do "$BIN"/vltava-sim --seconds 600 --kind $kind || exit; done"#,
     ],
 };
 

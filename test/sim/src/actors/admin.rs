@@ -306,7 +306,7 @@ fn codes(response: &Response) -> Vec<ErrorCode> {
     }
 }
 
-fn create(topic: &NewTopic) -> CreateTopicsRequest {
+pub fn create(topic: &NewTopic) -> CreateTopicsRequest {
     let config = |(name, value): &(String, String)| CreatableTopicConfig {
         name: Text::from(name.as_str()),
         value: Some(Text::from(value.as_str())),

@@ -29,6 +29,7 @@ macro_rules! asks {
 mod admin;
 mod auditor;
 mod copier;
+pub mod groups;
 mod inspector;
 mod member;
 mod metadata_migrator;
@@ -41,7 +42,7 @@ mod sender;
 mod transactor;
 mod writer;
 
-pub use admin::{Administrator, NewTopic};
+pub use admin::{Administrator, NewTopic, create};
 pub use auditor::Auditor;
 pub use copier::Copier;
 pub use inspector::Inspector;

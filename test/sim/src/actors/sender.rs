@@ -95,6 +95,12 @@ impl Sender {
         Sender { left: 3 * self.left, pace_ms: 3 * self.pace_ms, ..self }
     }
 
+    /// One that sends `records` in all, in bursts at most `pace_ms` apart.
+    #[must_use]
+    pub fn limited(self, records: u64, pace_ms: u64) -> Sender {
+        Sender { left: records, pace_ms, ..self }
+    }
+
     fn burst(&mut self, now: Now) {
         if self.is_probe {
             return self.probe_all(now);

@@ -36,6 +36,11 @@ impl Writer {
         Writer { transactor, ledger, rng, topic, partitions, left: 0, next_act: Instant(0), pace_ms, is_done: false }
     }
 
+    #[must_use]
+    pub fn paced(self, pace_ms: u64) -> Writer {
+        Writer { pace_ms, ..self }
+    }
+
     fn act(&mut self, now: Now, progress: Progress, out: &mut Vec<ActorOutput>) {
         self.next_act = now.at.plus_ms(1 + self.rng.below(self.pace_ms));
         let is_over = self.ledger.borrow().is_over;

@@ -47,6 +47,11 @@ impl Directories {
         Directories { rng, counts, victim, is_lost, failed: None }
     }
 
+    /// One directory for each process, which never fails.
+    pub fn single(processes: usize) -> Directories {
+        Directories { rng: Rng::new(SALT), counts: vec![1; processes], victim: None, is_lost: false, failed: None }
+    }
+
     fn are_several(&self) -> bool {
         self.counts.iter().any(|count| *count > 1)
     }

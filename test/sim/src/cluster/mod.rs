@@ -7,6 +7,7 @@ mod directories;
 mod disks;
 pub mod exactly_once;
 mod failover;
+pub mod groups;
 mod restore;
 #[cfg(test)]
 mod upgrade;
@@ -183,6 +184,11 @@ impl Cluster {
     }
 
     fn world(&mut self, print: bool) -> Sim {
+        self.world_with(print, &[])
+    }
+
+    /// `overrides` replace the settings that are drawn here.
+    fn world_with(&mut self, print: bool, overrides: &[(String, String)]) -> Sim {
         let count = self.count();
         let rng = &mut self.scenario.rng;
         let mut common: Vec<(&str, String)> = vec![
@@ -229,6 +235,8 @@ impl Cluster {
         if self.weather.power == Power::GoesAnywhere {
             common.push(("log.flush.interval.messages", "1".to_owned()));
         }
+        common.retain(|(name, _)| overrides.iter().all(|(other, _)| other != name));
+        common.extend(overrides.iter().map(|(name, value)| (name.as_str(), value.clone())));
         let voter = |process| (node(process), Text::from(Sim::host(process)), crate::broker::PORT);
         let in_zookeeper = (self.scenario.kind == Kind::ZooKeeper)
             .then(|| [200, 2_000, 400_000][usize::try_from(rng.below(3)).expect("few")]);
@@ -306,10 +314,15 @@ impl Cluster {
     }
 
     fn faults(&mut self, world: &mut Sim) {
+        self.faults_for(world, 12_000);
+    }
+
+    /// Injects faults for two seconds and up to `more_ms`.
+    fn faults_for(&mut self, world: &mut Sim, more_ms: u64) {
         // First they find together.
         let calm_ms = 300 + self.scenario.rng.below(1500);
         world.run(world.now().at.plus_ms(calm_ms));
-        let until = world.now().at.plus_ms(2000 + self.scenario.rng.below(12_000));
+        let until = world.now().at.plus_ms(2000 + self.scenario.rng.below(more_ms));
         let often = [60, 300, 1200][usize::try_from(self.scenario.rng.below(3)).expect("small")];
         while world.now().at < until {
             let step = world.now().at.plus_ms(1 + self.scenario.rng.below(often));

@@ -51,6 +51,8 @@ pub enum Kind {
     Kafka,
     /// As `Kills`, with Kerberos clients, some of which fail to authenticate or exceed a request limit.
     Sasl,
+    /// Consumer, share and streams groups on one or three brokers.
+    Groups,
 }
 
 impl Kind {
@@ -68,6 +70,7 @@ impl Kind {
             "rights" => Some(Kind::Rights),
             "kafka" => Some(Kind::Kafka),
             "sasl" => Some(Kind::Sasl),
+            "groups" => Some(Kind::Groups),
             _ => None,
         }
     }
@@ -87,6 +90,7 @@ impl Kind {
             Kind::Rights => " --kind rights",
             Kind::Kafka => " --kind kafka",
             Kind::Sasl => " --kind sasl",
+            Kind::Groups => " --kind groups",
         }
     }
 }
@@ -123,9 +127,8 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
         _ => Kind::PowerLosses,
     };
     let kind = kind.unwrap_or(drawn);
-    let alone = !matches!(kind, Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights);
-    let leader_acks_last =
-        !matches!(kind, Kind::PowerLosses | Kind::Kafka | Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights);
+    let alone = !matches!(kind, Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights | Kind::Groups);
+    let leader_acks_last = alone && !matches!(kind, Kind::PowerLosses | Kind::Kafka);
     let oracle = Rc::new(RefCell::new(Oracle::new(Promise {
         leader_acks_last,
         high_watermark_lasts: alone,
@@ -133,6 +136,9 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
     })));
     let hosts = vec![Sim::host(0)];
     let mut scenario = Scenario { kind, rng, oracle, topics: Vec::new(), fleeting: Vec::new(), hosts };
+    if kind == Kind::Groups {
+        return cluster::groups::run(scenario, print);
+    }
     scenario.plan_topics();
     if kind == Kind::Exact {
         cluster::exactly_once::plan(&mut scenario);
@@ -451,7 +457,7 @@ impl Scenario {
             Kind::Calm | Kind::FullDisk => None,
             Kind::Kills | Kind::Sasl | Kind::BadDisk => Some(Crash::Kill),
             Kind::PowerLosses | Kind::Kafka => Some(Crash::PowerLoss),
-            Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights => None,
+            Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights | Kind::Groups => None,
         };
         if let Some(crash) = last.filter(|_| self.rng.one_in(2)) {
             world.crash(0, crash);

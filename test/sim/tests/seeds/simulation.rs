@@ -1,11 +1,18 @@
 //! A few seeds of each kind, every one twice; `vltava-sim` runs more of them.
 
-use sim_suite::{Kind, attempt, known_seeds};
+use sim_suite::{Figures, Kind, attempt, known_seeds};
 
 fn check(kind: Option<Kind>, seed: u64) {
+    run(kind, seed);
+}
+
+fn run(kind: Option<Kind>, seed: u64) -> Figures {
     let outcome = attempt(seed, kind, true, false).unwrap_or_else(|failed| panic!("{}", failed.line()));
     let figures = outcome.figures;
-    assert!(figures.sent > 0 && figures.acknowledged + figures.failed == figures.sent, "seed {seed}: {figures:?}");
+    // Only share groups need records.
+    let is_active = figures.sent > 0 || kind == Some(Kind::Groups) && figures.assigned > 0;
+    assert!(is_active && figures.acknowledged + figures.failed == figures.sent, "seed {seed}: {figures:?}");
+    figures
 }
 
 #[test]
@@ -26,6 +33,12 @@ fn transactions_are_atomic() {
 fn invariants_hold_with_zookeeper_and_with_acl_changes() {
     (0..10).for_each(|seed| check(Some(Kind::ZooKeeper), seed));
     (0..10).for_each(|seed| check(Some(Kind::Rights), seed));
+}
+
+#[test]
+fn group_invariants_hold_under_faults() {
+    let figures: Vec<_> = (0..12).map(|seed| run(Some(Kind::Groups), seed)).collect();
+    assert!(figures.iter().any(|one| one.committed > 0) && figures.iter().any(|one| one.consumed > 0), "{figures:?}");
 }
 
 #[test]

@@ -1,0 +1,143 @@
+//! Creates the topics and group configs, then grows topics, deletes records and moves leaders under the groups.
+
+use super::pick;
+use crate::actors::SharedOracle;
+use crate::actors::admin::{NewTopic, create};
+use crate::groups::{LATE_TOPIC, SharedHistory, TOPICS};
+use crate::host::Host;
+use client::{Admin, Options, Target};
+use std::collections::VecDeque;
+use types::{ErrorCode, Instant, Now, Rng, Text};
+use wire::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use wire::create_partitions_request::CreatePartitionsTopic;
+use wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use wire::{
+    AlterPartitionReassignmentsRequest, CreatePartitionsRequest, DeleteRecordsRequest, ElectLeadersRequest, Request,
+    Response,
+};
+
+const TIMEOUT_MS: u64 = 1000;
+const PARTITIONS_MAX: i32 = 4;
+
+pub struct GroupOperator {
+    host: Host<Admin>,
+    oracle: SharedOracle,
+    history: SharedHistory,
+    rng: Rng,
+    /// Each is repeated until it succeeds, before the next is sent.
+    setup: VecDeque<Request>,
+    late_topic: NewTopic,
+    is_waiting: bool,
+    next_act: Instant,
+}
+
+impl GroupOperator {
+    pub fn new(
+        options: Options,
+        (oracle, history): (SharedOracle, SharedHistory),
+        (setup, replicas): (Vec<Request>, i16),
+    ) -> GroupOperator {
+        GroupOperator {
+            rng: Rng::new(!options.seed),
+            host: Host::new(Admin::new(Options { metadata_max_age_ms: 200, ..options })),
+            oracle,
+            history,
+            setup: setup.into(),
+            late_topic: NewTopic { name: Text::from_static(LATE_TOPIC), partitions: 1, replicas, configs: Vec::new() },
+            is_waiting: false,
+            next_act: Instant(0),
+        }
+    }
+
+    fn act(&mut self, now: Now) {
+        let now = now.at;
+        if self.next_act == Instant(0) {
+            self.host.engine.cluster.want_all(now, true);
+        }
+        let is_set_up = self.history.borrow().is_set_up;
+        self.next_act = now.plus_ms(if is_set_up { 50 + self.rng.below(500) } else { 20 });
+        if let Some(request) = self.setup.front().filter(|_| !self.is_waiting) {
+            self.is_waiting = true;
+            self.host.engine.ask(now, Target::Controller, request.clone(), TIMEOUT_MS);
+        }
+        if !is_set_up || self.history.borrow().is_healing {
+            return;
+        }
+        let change = match self.rng.below(10) {
+            0 => self.grow(),
+            1 => Some((Target::Controller, create(&self.late_topic).into())),
+            2 => self.delete_records(),
+            3..6 => self.rotate_replicas(),
+            6..9 => {
+                Some((Target::Controller, ElectLeadersRequest { topic_partitions: None, ..Default::default() }.into()))
+            }
+            _ => None,
+        };
+        if let Some((target, request)) = change {
+            self.host.engine.ask_once(now, target, request, TIMEOUT_MS);
+        }
+    }
+
+    fn grow(&mut self) -> Option<(Target, Request)> {
+        let name = Text::from_static(pick(&mut self.rng, &TOPICS));
+        let count = self.history.borrow().topics[&name].1 + 1;
+        let topic = CreatePartitionsTopic { name, count, assignments: None, ..Default::default() };
+        let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
+        (count <= PARTITIONS_MAX).then(|| (Target::Controller, request.into()))
+    }
+
+    /// Deletes up to about the newest delivery, so that records in flight are affected.
+    fn delete_records(&mut self) -> Option<(Target, Request)> {
+        let history = &mut *self.history.borrow_mut();
+        let partitions = history.shares.values().flat_map(|share| &share.partitions);
+        let ends: Vec<_> =
+            partitions.filter_map(|(spot, one)| Some((spot, *one.deliveries.keys().next_back()?))).collect();
+        let (spot, end) = (!ends.is_empty()).then(|| pick(&mut self.rng, &ends))?;
+        let offset = (end + 3 - i64::try_from(self.rng.below(10)).expect("small")).max(0);
+        let leader = self.host.engine.cluster.topic(&spot.0)?.partition(spot.1)?.leader?;
+        let deleted = history.deleted_before.entry(spot.clone()).or_default();
+        *deleted = offset.max(*deleted);
+        let partitions = vec![DeleteRecordsPartition { partition_index: spot.1.0, offset, ..Default::default() }];
+        let topic = DeleteRecordsTopic { name: spot.0.clone(), partitions, ..Default::default() };
+        let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 500, ..Default::default() };
+        Some((Target::Node(leader), request.into()))
+    }
+
+    /// Changes the preferred leaders of any topic, also an internal one. The next election moves the leaders.
+    fn rotate_replicas(&mut self) -> Option<(Target, Request)> {
+        let topics: Vec<_> = self.host.engine.cluster.topics().collect();
+        let topic = (!topics.is_empty()).then(|| pick(&mut self.rng, &topics))?;
+        let rotate = |partition: &client::Partition| {
+            let replicas = partition.replicas.iter().cycle().skip(1).take(partition.replicas.len());
+            let replicas = Some(replicas.map(|node| node.0).collect());
+            ReassignablePartition { partition_index: partition.index.0, replicas, ..Default::default() }
+        };
+        let partitions = topic.partitions.iter().map(rotate).collect();
+        let topics = vec![ReassignableTopic { name: topic.name.clone(), partitions, ..Default::default() }];
+        Some((Target::Controller, AlterPartitionReassignmentsRequest { topics, ..Default::default() }.into()))
+    }
+
+    fn answers(&mut self) {
+        while let Some((_, result)) = self.host.engine.poll() {
+            let code = match &result {
+                Ok(Response::CreateTopics(response)) => response.topics[0].error_code,
+                Ok(Response::IncrementalAlterConfigs(response)) => response.responses[0].error_code,
+                Ok(_) | Err(_) => ErrorCode::REQUEST_TIMED_OUT,
+            };
+            assert!(code != ErrorCode::INVALID_CONFIG, "the setup fails: {result:?}");
+            if std::mem::take(&mut self.is_waiting) && (code.is_ok() || code == ErrorCode::TOPIC_ALREADY_EXISTS) {
+                self.setup.pop_front();
+            }
+        }
+        let (history, oracle) = (&mut *self.history.borrow_mut(), &mut *self.oracle.borrow_mut());
+        for topic in self.host.engine.cluster.topics().filter(|topic| topic.error.is_ok()) {
+            // Metadata from a broker that lags must not shrink a topic.
+            let (_, count) = history.topics.entry(topic.name.clone()).or_insert((topic.id, 0));
+            *count = i32::try_from(topic.partitions.len()).expect("few").max(*count);
+            oracle.partitions.insert(topic.name.clone(), *count);
+        }
+        history.is_set_up = self.setup.is_empty() && TOPICS.iter().all(|name| history.topics.contains_key(*name));
+    }
+}
+
+asks!(GroupOperator);

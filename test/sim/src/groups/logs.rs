@@ -1,0 +1,266 @@
+//! Reads share state, dead letters and source records from the brokers' disks.
+
+use super::{History, SharedHistory, TOPICS, label};
+use crate::actor::{Actor, ActorInput, ActorOutput};
+use bytes::Bytes;
+use client::Spot;
+use coordinator::generated::{ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue};
+use log::{Disk, DiskFile, MemoryDisk, Open};
+use record::{Batches, ControlType, Header, Record, records};
+use std::collections::{BTreeMap, BTreeSet};
+use types::codec::Reader;
+use types::{Instant, Now, PartitionIndex, Text};
+
+pub const DEAD_LETTERS: &str = "dlq.sim";
+const SHARE_GROUP_STATE: &str = "__share_group_state";
+/// A record is seen at most this long after it was written.
+pub(super) const POLL_MS: u64 = 10;
+const BATCH_BYTES_MAX: usize = 1 << 20;
+const ACKNOWLEDGED: i8 = 2;
+const ARCHIVED: i8 = 4;
+
+/// The stored state of one share partition, with the time at which each fact was first seen on any disk.
+#[derive(Debug, Default)]
+pub(super) struct StoredState {
+    start_offset: i64,
+    /// Offsets that are acknowledged, archived or before the start offset.
+    pub completed_at: BTreeMap<i64, Instant>,
+    /// A leader stores its epoch before it delivers a record.
+    pub leader_epochs: BTreeMap<i32, Instant>,
+}
+
+/// A snapshot or an update.
+struct StateRecord {
+    group: Text,
+    spot: Spot,
+    leader_epoch: i32,
+    start_offset: i64,
+    /// First offset, last offset and state.
+    batches: Vec<(i64, i64, i8)>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct DeadLetter {
+    pub group: Text,
+    pub spot: Spot,
+    pub offset: i64,
+    pub value: Option<Vec<u8>>,
+}
+
+/// Follows `__share_group_state` and the dead-letter topic on every disk, including what is not committed yet.
+pub struct LogMonitor {
+    disks: Vec<MemoryDisk>,
+    history: SharedHistory,
+    /// The number of disks on which a committed record is certain to be found.
+    copies_min: usize,
+    folders: Vec<String>,
+    /// The length of each segment at the last poll, by disk and path.
+    lengths: BTreeMap<(usize, String), u64>,
+    /// The disks on which a batch was seen, by folder, base offset and checksum.
+    batches: BTreeMap<(usize, i64, u32), BTreeSet<usize>>,
+    next_poll: Instant,
+}
+
+impl LogMonitor {
+    pub fn new(disks: Vec<MemoryDisk>, history: SharedHistory, copies_min: usize, state_partitions: u64) -> LogMonitor {
+        let state = (0..state_partitions).map(|index| format!("{SHARE_GROUP_STATE}-{index}"));
+        let folders = [format!("{DEAD_LETTERS}-0")].into_iter().chain(state).collect();
+        let (lengths, batches) = Default::default();
+        LogMonitor { disks, history, copies_min, folders, lengths, batches, next_poll: Instant(0) }
+    }
+
+    fn poll(&mut self, now: Instant, disk: usize, folder: usize) {
+        let history = &mut *self.history.borrow_mut();
+        for path in segments(&self.disks[disk], &self.folders[folder]) {
+            let length = self.disks[disk].open(&path, Open::Read).and_then(|file| file.length()).expect("it is listed");
+            if self.lengths.insert((disk, path.clone()), length) == Some(length) {
+                continue;
+            }
+            for (header, batch) in Batches::new(&read(&self.disks[disk], &path)).map_while(Result::ok) {
+                let copies = self.batches.entry((folder, header.base_offset.0, header.crc)).or_default();
+                if !copies.insert(disk) || !record::crc_matches(batch) {
+                    continue;
+                }
+                match (folder, copies.len()) {
+                    (0, copies) if copies == self.copies_min => for_each_record(batch, |record| {
+                        let DeadLetter { group, spot, offset, .. } = dead_letter(record);
+                        history.share(&group).partition(&spot).dead_letter_at.entry(offset).or_insert(now);
+                    }),
+                    (1.., 1) => for_each_record(batch, |record| {
+                        if let Some(record) = state_record(history, record) {
+                            history.share(&record.group).partition(&record.spot).stored.apply(now, &record);
+                        }
+                    }),
+                    _ => {}
+                }
+            }
+        }
+    }
+}
+
+impl Actor for LogMonitor {
+    fn handle(&mut self, now: Now, _: ActorInput, _: &mut Vec<ActorOutput>) {
+        self.next_poll = now.at.plus_ms(POLL_MS);
+        for folder in 0..self.folders.len() {
+            (0..self.disks.len()).for_each(|disk| self.poll(now.at, disk, folder));
+        }
+    }
+
+    fn next_wake(&self) -> Option<Instant> {
+        Some(self.next_poll)
+    }
+}
+
+impl StoredState {
+    fn apply(&mut self, now: Instant, record: &StateRecord) {
+        self.leader_epochs.entry(record.leader_epoch).or_insert(now);
+        let complete = record.batches.iter().filter(|(.., state)| [ACKNOWLEDGED, ARCHIVED].contains(state));
+        let passed = self.start_offset..record.start_offset;
+        for offset in complete.flat_map(|(first, last, _)| *first..=*last).chain(passed) {
+            self.completed_at.entry(offset).or_insert(now);
+        }
+        self.start_offset = self.start_offset.max(record.start_offset);
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Visibility {
+    Committed,
+    Aborted,
+    /// Its transaction is open.
+    Undecided,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct SourceRecord {
+    pub value: Option<Vec<u8>>,
+    pub visibility: Visibility,
+}
+
+/// What the disks hold at one moment, when all replicas are in sync.
+#[derive(Debug, Default)]
+pub struct SourceLogs {
+    /// The data records that every replica has. Replicas compact and delete independently.
+    pub(super) records: BTreeMap<Spot, BTreeMap<i64, SourceRecord>>,
+    /// The dead letters that every replica has.
+    pub(super) dead_letters: Vec<DeadLetter>,
+    /// The share state that one replica has left after pruning.
+    pub(super) stored: BTreeMap<(Text, Spot), StoredState>,
+}
+
+impl SourceLogs {
+    pub fn read(disks: &[MemoryDisk], history: &History) -> SourceLogs {
+        let mut logs = SourceLogs::default();
+        for spot in TOPICS.into_iter().flat_map(|topic| history.partitions(&Text::from_static(topic))) {
+            let mut common = source_records(&disks[0], &label(&spot));
+            for other in disks[1..].iter().map(|disk| source_records(disk, &label(&spot))) {
+                common.retain(|offset, _| other.contains_key(offset));
+            }
+            logs.records.insert(spot, common);
+        }
+        logs.dead_letters = dead_letters(&disks[0]);
+        for other in disks[1..].iter().map(dead_letters) {
+            logs.dead_letters.retain(|letter| other.contains(letter));
+        }
+        let folders = disks[0].list("").expect("the root exists");
+        for folder in folders.iter().filter(|folder| folder.starts_with(SHARE_GROUP_STATE)) {
+            for_each_in_log(&disks[0], folder, |_, record| {
+                if let Some(record) = state_record(history, record) {
+                    let key = (record.group.clone(), record.spot.clone());
+                    logs.stored.entry(key).or_default().apply(Instant(0), &record);
+                }
+            });
+        }
+        logs
+    }
+}
+
+fn source_records(disk: &MemoryDisk, folder: &str) -> BTreeMap<i64, SourceRecord> {
+    let mut all: BTreeMap<i64, SourceRecord> = BTreeMap::new();
+    let mut open: BTreeMap<_, Vec<i64>> = BTreeMap::new();
+    for_each_in_log(disk, folder, |header, record| {
+        if header.attributes.is_control() {
+            let is_commit = ControlType::of(record) == Some(ControlType::Commit);
+            for offset in open.remove(&header.producer_id).unwrap_or_default() {
+                all.get_mut(&offset).expect("it was inserted").visibility =
+                    if is_commit { Visibility::Committed } else { Visibility::Aborted };
+            }
+            return;
+        }
+        let mut visibility = Visibility::Committed;
+        if header.attributes.is_transactional() {
+            open.entry(header.producer_id).or_default().push(record.offset.0);
+            visibility = Visibility::Undecided;
+        }
+        all.insert(record.offset.0, SourceRecord { value: record.value.map(<[u8]>::to_vec), visibility });
+    });
+    all
+}
+
+fn dead_letters(disk: &MemoryDisk) -> Vec<DeadLetter> {
+    let mut all = Vec::new();
+    for_each_in_log(disk, &format!("{DEAD_LETTERS}-0"), |_, record| all.push(dead_letter(record)));
+    all
+}
+
+fn dead_letter(record: &Record) -> DeadLetter {
+    let header = |name: &str| {
+        let name = format!("__dlq.errors.{name}");
+        let value = record.headers.filter(|(key, _)| *key == name.as_bytes()).last().and_then(|(_, value)| value);
+        String::from_utf8_lossy(value.unwrap_or_else(|| panic!("a dead letter lacks the header {name}"))).into_owned()
+    };
+    DeadLetter {
+        group: header("group").into(),
+        spot: (header("topic").into(), PartitionIndex(header("partition").parse().expect("a partition index"))),
+        offset: header("offset").parse().expect("an offset"),
+        value: record.value.map(<[u8]>::to_vec),
+    }
+}
+
+fn state_record(history: &History, record: &Record) -> Option<StateRecord> {
+    const VALID: &str = "a record of __share_group_state has Kafka's format";
+    let mut key = Reader::new(Bytes::copy_from_slice(record.key?));
+    let mut value = Reader::new(Bytes::copy_from_slice(record.value?));
+    let (record_type, version) = (key.i16().expect(VALID), value.i16().expect(VALID));
+    // Both types have the same key.
+    let key = ShareSnapshotKey::decode(&mut key, 0).expect(VALID);
+    let spot = (history.topic_name(key.topic_id)?.clone(), PartitionIndex(key.partition));
+    macro_rules! decode {
+        ($type:ty) => {{
+            let value = <$type>::decode(&mut value, version).expect(VALID);
+            let batches = value.state_batches.iter().map(|one| (one.first_offset, one.last_offset, one.delivery_state));
+            let (leader_epoch, start_offset, batches) = (value.leader_epoch, value.start_offset, batches.collect());
+            Some(StateRecord { group: key.group_id, spot, leader_epoch, start_offset, batches })
+        }};
+    }
+    match record_type {
+        ShareSnapshotKey::KEY => decode!(ShareSnapshotValue),
+        ShareUpdateKey::KEY => decode!(ShareUpdateValue),
+        other => panic!("__share_group_state has a record of type {other}"),
+    }
+}
+
+fn for_each_in_log(disk: &MemoryDisk, folder: &str, mut visit: impl FnMut(&Header, &Record)) {
+    for path in segments(disk, folder) {
+        for (header, batch) in Batches::new(&read(disk, &path)).map_while(Result::ok) {
+            for_each_record(batch, |record| visit(&header, record));
+        }
+    }
+}
+
+fn for_each_record(batch: &[u8], mut visit: impl FnMut(&Record)) {
+    let mut all = records(batch, BATCH_BYTES_MAX).expect("a valid batch");
+    while let Some(record) = all.next_record().expect("a valid record") {
+        visit(&record);
+    }
+}
+
+/// The paths of a log's segments, oldest first.
+fn segments(disk: &MemoryDisk, folder: &str) -> Vec<String> {
+    let names = disk.list(folder).unwrap_or_default();
+    names.iter().filter(|name| name.ends_with(".log")).map(|name| format!("{folder}/{name}")).collect()
+}
+
+fn read(disk: &MemoryDisk, path: &str) -> Vec<u8> {
+    disk.read_small(path, usize::MAX).expect("the segment is listed")
+}
