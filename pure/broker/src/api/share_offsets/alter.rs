@@ -53,7 +53,12 @@ fn resolve<D: Disk>(
         let resolved = allowed.and_then(|()| shard.resolve(Uuid::ZERO, &name, PartitionIndex(partition_index)));
         offsets.extend(resolved.map(|partition| (partition, Offset(requested.start_offset))));
         let error_code = resolved.err().unwrap_or(ErrorCode::NONE);
-        partitions.push(Partition { partition_index, error_code, ..Default::default() });
+        partitions.push(Partition {
+            partition_index,
+            error_code,
+            error_message: super::error_message(error_code),
+            ..Default::default()
+        });
     }
     Topic { topic_name: name, topic_id, partitions, ..Default::default() }
 }

@@ -45,6 +45,8 @@ fn resolve<D: Disk>(shard: &Shard<D>, caller: &Caller, topic_name: Text) -> Topi
     let topic = shard.context.image.topic_by_name(&topic_name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     match allowed.and(topic) {
         Ok(topic) => Topic { topic_name, topic_id: topic.id, ..Default::default() },
-        Err(error_code) => Topic { topic_name, error_code, ..Default::default() },
+        Err(error_code) => {
+            Topic { topic_name, error_code, error_message: super::error_message(error_code), ..Default::default() }
+        }
     }
 }

@@ -85,8 +85,14 @@ fn visible<D: Disk>(shard: &Shard<D>, caller: &Caller, partitions: &Partitions) 
 
 fn topic(topic_name: Text, topic_id: Uuid, partitions: Vec<i32>, error_code: ErrorCode) -> Topic {
     let (start_offset, lag) = (UNINITIALIZED_OFFSET.0, UNKNOWN_LAG);
-    let partition =
-        |partition_index| Partition { partition_index, start_offset, lag, error_code, ..Default::default() };
+    let partition = |partition_index| Partition {
+        partition_index,
+        start_offset,
+        lag,
+        error_code,
+        error_message: super::error_message(error_code),
+        ..Default::default()
+    };
     Topic { topic_name, topic_id, partitions: partitions.into_iter().map(partition).collect(), ..Default::default() }
 }
 

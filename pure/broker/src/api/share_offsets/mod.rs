@@ -7,3 +7,16 @@ mod describe;
 pub(crate) use alter::start as start_alter;
 pub(crate) use delete::start as start_delete;
 pub(crate) use describe::start as start_describe;
+
+use types::{ErrorCode, Text};
+
+/// Kafka's messages for the errors of single topics and partitions, which its tools print.
+fn error_message(code: ErrorCode) -> Option<Text> {
+    match code {
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+            Some(Text::from_static("This server does not host this topic-partition."))
+        }
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED => Some(Text::from_static("Topic authorization failed.")),
+        _ => None,
+    }
+}
