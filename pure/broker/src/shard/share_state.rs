@@ -131,6 +131,9 @@ impl<D: Disk> Shard<D> {
         if !delta.configs.is_empty() {
             self.share_state.configure(&self.context);
         }
+        if !delta.topics.is_empty() {
+            self.share_state.persister.retry_now();
+        }
         if delta.topics.values().any(|change| matches!(change, TopicChange::Deleted(_))) {
             self.share_state.remove_deleted_topics(&mut self.context, &mut self.replicas);
         }

@@ -45,8 +45,8 @@ pub struct Prune {
 /// An action for the broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Call [`Coordinator::remove_deleted_topics`].
-    CheckTopics,
+    /// The coordinator serves requests now. Call [`Coordinator::remove_deleted_topics`].
+    Loaded,
     /// Move the log start offset. The snapshots that replace the records are committed.
     Prune(Prune),
 }
@@ -135,7 +135,7 @@ impl Machine for Coordinator {
 
     fn loaded(&mut self, now: Now, _epoch: LeaderEpoch) -> Decision {
         self.maintenance = Some(Maintenance::new(now.at, &self.config));
-        Decision { wishes: vec![Effect::CheckTopics], ..Decision::default() }
+        Decision { wishes: vec![Effect::Loaded], ..Decision::default() }
     }
 
     fn unloaded(&mut self) -> Vec<(Token, Reply)> {

@@ -62,7 +62,7 @@ impl Fixture {
         }
         for effect in decision.wishes {
             match effect {
-                Effect::CheckTopics => self.check_topics(),
+                Effect::Loaded => self.check_topics(),
                 Effect::Prune(Prune { before }) => self.log.retain(|(offset, _)| *offset >= before),
             }
         }

@@ -84,7 +84,8 @@ impl<D: Disk> ShareState<D> {
         for (index, effect) in &effects {
             let Some(machine) = self.host.active(*index) else { continue };
             match effect {
-                Effect::CheckTopics => {
+                Effect::Loaded => {
+                    self.persister.retry_now();
                     machine.remove_deleted_topics(|topic| context.image.topic(topic).is_some());
                     self.host.schedule(context, *index);
                 }

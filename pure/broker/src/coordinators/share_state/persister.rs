@@ -164,6 +164,11 @@ impl Persister {
         self.retries.entry(at).or_default().push(call);
     }
 
+    /// A coordinator may have become available.
+    pub fn retry_now(&mut self) {
+        self.ready.extend(std::mem::take(&mut self.retries).into_values().flatten());
+    }
+
     pub fn end_backoffs(&mut self, now: Instant) {
         while let Some(entry) = self.retries.first_entry().filter(|entry| *entry.key() <= now) {
             self.ready.extend(entry.remove());

@@ -194,9 +194,9 @@ impl Group {
         let mut subscriptions: BTreeMap<&Text, &BTreeSet<Text>> = subscriptions.collect();
         subscriptions.insert(sender, topics);
         let nothing = Partitions::new();
-        let input =
-            |(id, topics): (&&Text, &_)| Input { topics: *topics, previous: self.target.get(*id).unwrap_or(&nothing) };
-        let inputs: Vec<Input> = subscriptions.iter().map(input).collect();
+        let previous = |id: &Text| self.target.get(id).unwrap_or(&nothing);
+        let inputs: Vec<Input> =
+            subscriptions.iter().map(|(id, topics)| Input { topics, previous: previous(id) }).collect();
         let mut own = Partitions::new();
         for (id, partitions) in subscriptions.keys().zip(assignor::assign(&inputs, assignable)) {
             if self.target.get(*id) != Some(&partitions) {
