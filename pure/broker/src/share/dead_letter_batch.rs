@@ -1,5 +1,6 @@
 //! Builds a batch of dead letters in Kafka's format (KIP-1191).
 
+use super::partition::Cause;
 use bytes::Bytes;
 use record::{Builder, Record, Template};
 use types::{Offset, Text, Timestamp};
@@ -15,7 +16,14 @@ pub(super) struct Source {
     pub group: Text,
     pub topic: Text,
     pub partition: String,
-    pub delivery_count_limit: i16,
+}
+
+/// The record that a dead letter is about.
+#[derive(Clone, Copy)]
+pub(super) struct Letter {
+    pub offset: Offset,
+    pub deliveries: i16,
+    pub cause: Cause,
 }
 
 pub(super) struct DeadLetterBatch {
@@ -35,16 +43,17 @@ impl DeadLetterBatch {
     }
 
     /// Returns false if the letter has to wait for the next batch. One that fits no batch loses the record's content.
-    pub fn push(&mut self, offset: Offset, deliveries: i16, record: Option<&Record<'_>>) -> bool {
+    pub fn push(&mut self, letter: Letter, record: Option<&Record<'_>>) -> bool {
         let record = record.filter(|record| content_bytes(record, 2) <= self.bytes_max);
-        let (source, offset_text, count_text) = (&self.source, offset.to_string(), deliveries.to_string());
+        let (source, offset_text, count_text) =
+            (&self.source, letter.offset.to_string(), letter.deliveries.to_string());
         let context = [
             ("__dlq.errors.topic", &*source.topic),
             ("__dlq.errors.partition", &source.partition),
             ("__dlq.errors.offset", &offset_text),
             ("__dlq.errors.group", &source.group),
             ("__dlq.errors.delivery.count", &count_text),
-            ("__dlq.errors.message", if deliveries >= source.delivery_count_limit { EXHAUSTED } else { REJECTED }),
+            ("__dlq.errors.message", if letter.cause == Cause::Exhausted { EXHAUSTED } else { REJECTED }),
         ];
         let context_bytes: usize = context.iter().map(|(name, value)| name.len() + value.len()).sum();
         let content_bytes = record.map_or(0, |record| content_bytes(record, HEADER_OVERHEAD_BYTES));
@@ -58,7 +67,7 @@ impl DeadLetterBatch {
         self.builder.append(self.timestamp, key, value, &headers);
         if record.is_some() && self.builder.size_bytes() > self.bytes_max {
             self.builder = Builder::new(Template::default());
-            return self.push(offset, deliveries, None);
+            return self.push(letter, None);
         }
         true
     }

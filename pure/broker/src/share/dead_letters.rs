@@ -3,7 +3,7 @@
 //! A record stays in the state "archiving" until its dead letter is committed. Every failure is retried, also one that
 //! needs an operator, so a dead letter may be written twice but is never lost.
 
-use super::dead_letter_batch::{DeadLetterBatch, Source};
+use super::dead_letter_batch::{DeadLetterBatch, Letter, Source};
 use super::hosted::Hosted;
 use super::{Event, HostedId, Shares};
 use crate::context::Context;
@@ -53,8 +53,8 @@ enum Target {
     Missing(NewTopic),
 }
 
-/// Offsets that need a dead letter, ascending, with their delivery counts.
-type Pending = VecDeque<(Offset, i16)>;
+/// In ascending order of offsets.
+type Pending = VecDeque<Letter>;
 
 impl DeadLetters {
     pub fn retry_at(&self) -> Option<Instant> {
@@ -110,15 +110,18 @@ impl Hosted {
     ) -> Result<Option<Event>, String> {
         let Some(state) = &mut self.state else { return Ok(None) };
         let each = state.undeliverable().flat_map(|records| {
-            (records.offsets.start.0..records.offsets.end.0).map(move |offset| (Offset(offset), records.deliveries))
+            (records.offsets.start.0..records.offsets.end.0).map(move |offset| Letter {
+                offset: Offset(offset),
+                deliveries: records.deliveries,
+                cause: records.cause,
+            })
         });
         let mut pending: Pending = each.take(LETTERS_MAX).collect();
-        let mut offsets: Vec<Offset> = pending.iter().map(|(offset, _)| *offset).collect();
+        let mut offsets: Vec<Offset> = pending.iter().map(|letter| letter.offset).collect();
         let source = Source {
             group: self.key.group.clone(),
             topic: context.image.topic(self.key.partition.topic).map(|topic| topic.name.clone()).unwrap_or_default(),
             partition: self.key.partition.partition.to_string(),
-            delivery_count_limit: state.config().delivery_count_limit,
         };
         let bytes_max = bytes_max.min(self.dead_letters.bytes_max.unwrap_or(BATCH_BYTES_MAX));
         let mut batch = DeadLetterBatch::new(source, context.now.wall, bytes_max);
@@ -126,7 +129,15 @@ impl Hosted {
         let copies_from = if state.config().dead_letter_copies_record { log_start_offset } else { Offset(i64::MAX) };
         let mut has_room = push_without_content(&mut batch, &mut pending, copies_from);
         for _ in 0..SOURCE_BATCHES_MAX {
-            let Some(&(offset, _)) = pending.front().filter(|_| has_room) else { break };
+            let Some(&Letter { offset, .. }) = pending.front().filter(|_| has_room) else { break };
+            if offset >= replica.log().map(log::Log::end_offset).unwrap_or_default() {
+                // An unclean leader election has lost the records.
+                push_without_content(&mut batch, &mut pending, Offset(i64::MAX));
+                break;
+            }
+            if offset >= replica.high_watermark() {
+                return Err("the high watermark of the new leader has not reached the record yet".to_owned());
+            }
             let read = Read { offset, max_bytes: 1, isolation: Isolation::HighWatermark, ..Read::default() };
             let slice = replica.read(context.now, &read).map_err(|failure| format!("failed to read: {failure}"))?;
             if pending.len() == offsets.len() {
@@ -216,8 +227,8 @@ fn target<D: Disk>(context: &Context<D>, name: &Text, source: PartitionIndex) ->
 
 /// Adds the letters of the offsets before `end`. Returns false if the batch is full.
 fn push_without_content(batch: &mut DeadLetterBatch, pending: &mut Pending, end: Offset) -> bool {
-    while let Some(&(offset, deliveries)) = pending.front().filter(|(offset, _)| *offset < end) {
-        if !batch.push(offset, deliveries, None) {
+    while let Some(&letter) = pending.front().filter(|letter| letter.offset < end) {
+        if !batch.push(letter, None) {
             return false;
         }
         pending.pop_front();
@@ -232,19 +243,19 @@ fn push_records(batch: &mut DeadLetterBatch, pending: &mut Pending, stored: &[u8
     if header.attributes.is_control() {
         let has_room = push_without_content(batch, pending, header.base_offset);
         if has_room {
-            pending.retain(|(offset, _)| *offset >= header.next_offset());
+            pending.retain(|letter| letter.offset >= header.next_offset());
         }
         return has_room;
     }
     if let Ok(mut records) = record::records(stored, DECOMPRESSED_BATCH_BYTES_MAX) {
-        while pending.front().is_some_and(|(offset, _)| *offset < header.next_offset())
+        while pending.front().is_some_and(|letter| letter.offset < header.next_offset())
             && let Ok(Some(record)) = records.next_record()
         {
             if !push_without_content(batch, pending, record.offset) {
                 return false;
             }
-            if let Some(&(offset, deliveries)) = pending.front().filter(|(offset, _)| *offset == record.offset) {
-                if !batch.push(offset, deliveries, Some(&record)) {
+            if let Some(&letter) = pending.front().filter(|letter| letter.offset == record.offset) {
+                if !batch.push(letter, Some(&record)) {
                     return false;
                 }
                 pending.pop_front();

@@ -30,6 +30,8 @@ pub(super) struct Hosted {
     next_idle_check: Option<Instant>,
     /// Waiting fetches, oldest first.
     pub waiters: BTreeSet<u64>,
+    /// Some of them wait only for the end of loading.
+    pub has_load_waiters: bool,
     /// The records are reserved for the session that was woken for them, until it arrives or this time has passed.
     pub turn: Option<(SessionId, Instant)>,
     /// A read from this offset up to this end found no batch.
@@ -57,6 +59,7 @@ impl Hosted {
             members: BTreeMap::new(),
             next_idle_check: None,
             waiters: BTreeSet::new(),
+            has_load_waiters: false,
             turn: None,
             exhausted: None,
             is_watching: false,

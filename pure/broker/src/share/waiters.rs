@@ -46,6 +46,7 @@ impl Shares {
         for id in ids {
             if let Some(hosted) = self.hosted.get_mut(&id) {
                 hosted.waiters.insert(number);
+                hosted.has_load_waiters |= until == Wakeup::Loaded;
                 hosted.end_turn(session);
             }
             self.advance(context, replicas, id);
@@ -102,6 +103,9 @@ impl Hosted {
         let first = first.filter(|_| self.first_readable(now, replica, admits_new).is_some());
         if let Some((_, waiter)) = first {
             self.turn = Some((waiter.session, now.plus_ms(TURN_MS)));
+        }
+        if !has_failed && !std::mem::take(&mut self.has_load_waiters) {
+            return first.map(|(number, _)| number).into_iter().collect();
         }
         let is_done = |(number, waiter): &(u64, &Waiter)| {
             has_failed || waiter.until == Wakeup::Loaded || first.is_some_and(|(first, _)| first == *number)

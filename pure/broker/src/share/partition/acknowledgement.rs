@@ -1,7 +1,7 @@
 //! Applies the acknowledgements of one request to a partition: all of them, or none.
 
 use super::ranges::State;
-use super::{SharePartition, after_reject, after_release};
+use super::{Cause, SharePartition, after_release, give_up};
 use crate::interface::share::{AcknowledgeType, Acknowledgement};
 use metadata::Refused;
 use std::ops::Range as Span;
@@ -48,7 +48,7 @@ impl SharePartition {
             match &range.state {
                 State::Acquired { member: owner, .. } if owner == member => {}
                 State::Acquired { .. } => return Err(invalid_state("Member is not the owner of batch record")),
-                State::Available { .. } | State::Acknowledged | State::Archiving | State::Archived => {
+                State::Available { .. } | State::Acknowledged | State::Archiving(_) | State::Archived => {
                     let message = "The batch cannot be acknowledged. The batch is not in the acquired state.";
                     return Err(invalid_state(message));
                 }
@@ -72,7 +72,7 @@ impl SharePartition {
             AcknowledgeType::Release => {
                 self.ranges.update(offsets, |range| range.set(after_release(config, now, range.deliveries)));
             }
-            AcknowledgeType::Reject => self.ranges.update(offsets, |range| range.set(after_reject(config))),
+            AcknowledgeType::Reject => self.ranges.update(offsets, |range| range.set(give_up(config, Cause::Rejected))),
             AcknowledgeType::Renew => {
                 let until = self.begin_lock(now);
                 self.ranges.update(offsets, |range| range.state = State::Acquired { member: member.clone(), until });

@@ -35,6 +35,14 @@ pub(super) struct SharePartition {
 pub(super) struct Undeliverable {
     pub offsets: Span<Offset>,
     pub deliveries: i16,
+    pub cause: Cause,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    Rejected,
+    /// The delivery count limit is reached.
+    Exhausted,
 }
 
 /// The number of offsets in each state, from the start offset on.
@@ -81,7 +89,7 @@ impl SharePartition {
             match range.state {
                 State::Available { .. } => {}
                 State::Acquired { .. } => counts.acquired += range.end.minus(first),
-                State::Archiving => counts.archiving += range.end.minus(first),
+                State::Archiving(_) => counts.archiving += range.end.minus(first),
                 State::Acknowledged | State::Archived => counts.complete += range.end.minus(first),
             }
         }
@@ -90,7 +98,7 @@ impl SharePartition {
 
     /// Whether it could be loaded again without loss.
     pub fn is_idle(&self) -> bool {
-        let is_busy = |range: &Range| matches!(range.state, State::Acquired { .. } | State::Archiving);
+        let is_busy = |range: &Range| matches!(range.state, State::Acquired { .. } | State::Archiving(_));
         self.writing.is_none()
             && self.is_start_stored
             && self.ranges.iter().all(|(_, range)| range.storage == Storage::Stored && !is_busy(range))
@@ -150,15 +158,18 @@ impl SharePartition {
 
     /// The records whose dead letters may be written. Their state is stored, so no later leader delivers them again.
     pub fn undeliverable(&self) -> impl Iterator<Item = Undeliverable> {
-        let is_ready = |range: &Range| range.state == State::Archiving && range.storage == Storage::Stored;
-        let ready = self.ranges.iter().filter(move |(_, range)| is_ready(range));
-        ready.map(|(first, range)| Undeliverable { offsets: first..range.end, deliveries: range.deliveries })
+        self.ranges.iter().filter_map(|(first, range)| match range.state {
+            State::Archiving(cause) if range.storage == Storage::Stored => {
+                Some(Undeliverable { offsets: first..range.end, deliveries: range.deliveries, cause })
+            }
+            _ => None,
+        })
     }
 
     /// The dead letters of these offsets are committed.
     pub fn finish_archiving(&mut self, offsets: Span<Offset>) {
         self.ranges.update(offsets, |range| {
-            if range.state == State::Archiving {
+            if matches!(range.state, State::Archiving(_)) {
                 range.set(State::Archived);
             }
         });
@@ -173,11 +184,15 @@ impl SharePartition {
 }
 
 fn after_release(config: &ShareDelivery, now: Instant, deliveries: i16) -> State {
-    if deliveries >= config.delivery_count_limit { after_reject(config) } else { available(config, now, deliveries) }
+    if deliveries >= config.delivery_count_limit {
+        give_up(config, Cause::Exhausted)
+    } else {
+        available(config, now, deliveries)
+    }
 }
 
-fn after_reject(config: &ShareDelivery) -> State {
-    if config.dead_letter_topic.is_some() { State::Archiving } else { State::Archived }
+fn give_up(config: &ShareDelivery, cause: Cause) -> State {
+    if config.dead_letter_topic.is_some() { State::Archiving(cause) } else { State::Archived }
 }
 
 /// Available once the back-off after so many deliveries has passed.

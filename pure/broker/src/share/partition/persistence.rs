@@ -4,7 +4,7 @@
 //! transition moves up in that order, so a write may be repeated, or arrive late, without undoing anything.
 
 use super::ranges::{Range, State, Storage};
-use super::{SharePartition, available};
+use super::{Cause, SharePartition, available};
 use coordinator::share_state::StateBatch;
 use metadata::config::ShareDelivery;
 use types::{Instant, Offset};
@@ -18,7 +18,8 @@ pub(in crate::share) struct Changes {
 }
 
 impl SharePartition {
-    /// Locks are not stored. Nor is the time of a release, so each back-off begins again.
+    /// Locks are not stored. Nor is the time of a release, so each back-off begins again, nor the cause of a
+    /// dead letter, which is inferred from the delivery count.
     pub fn load(config: ShareDelivery, now: Instant, start_offset: Offset, batches: &[StateBatch]) -> SharePartition {
         let mut partition = SharePartition { is_start_stored: true, ..SharePartition::new(config, start_offset) };
         for batch in batches {
@@ -26,7 +27,10 @@ impl SharePartition {
             let deliveries = batch.delivery_count.max(0);
             let state = match batch.delivery_state {
                 StateBatch::ACKNOWLEDGED => State::Acknowledged,
-                StateBatch::ARCHIVING => State::Archiving,
+                StateBatch::ARCHIVING if deliveries >= partition.config.delivery_count_limit => {
+                    State::Archiving(Cause::Exhausted)
+                }
+                StateBatch::ARCHIVING => State::Archiving(Cause::Rejected),
                 StateBatch::ARCHIVED => State::Archived,
                 _ => available(&partition.config, now, deliveries),
             };
@@ -90,7 +94,7 @@ fn state_batch(first_offset: Offset, range: &Range) -> StateBatch {
         // Released, and acquired again before the release was written.
         State::Acquired { .. } => (StateBatch::AVAILABLE, range.deliveries - 1),
         State::Acknowledged => (StateBatch::ACKNOWLEDGED, range.deliveries),
-        State::Archiving => (StateBatch::ARCHIVING, range.deliveries),
+        State::Archiving(_) => (StateBatch::ARCHIVING, range.deliveries),
         State::Archived => (StateBatch::ARCHIVED, range.deliveries),
     };
     StateBatch { first_offset, last_offset: range.end.plus(-1), delivery_state, delivery_count }

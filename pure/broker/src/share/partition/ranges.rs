@@ -1,5 +1,6 @@
 //! The offsets in flight, as consecutive ranges of equal state.
 
+use super::Cause;
 use std::collections::BTreeMap;
 use std::ops::Range as Span;
 use types::{Instant, Offset, Text};
@@ -33,7 +34,7 @@ pub(super) enum State {
     },
     Acknowledged,
     /// Waits for its dead letter.
-    Archiving,
+    Archiving(Cause),
     Archived,
 }
 

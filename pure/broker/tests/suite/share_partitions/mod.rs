@@ -1,0 +1,6 @@
+//! ShareFetch and ShareAcknowledge against whole brokers.
+
+mod dead_letters;
+mod delivery;
+pub mod queue;
+mod sessions;
