@@ -1,6 +1,6 @@
 //! Collects metrics and health issues from the shard's modules.
 
-use crate::interface::metrics::{ClusterMetrics, HealthIssue, MetricsSnapshot};
+use crate::interface::metrics::{ClusterMetrics, HealthIssue, MetricsSnapshot, ShareMetrics, SharePosition};
 use crate::shard::Shard;
 use log::Disk;
 use types::ShardId;
@@ -28,6 +28,15 @@ impl<D: Disk> Shard<D> {
         all
     }
 
+    fn share_positions(&self) -> Vec<SharePosition> {
+        let positions = self.share_state.positions().into_iter().filter_map(|(key, start_offset, complete)| {
+            let (topic, partition) =
+                (self.context.image.topic(key.partition.topic)?.name.clone(), key.partition.partition);
+            Some(SharePosition { group: key.group, topic, partition, start_offset, complete: complete.into() })
+        });
+        positions.collect()
+    }
+
     pub(crate) fn observe(&mut self) -> MetricsSnapshot {
         let image = self.context.image.clone();
         // Of topics that are gone nobody asks.
@@ -53,7 +62,7 @@ impl<D: Disk> Shard<D> {
             partitions: self.replicas.partition_metrics(&self.context),
             groups: self.groups.metrics(),
             transactions: self.transactions.metrics(),
-            shares: self.shares.metrics(&self.context),
+            shares: ShareMetrics { positions: self.share_positions(), ..self.shares.metrics(&self.context) },
         }
     }
 }

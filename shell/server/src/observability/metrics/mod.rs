@@ -7,6 +7,7 @@ mod definition;
 mod kafka;
 mod lag;
 mod scrape;
+mod share;
 #[cfg(test)]
 mod tests;
 mod vltava;
@@ -32,6 +33,7 @@ const SECTIONS: &[(&str, &[Metric])] = &[
     ("Partitions", vltava::PARTITIONS),
     ("Disks", vltava::DISKS),
     ("Consumer groups and consumer lag", vltava::GROUPS),
+    ("Share groups", share::METRICS),
     ("Transactions", vltava::TRANSACTIONS),
     ("TLS", vltava::TLS),
     ("Process (Linux only)", vltava::PROCESS),

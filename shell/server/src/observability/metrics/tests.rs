@@ -27,6 +27,13 @@ fn fixture() -> (Vec<MetricsSnapshot>, Process) {
         members: 3,
         committed: vec![(topic, PartitionIndex(0), Offset(4))],
     });
+    let (group, topic, partition) = (Text::from("workers"), Text::from("orders"), PartitionIndex(0));
+    let position = broker::SharePosition { group, topic, partition, start_offset: Offset(3), complete: 2 };
+    let (group, topic) = (position.group.clone(), position.topic.clone());
+    one.shares.partitions.push(broker::SharePartitionMetrics { group, topic, partition, acquired: 4, archiving: 1 });
+    other.shares.positions.push(position);
+    (one.shares.sessions, other.shares.sessions) = (1, 2);
+    (one.shares.records.rejected, other.shares.records.rejected) = (3, 4);
     other.transactions = broker::TransactionMetrics { ids: 4, open: 2, oldest: Some(Timestamp(5_000)) };
     one.partitions[0].led = Some(LeaderMetrics { replicas: 3, in_sync: 1, min_in_sync: 2 });
     one.ailments.push(broker::HealthIssue::hinders("under_min_isr", ""));
@@ -79,6 +86,17 @@ fn values_are_summed_over_shards() {
         "kafka_server_replicamanager_underreplicatedpartitions 1",
         "kafka_server_brokertopicmetrics_bytesin_total 100",
         "kafka_server_brokertopicmetrics_bytesin_total{topic=\"orders\"} 100",
+    ]);
+}
+
+#[test]
+fn share_groups_are_reported_across_shards() {
+    check(&[
+        "vltava_groups{type=\"classic\",state=\"Stable\"} 1",
+        "vltava_share_group_lag{group=\"workers\",topic=\"orders\",partition=\"0\"} 5",
+        "vltava_share_group_acquired_records{group=\"workers\",topic=\"orders\",partition=\"0\"} 4",
+        "vltava_share_sessions 3",
+        "vltava_share_acknowledgements_total{type=\"reject\"} 7",
     ]);
 }
 

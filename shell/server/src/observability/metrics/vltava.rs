@@ -132,6 +132,10 @@ pub const DISKS: &[Metric] = &[
 ];
 
 pub const GROUPS: &[Metric] = &[
+    Metric::gauge("vltava_groups", groups)
+        .labels(&["type", "state"])
+        .help("Groups that this broker coordinates, by type: classic, consumer, share or streams.")
+        .mbean("kafka.server:type=group-coordinator-metrics,name=group-count"),
     Metric::gauge("vltava_group_members", group_members)
         .labels(&["group", "state"])
         .help("Members of each group that this broker coordinates."),
@@ -263,6 +267,14 @@ fn request_phases(scrape: &Scrape) -> Vec<Sample> {
         }
     }
     samples
+}
+
+fn groups(scrape: &Scrape) -> Vec<Sample> {
+    let mut counts: BTreeMap<(&str, &str), usize> = BTreeMap::new();
+    for group in scrape.shards.iter().flat_map(|shard| &shard.groups) {
+        *counts.entry((group.kind, group.state)).or_default() += 1;
+    }
+    counts.iter().map(|((kind, state), count)| sample(&[kind, state], *count)).collect()
 }
 
 fn group_members(scrape: &Scrape) -> Vec<Sample> {
