@@ -44,8 +44,8 @@ struct Operations {
     /// All operations on topics, groups, transactional ids and the cluster, including changing ACLs
     #[arg(long)]
     everything: bool,
-    /// Only for connections from this IP address
-    #[arg(long, value_name = "ADDRESS", value_parser = host)]
+    /// Only for connections from this IP address or CIDR range
+    #[arg(long, value_name = "ADDRESS", value_parser = host_or_range)]
     host: Option<Text>,
 }
 
@@ -106,6 +106,14 @@ fn host(text: &str) -> Result<Text, String> {
         Err(_) if text == acl::ANY => Ok(Text::from(text)),
         Err(_) => Err("expected one IP address, such as 10.0.0.7, or `*`".to_owned()),
     }
+}
+
+/// As `host`, or a CIDR range.
+fn host_or_range(text: &str) -> Result<Text, String> {
+    if acl::Cidr::parse(text).is_some() {
+        return Ok(Text::from(text));
+    }
+    host(text).map_err(|_| "expected an IP address, a range such as 10.0.0.0/8, or `*`".to_owned())
 }
 
 pub fn operation(text: &str) -> Result<AclOperation, String> {
@@ -294,6 +302,8 @@ mod tests {
         assert_eq!(host("::1").as_deref(), Ok("0:0:0:0:0:0:0:1"));
         assert_eq!(host("10.0.0.7").as_deref(), Ok("10.0.0.7"));
         assert!(host("10.0.0.0/8").is_err());
+        assert_eq!(host_or_range("10.0.0.0/8"), Ok("10.0.0.0/8".into()));
+        assert!(host_or_range("10.0.0.0/33").is_err());
     }
 
     #[test]
