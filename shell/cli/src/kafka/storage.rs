@@ -264,7 +264,7 @@ fn feature_levels(given: &Arguments) -> Result<BTreeMap<&str, i16>, CliError> {
             return Err(given.usage("--release-version cannot be used with --feature metadata.version"));
         }
         (Some(release), None) => release_level(release)?,
-        (None, level) => level.unwrap_or(LATEST),
+        (None, level) => level.unwrap_or(releases::DEFAULT),
     };
     if !(OLDEST_RELEASE..=LATEST).contains(&release) {
         let [oldest, latest] = [OLDEST_RELEASE, LATEST].map(metadata_version);
@@ -273,12 +273,11 @@ fn feature_levels(given: &Arguments) -> Result<BTreeMap<&str, i16>, CliError> {
         );
     }
     let mut levels = BTreeMap::from([(METADATA_VERSION, release)]);
-    for (name, default) in default_levels(release) {
+    for ((name, default), (_, latest)) in default_levels(release).zip(default_levels(LATEST)) {
         let (lowest, highest) = match name {
             "kraft.version" => (1, 1),
-            "transaction.version" => (0, 2),
             releases::ELIGIBLE_REPLICAS => (0, i16::from(release >= releases::ELIGIBLE_REPLICAS_SINCE)),
-            _ => (0, 0),
+            _ => (0, latest),
         };
         let level = named.remove(name).unwrap_or(default.min(highest));
         if !(lowest..=highest).contains(&level) {

@@ -302,9 +302,11 @@ fn the_cluster_and_its_speed() {
         exit 2
         $ kafka-features describe
         Feature: eligible.leader.replicas.version          SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: 0
-        Feature: group.version                             SupportedMinVersion: 0                SupportedMaxVersion: 0                FinalizedVersionLevel: 0                Epoch: 0
+        Feature: group.version                             SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: 0
         Feature: kraft.version                             SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: 0
-        Feature: metadata.version                          SupportedMinVersion: 3.3-IV3          SupportedMaxVersion: 4.3-IV0          FinalizedVersionLevel: 4.3-IV0          Epoch: 0
+        Feature: metadata.version                          SupportedMinVersion: 3.3-IV3          SupportedMaxVersion: 4.4-IV2          FinalizedVersionLevel: 4.3-IV0          Epoch: 0
+        Feature: share.version                             SupportedMinVersion: 0                SupportedMaxVersion: 2                FinalizedVersionLevel: 1                Epoch: 0
+        Feature: streams.version                           SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: 0
         Feature: transaction.version                       SupportedMinVersion: 0                SupportedMaxVersion: 2                FinalizedVersionLevel: 2                Epoch: 0
         Feature: vltava.version                            SupportedMinVersion: 0                SupportedMaxVersion: 3                FinalizedVersionLevel: 3                Epoch: 0
         $ kafka-features upgrade --feature nope=1
@@ -319,12 +321,12 @@ fn the_cluster_and_its_speed() {
         transaction.version was disabled.
         $ kafka-metadata-quorum describe --replication --human-readable
         NodeId	DirectoryId           	LogEndOffset	Lag	LastFetchTimestamp	LastCaughtUpTimestamp	Status
-        1     	ID	14          	0  	0 ms ago          	0 ms ago             	Leader
+        1     	ID	17          	0  	0 ms ago          	0 ms ago             	Leader
         $ kafka-metadata-quorum describe --status
         ClusterId:              ID
         LeaderId:               1
         LeaderEpoch:            1
-        HighWatermark:          14
+        HighWatermark:          17
         MaxFollowerLag:         0
         MaxFollowerLagTimeMs:   0
         CurrentVoters:          [{"id": 1, "directoryId": "ID", "endpoints": ["CONTROLLER://BROKER"]}]
