@@ -17,7 +17,7 @@ use vltava_client::{
     Text,
 };
 
-const POLL_WAIT: Duration = Duration::from_millis(100);
+pub const POLL_WAIT: Duration = Duration::from_millis(100);
 
 pub const TOOL: Tool = Tool {
     name: "kafka-console-consumer",
@@ -38,19 +38,14 @@ pub const TOOL: Tool = Tool {
 };
 
 fn run(given: &Arguments) -> Result<(), CliError> {
-    let mut properties = given.properties_file("formatter-config")?;
-    for option in given.among("key-deserializer value-deserializer") {
-        properties.insert(option.replace('-', "."), given.need(option)?.to_owned());
-    }
-    properties.extend(given.properties("formatter-property"));
     let limit = given.number::<i64>("max-messages")?.filter(|limit| *limit != -1);
     let mut printer = Printer {
-        formatter: Formatter::new(given.one("formatter"), properties)?,
+        formatter: formatter(given)?,
         skips_errors: given.has("skip-message-on-error"),
         limit: limit.unwrap_or(i64::MAX),
         count: 0,
     };
-    let idle_max = given.number::<i64>("timeout-ms")?.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
+    let idle_max = idle_max(given)?;
     let mut connector = connector(given)?;
     connector.wait = idle_max;
     let is_anonymous = !connector.properties.contains_key("group.id");
@@ -68,15 +63,34 @@ fn run(given: &Arguments) -> Result<(), CliError> {
     if given.has("enable-systest-events") { say("shutdown_complete") } else { Ok(()) }
 }
 
-fn connector(given: &Arguments) -> Result<Connector, CliError> {
-    let mut connector = Connector::new(given, CONSUMER)?;
+pub fn formatter(given: &Arguments) -> Result<Formatter, CliError> {
+    let mut properties = given.properties_file("formatter-config")?;
+    for option in given.among("key-deserializer value-deserializer") {
+        properties.insert(option.replace('-', "."), given.need(option)?.to_owned());
+    }
+    properties.extend(given.properties("formatter-property"));
+    Formatter::new(given.one("formatter"), properties)
+}
+
+/// `--timeout-ms`, unless it is negative.
+pub fn idle_max(given: &Arguments) -> Result<Option<Duration>, CliError> {
+    Ok(given.number::<i64>("timeout-ms")?.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis))
+}
+
+/// The group on which `--group`, the properties and the properties file agree.
+pub fn named_group(given: &Arguments, connector: &Connector) -> Result<Option<String>, CliError> {
     let file = given.properties_file("command-config")?;
     let named = [&file, &connector.properties].map(|properties| properties.get("group.id").map(String::as_str));
     let groups: BTreeSet<&str> = named.into_iter().flatten().chain(given.one("group")).collect();
     if groups.len() > 1 {
         return Err(given.usage("--group and the group.id properties name different groups"));
     }
-    if !groups.is_empty() && given.has("partition") {
+    Ok(groups.first().map(|group| (*group).to_owned()))
+}
+
+fn connector(given: &Arguments) -> Result<Connector, CliError> {
+    let mut connector = Connector::new(given, CONSUMER)?;
+    if named_group(given, &connector)?.is_some() && given.has("partition") {
         return Err(given.usage("--partition cannot be used with a group"));
     }
     connector.map_options(given, &[("group", "group.id"), ("isolation-level", "isolation.level")]);

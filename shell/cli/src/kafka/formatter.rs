@@ -36,8 +36,19 @@ impl Formatter {
     }
 
     pub fn write(&self, partition: PartitionIndex, record: &ConsumedRecord, out: &mut Vec<u8>) -> Result<(), String> {
+        self.write_delivery(partition, record, None, out)
+    }
+
+    /// Only share consumers have a delivery count.
+    pub fn write_delivery(
+        &self,
+        partition: PartitionIndex,
+        record: &ConsumedRecord,
+        delivery_count: Option<u16>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         match (self, &record.key) {
-            (Formatter::Default(layout), _) => layout.write(partition, record, out)?,
+            (Formatter::Default(layout), _) => layout.write(partition, record, delivery_count, out)?,
             (Formatter::Coordinator(types), Some(key)) => {
                 let json = coordinator_records::to_json(types, key, record.value.as_deref());
                 out.extend(json.ok_or("it is not a valid record of this formatter's topic")?.bytes());
@@ -112,7 +123,13 @@ impl Layout {
         Ok(layout)
     }
 
-    fn write(&self, partition: PartitionIndex, record: &ConsumedRecord, out: &mut Vec<u8>) -> Result<(), String> {
+    fn write(
+        &self,
+        partition: PartitionIndex,
+        record: &ConsumedRecord,
+        delivery_count: Option<u16>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         for (count, column) in (1..).zip(&self.columns) {
             match column {
                 Column::Timestamp => {
@@ -121,8 +138,10 @@ impl Layout {
                 }
                 Column::Partition => out.extend(format!("Partition:{partition}").bytes()),
                 Column::Offset => out.extend(format!("Offset:{}", record.offset).bytes()),
-                // Only share consumers count deliveries.
-                Column::Delivery => out.extend(b"Delivery:NOT_PRESENT"),
+                Column::Delivery => match delivery_count {
+                    Some(count) => out.extend(format!("Delivery:{count}").bytes()),
+                    None => out.extend(b"Delivery:NOT_PRESENT"),
+                },
                 Column::Epoch if record.leader_epoch.0 < 0 => out.extend(b"Epoch:NOT_PRESENT"),
                 Column::Epoch => out.extend(format!("Epoch:{}", record.leader_epoch).bytes()),
                 Column::Headers if record.headers.is_empty() => out.extend(b"NO_HEADERS"),

@@ -16,6 +16,7 @@ mod configs;
 mod connection;
 mod console_consumer;
 mod console_producer;
+mod console_share_consumer;
 mod consumer_perf;
 mod coordinator_records;
 mod election;
@@ -41,13 +42,14 @@ use crate::error::{CliError, nearest};
 use crate::output::write_out;
 use arguments::{Arguments, Tool};
 
-const TOOLS: [&Tool; 22] = [
+const TOOLS: [&Tool; 23] = [
     &acls::TOOL,
     &cluster::API_VERSIONS,
     &cluster::TOOL,
     &configs::TOOL,
     &console_consumer::TOOL,
     &console_producer::TOOL,
+    &console_share_consumer::TOOL,
     &consumer_perf::TOOL,
     &election::TOOL,
     &features::TOOL,
@@ -77,7 +79,7 @@ const OTHERS: [(&str, &str); 5] = [
 
 /// One line for each tool, for `vltava --help`.
 pub fn tool_list() -> String {
-    let mut lines = TOOLS.map(|tool| format!("  {:<27}{}\n", tool.name, tool.about));
+    let mut lines = TOOLS.map(|tool| format!("  {:<26} {}\n", tool.name, tool.about));
     lines.sort();
     lines.concat()
 }

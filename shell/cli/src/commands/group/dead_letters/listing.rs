@@ -66,9 +66,7 @@ impl Entry {
     fn json(&self, status: &str) -> Value {
         let (failure, record) = (self.failure.as_ref(), self.original.as_ref().unwrap_or(&self.letter));
         let (key, value, headers) = (record.key.clone(), record.value.clone(), without_error_headers(record));
-        let mut line = Vec::new();
-        record_json::json_line(&self.spot, &ConsumedRecord { key, value, headers, ..self.letter.clone() }, &mut line);
-        let mut json: Value = serde_json::from_slice(&line).expect("it was just encoded");
+        let mut json = record_json::json(&self.spot, &ConsumedRecord { key, value, headers, ..self.letter.clone() });
         let source = |Failure { source, offset, .. }: &Failure| json!({ "topic": source.0.as_str(), "partition": source.1.0, "offset": offset.0 });
         json["source"] = json!(failure.map(source));
         json["delivery_count"] = json!(failure.and_then(|failure| failure.delivery_count));

@@ -242,7 +242,7 @@ impl Tally<'_> {
         let ((topic, partition), offset) = (&entry.spot, entry.letter.offset);
         let hint = format!(
             "fix that and run the command again, or skip {} with `vltava group reset-offsets {} --to \
-             {topic}:{partition}={} --execute` once it is the first pending letter of its partition",
+             {topic}:{partition}={} --execute`, which also skips the pending letters before it",
             location(&entry.spot, offset),
             self.queue.position_group,
             offset.next()
