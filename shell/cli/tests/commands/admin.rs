@@ -72,7 +72,6 @@ fn settings() {
             min.insync.replicas  1      all brokers
             $ config alter --group readers consumer.session.timeout.ms=50000
             altered group readers
-            note: consumer.session.timeout.ms is accepted but has no effect: the consumer (KIP-848), share and streams group protocols are not supported.
             $ config describe --group readers
             NAME                         VALUE  FROM
             consumer.session.timeout.ms  50000  group
@@ -191,6 +190,7 @@ fn offsets_of_groups() {
             exit 2
             $ group describe readers
             group        readers
+            type         classic
             state        Empty
             assignor     -
             coordinator  1
@@ -219,6 +219,7 @@ fn offsets_of_groups() {
             would delete group readers
             $ group describe --all
             group        readers
+            type         classic
             state        Empty
             assignor     -
             coordinator  1

@@ -26,7 +26,7 @@ pub fn section<'a>(help: &'a str, heading: &str) -> Vec<&'a str> {
 fn all_help_fits_in_80_columns() {
     for flag in ["-h", "--help"] {
         let pages = pages(flag);
-        assert_eq!(pages.iter().filter(|(command, _)| command.starts_with(" kafka-")).count(), 22);
+        assert_eq!(pages.iter().filter(|(command, _)| command.starts_with(" kafka-")).count(), 23);
         assert!(pages.iter().any(|(command, _)| command == " secure rotate ca"));
         for (command, help) in pages {
             assert!(help.contains(&format!("Usage: vltava{command}")), "{command}: {help}");

@@ -5,12 +5,14 @@ mod admin;
 mod cluster;
 mod consume_share;
 mod examples;
+mod groups;
 mod help;
 mod kafka;
 mod log;
 mod misconfiguration;
 mod produce;
 mod secure;
+mod streams_member;
 mod transactions;
 mod world;
 
@@ -441,6 +443,7 @@ fn groups() {
             readers  Empty  classic     1
             $ group describe readers
             group        readers
+            type         classic
             state        Empty
             assignor     -
             coordinator  1
@@ -450,11 +453,12 @@ fn groups() {
             TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER
             rivers          0          3    4    1  -
             $ group describe readers --json
-            {"assignor":"","coordinator":1,"group":"readers","lag":1,"members":[],"partitions":[{"committed":3,"end_offset":4,"lag":1,"member":null,"partition":0,"topic":"rivers"}],"state":"Empty","type":"consumer"}
+            {"assignor":"","coordinator":1,"group":"readers","group_type":"classic","lag":1,"members":[],"partitions":[{"committed":3,"end_offset":4,"lag":1,"member":null,"partition":0,"topic":"rivers"}],"state":"Empty","type":"consumer"}
             $ consume rivers --group readers --exit-at-end
             4
             $ group describe readers
             group        readers
+            type         classic
             state        Empty
             assignor     -
             coordinator  1
@@ -486,6 +490,7 @@ fn groups() {
         expect![[r#"
             $ group describe readers
             group        readers
+            type         classic
             state        Stable
             assignor     range
             coordinator  1
@@ -512,6 +517,7 @@ fn groups() {
         expect![[r#"
             $ group describe readers
             group        readers
+            type         classic
             state        Empty
             assignor     -
             coordinator  1

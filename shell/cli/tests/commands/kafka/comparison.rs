@@ -4,6 +4,7 @@
 use super::java::{CLASSES, Jvm};
 use super::script::{Step, parse};
 use super::state::{Observer, State, batches};
+use crate::streams_member::StreamsMember;
 use crate::world::{PATIENCE, World, plainly, words};
 use regex_lite::Regex;
 use std::collections::BTreeSet;
@@ -26,7 +27,7 @@ macro_rules! scripts {
 }
 
 // Kafka's transaction tool never closes its client, so it runs last.
-scripts!(topics offsets configs acls producer consumer groups perf features storage cluster reassign transactions);
+scripts!(topics offsets configs acls producer consumer groups group_types share_groups share_consumer streams_groups perf features storage cluster reassign transactions);
 
 #[test]
 #[ignore = "runs Kafka's tools, which need a JDK and Kafka's jars"]
@@ -194,6 +195,7 @@ struct Cluster {
     state: Option<State>,
     is_single: bool,
     members: Vec<Child>,
+    streams_members: Vec<StreamsMember>,
     producers: Vec<Producer>,
 }
 
@@ -218,6 +220,7 @@ impl Cluster {
             state: None,
             is_single: files.len() == 1,
             members: vec![],
+            streams_members: vec![],
             producers: vec![],
         }
     }
@@ -275,6 +278,11 @@ impl Cluster {
                 }
             }
             "member" => self.members.push(spawn_ours(&self.command(rest).0)),
+            "streams" => self.streams_members.push(StreamsMember::join(self.world.bootstrap(), first, second)),
+            "leave" => {
+                self.streams_members.clear();
+                self.members.drain(..).for_each(|member| self.world.stop(member));
+            }
             "stop" => self.world.stop_node(first.parse::<usize>().expect("it is a node id") - 1),
             "transaction" => {
                 let producer = self.runtime.block_on(async {
@@ -351,13 +359,14 @@ impl Cluster {
 
     /// Without what differs from run to run.
     fn stable(&self, line: &str) -> String {
-        static VOLATILE: LazyLock<[(Regex, &str); 7]> = LazyLock::new(|| {
+        static VOLATILE: LazyLock<[(Regex, &str); 8]> = LazyLock::new(|| {
             [
                 (r"(127\.0\.0\.1[: ]+)\d{4,5}", "${1}PORT"),
                 (r"\b1[7-9]\d{11}\b", "TIME"),
                 (r"(vltava-cli|member|performance-producer)-[\w-]{22,}", "$1-ID"),
                 (r"(console|perf)-consumer-\d+", "$1-consumer-ID"),
                 (r#"(^\| |I[dD]"?: *"?|directory id |\d *\t)[\w-]{21}[AQgw]($|[\s"])"#, "${1}UUID$2"),
+                (r" [\w-]{21}[AQgw]( +/127)", " UUID$1"),
                 (r#"(roducerId":)\d+"#, "${1}ID"),
                 (r"\x1b", "<ESC>"),
             ]
@@ -370,6 +379,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
+        self.streams_members.clear();
         for member in &mut self.members {
             let _ = member.kill();
             let _ = member.wait();

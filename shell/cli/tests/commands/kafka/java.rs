@@ -6,24 +6,28 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// The main class of each tool, relative to `org.apache.kafka.tools` if it starts with a dot.
-pub const CLASSES: [(&str, &str); 19] = [
+pub const CLASSES: [(&str, &str); 23] = [
     ("kafka-acls", ".AclCommand"),
     ("kafka-broker-api-versions", ".BrokerApiVersionsCommand"),
     ("kafka-cluster", ".ClusterTool"),
     ("kafka-configs", "kafka.admin.ConfigCommand"),
     ("kafka-console-consumer", ".consumer.ConsoleConsumer"),
     ("kafka-console-producer", ".ConsoleProducer"),
+    ("kafka-console-share-consumer", ".consumer.ConsoleShareConsumer"),
     ("kafka-consumer-groups", ".consumer.group.ConsumerGroupCommand"),
     ("kafka-consumer-perf-test", ".ConsumerPerformance"),
     ("kafka-delete-records", ".DeleteRecordsCommand"),
     ("kafka-features", ".FeatureCommand"),
     ("kafka-get-offsets", ".GetOffsetShell"),
+    ("kafka-groups", ".GroupsCommand"),
     ("kafka-leader-election", ".LeaderElectionCommand"),
     ("kafka-log-dirs", ".LogDirsCommand"),
     ("kafka-metadata-quorum", ".MetadataQuorumCommand"),
     ("kafka-producer-perf-test", ".ProducerPerformance"),
     ("kafka-reassign-partitions", ".reassign.ReassignPartitionsCommand"),
+    ("kafka-share-groups", ".consumer.group.ShareGroupCommand"),
     ("kafka-storage", "kafka.tools.StorageTool"),
+    ("kafka-streams-groups", ".streams.StreamsGroupCommand"),
     ("kafka-topics", ".TopicCommand"),
     ("kafka-transactions", ".TransactionsCommand"),
 ];

@@ -4,7 +4,8 @@ use crate::world::PATIENCE;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use vltava_client::{
-    AclFilter, Bytes, Client, ConfigSource, ConsumerOptions, Error, NodeId, Offset, OffsetAt, Resource, Spot, Text,
+    AclFilter, Bytes, Client, ConfigSource, ConsumerOptions, Error, GroupType, NodeId, Offset, OffsetAt, Resource,
+    Spot, Text,
 };
 
 pub type State = BTreeSet<String>;
@@ -68,6 +69,13 @@ impl Observer {
         state.extend(self.client.quotas().await?.iter().map(|(entity, limits)| format!("quota {entity:?} {limits:?}")));
         state.extend(self.client.users().await?.iter().map(|(user, mechanisms)| format!("user {user} {mechanisms:?}")));
         for group in self.client.groups().await? {
+            if group.group_type() == Some(GroupType::Share) {
+                for ((topic, index), offset) in self.client.share_offsets(group.id.as_str()).await? {
+                    let start = offset?.start_offset.map_or("none".to_owned(), |start| start.to_string());
+                    state.insert(format!("start offset {:?} {topic}-{index} {start}", group.id));
+                }
+                continue;
+            }
             for ((topic, index), offset) in self.client.committed_offsets(group.id.as_str()).await? {
                 state.insert(format!("committed {:?} {topic}-{index} {offset}", group.id));
             }
