@@ -7,6 +7,8 @@ use metadata::Refused;
 use std::ops::Range as Span;
 use types::{ErrorCode, Instant, Offset, Text};
 
+const NOT_ACQUIRED: &str = "The batch cannot be acknowledged. The batch is not in the acquired state.";
+
 impl SharePartition {
     /// Returns whether state has changed that must be stored before the acknowledgements are confirmed.
     pub fn acknowledge(&mut self, now: Instant, member: &Text, all: &[Acknowledgement]) -> Result<bool, Refused> {
@@ -36,21 +38,25 @@ impl SharePartition {
     }
 
     fn check(&self, member: &Text, offsets: Span<Offset>, kind: AcknowledgeType) -> Result<(), Refused> {
-        if self.ranges.len() == 0 {
+        // For Kafka the whole batch is in flight, which decides between its two error codes.
+        let end = self.ranges.end().max(self.batch_end);
+        if end == self.ranges.start() {
             return Err(invalid_state("Batch record not found. The request batch offsets are not found in the cache."));
         }
-        if offsets.end > self.ranges.end() {
-            let which = if offsets.start >= self.ranges.end() { "first" } else { "last" };
+        if offsets.end > end {
+            let which = if offsets.start >= end { "first" } else { "last" };
             let message = format!("Batch record not found. The {which} offset in request is past acquired records.");
             return Err(Refused::new(ErrorCode::INVALID_REQUEST, message));
+        }
+        if offsets.end > self.ranges.end() {
+            return Err(invalid_state(NOT_ACQUIRED));
         }
         for (_, range) in self.ranges.iter_from(offsets.start).take_while(|(first, _)| *first < offsets.end) {
             match &range.state {
                 State::Acquired { member: owner, .. } if owner == member => {}
                 State::Acquired { .. } => return Err(invalid_state("Member is not the owner of batch record")),
                 State::Available { .. } | State::Acknowledged | State::Archiving(_) | State::Archived => {
-                    let message = "The batch cannot be acknowledged. The batch is not in the acquired state.";
-                    return Err(invalid_state(message));
+                    return Err(invalid_state(NOT_ACQUIRED));
                 }
             }
         }

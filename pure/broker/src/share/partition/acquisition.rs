@@ -69,7 +69,7 @@ impl SharePartition {
     }
 
     /// Chooses among the offsets of one batch of the log, and returns whether it took any.
-    pub fn offer(&self, acquisition: &mut Acquisition, batch: Span<Offset>) -> bool {
+    pub fn offer(&mut self, acquisition: &mut Acquisition, batch: Span<Offset>) -> bool {
         let before = acquisition.records_left;
         let mut from = batch.start;
         while !acquisition.is_full
@@ -79,7 +79,11 @@ impl SharePartition {
             acquisition.choose(&run, batch.start, self.config.delivery_count_limit);
         }
         acquisition.is_full |= acquisition.records_left <= 0;
-        acquisition.records_left < before
+        let has_taken = acquisition.records_left < before;
+        if has_taken {
+            self.batch_end = self.batch_end.max(batch.end);
+        }
+        has_taken
     }
 
     /// Archives the available offsets among those that hold nothing to deliver: compacted, or of an aborted transaction.

@@ -20,6 +20,8 @@ use types::{Instant, Offset, Text};
 pub(super) struct SharePartition {
     config: ShareDelivery,
     ranges: Ranges,
+    /// The end of the last batch that records were acquired from. It is beyond the ranges after a strict fetch.
+    batch_end: Offset,
     /// The log start offset, as far as it has been seen.
     deleted_before: Offset,
     /// False until the start offset that `share.auto.offset.reset` chose has been stored.
@@ -59,6 +61,7 @@ impl SharePartition {
         SharePartition {
             config,
             ranges: Ranges::new(start_offset),
+            batch_end: start_offset,
             deleted_before: Offset::ZERO,
             is_start_stored: false,
             writing: None,

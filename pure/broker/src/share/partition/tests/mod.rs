@@ -181,6 +181,19 @@ fn invalid_acknowledgements_change_nothing() {
 }
 
 #[test]
+fn the_rest_of_a_batch_is_in_flight_after_a_strict_fetch() {
+    check(
+        config(),
+        "a strict 3 -> 0-2x1
+         a accept=0-3 -> INVALID_RECORD_STATE
+         a accept=0-2
+         write -> start=3 complete=0
+         a accept=9 -> INVALID_RECORD_STATE
+         a accept=9-10 -> INVALID_REQUEST",
+    );
+}
+
+#[test]
 fn locks_expire_unless_renewed() {
     check(
         config(),
