@@ -23,6 +23,7 @@ const SETTINGS: &[(&str, &str)] = &[
     ("allow.everyone.if.no.acl.found", "true"),
     ("offsets.topic.num.partitions", "1"),
     ("transaction.state.log.num.partitions", "1"),
+    ("share.coordinator.state.topic.num.partitions", "1"),
 ];
 
 /// A broker that two ask: the admin from 127.0.0.1, and the guest from 127.0.0.2.
@@ -494,6 +495,70 @@ fn ask_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         alter_client_quotas_request::OpData { key: text("producer_byte_rate"), remove: true, ..Default::default() };
     let entry = alter_client_quotas_request::EntryData { entity: vec![entity], ops: vec![op], ..Default::default() };
     ask!(1, AlterClientQuotasRequest { entries: vec![entry], validate_only: true, ..Default::default() });
+
+    // The group does not exist and the member has an epoch, so an authorized request changes nothing.
+    let (group_id, member_id, member_epoch) = (|| text("nobody"), || text("AAAAAAAAAAAAAAAAAAAAEA"), 1);
+    let consumer = ConsumerGroupHeartbeatRequest {
+        group_id: group_id(),
+        member_id: member_id(),
+        member_epoch,
+        ..Default::default()
+    };
+    let share =
+        ShareGroupHeartbeatRequest { group_id: group_id(), member_id: member_id(), member_epoch, ..Default::default() };
+    let subscribed_topic_names = Some(vec![text("river")]);
+    ask!(1, consumer.clone());
+    ask!(
+        1,
+        ConsumerGroupHeartbeatRequest { subscribed_topic_names: subscribed_topic_names.clone(), ..consumer },
+        " to a topic"
+    );
+    ask!(1, share.clone());
+    ask!(1, ShareGroupHeartbeatRequest { subscribed_topic_names, ..share }, " to a topic");
+    ask!(
+        0,
+        StreamsGroupHeartbeatRequest {
+            group_id: group_id(),
+            member_id: member_id(),
+            member_epoch,
+            ..Default::default()
+        }
+    );
+    ask!(1, ConsumerGroupDescribeRequest { group_ids: vec![group_id()], ..Default::default() });
+    ask!(1, ShareGroupDescribeRequest { group_ids: vec![group_id()], ..Default::default() });
+    ask!(0, StreamsGroupDescribeRequest { group_ids: vec![group_id()], ..Default::default() });
+    let (group, member, share_session_epoch) = (|| Some(group_id()), || Some(member_id()), 1);
+    ask!(2, ShareFetchRequest { group_id: group(), member_id: member(), share_session_epoch, ..Default::default() });
+    ask!(
+        2,
+        ShareAcknowledgeRequest { group_id: group(), member_id: member(), share_session_epoch, ..Default::default() }
+    );
+    let group = describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup {
+        group_id: group_id(),
+        topics: None,
+        ..Default::default()
+    };
+    ask!(1, DescribeShareGroupOffsetsRequest { groups: vec![group], ..Default::default() });
+    ask!(0, AlterShareGroupOffsetsRequest { group_id: text("team"), ..Default::default() });
+    let topic = delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic {
+        topic_name: text("river"),
+        ..Default::default()
+    };
+    ask!(0, DeleteShareGroupOffsetsRequest { group_id: group_id(), topics: vec![topic], ..Default::default() });
+    ask!(6, FindCoordinatorRequest { coordinator_keys: vec![text("no key")], ..find(2) }, " of share state");
+    // A negative partition, which the share coordinator rejects.
+    macro_rules! ask_share_state {
+        ($request:ident, $module:ident :: $topic:ident) => {
+            let partitions = vec![$module::PartitionData { partition: -1, ..Default::default() }];
+            let topics = vec![$module::$topic { topic_id: id, partitions, ..Default::default() }];
+            ask!(0, $request { group_id: group_id(), topics, ..Default::default() });
+        };
+    }
+    ask_share_state!(InitializeShareGroupStateRequest, initialize_share_group_state_request::InitializeStateData);
+    ask_share_state!(ReadShareGroupStateRequest, read_share_group_state_request::ReadStateData);
+    ask_share_state!(WriteShareGroupStateRequest, write_share_group_state_request::WriteStateData);
+    ask_share_state!(DeleteShareGroupStateRequest, delete_share_group_state_request::DeleteStateData);
+    ask_share_state!(ReadShareGroupStateSummaryRequest, read_share_group_state_summary_request::ReadStateSummaryData);
     answers
 }
 
@@ -557,9 +622,9 @@ fn tell(peer: &mut impl Peer) -> String {
         &CreateTopicsRequest { topics: vec![new("river")], timeout_ms: 10_000, ..Default::default() },
     );
     let id = created.topics[0].topic_id;
-    for key_type in [0, 1] {
-        let find = FindCoordinatorRequest { key_type, coordinator_keys: vec![text("team")], ..Default::default() };
-        while !peer.ask(false, 4, &find).coordinators[0].error_code.is_ok() {
+    for (key_type, key) in [(0, text("team")), (1, text("team")), (2, text(&format!("team:{id}:0")))] {
+        let find = FindCoordinatorRequest { key_type, coordinator_keys: vec![key], ..Default::default() };
+        while !peer.ask(false, 6, &find).coordinators[0].error_code.is_ok() {
             peer.settle();
         }
     }

@@ -57,6 +57,44 @@ fn no_transactional_data_is_written_before_finalizing() {
     assert!(!transactional_writes(&mut world, connection).contains(&ErrorCode::UNSUPPORTED_VERSION));
 }
 
+/// Whether each of the consumer, share and streams protocols is enabled.
+fn group_protocols(world: &mut World, connection: broker::ConnId) -> [bool; 3] {
+    let consumer = ConsumerGroupHeartbeatRequest { group_id: NAME, ..Default::default() };
+    let share = ShareGroupHeartbeatRequest { group_id: NAME, ..Default::default() };
+    let streams = StreamsGroupHeartbeatRequest { group_id: NAME, ..Default::default() };
+    let errors = [
+        world.ask(connection, 1, &consumer).error_code,
+        world.ask(connection, 1, &share).error_code,
+        world.ask(connection, 0, &streams).error_code,
+    ];
+    errors.map(|error| error != ErrorCode::UNSUPPORTED_VERSION)
+}
+
+fn set_feature(world: &mut World, connection: broker::ConnId, feature: &str, level: i16) -> ErrorCode {
+    let upgrade_type = if level == 0 { 2 } else { 1 };
+    let update =
+        FeatureUpdateKey { feature: Text::from(feature), max_version_level: level, upgrade_type, ..Default::default() };
+    world.ask(connection, 2, &UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() }).error_code
+}
+
+#[test]
+fn the_new_group_protocols_wait_for_finalization_and_can_be_disabled() {
+    let disk = World::start(MemoryDisk::new(1), 2, &[("vltava.version.max", "2")]).stop();
+    let mut world = World::start(disk, 2, &[]);
+    let connection = world.connect(1);
+    assert_eq!(group_protocols(&mut world, connection), [false; 3]);
+    for (feature, level) in
+        [("group.version", 1), ("share.version", 1), ("streams.version", 1), ("metadata.version", 31)]
+    {
+        assert_eq!(set_feature(&mut world, connection, feature, level), ErrorCode::UNSUPPORTED_VERSION, "{feature}");
+    }
+
+    assert_eq!(set_feature(&mut world, connection, "vltava.version", 3), ErrorCode::NONE);
+    assert_eq!(group_protocols(&mut world, connection), [true; 3]);
+    assert_eq!(set_feature(&mut world, connection, "share.version", 0), ErrorCode::NONE);
+    assert_eq!(group_protocols(&mut world, connection), [true, false, true]);
+}
+
 #[test]
 #[should_panic(expected = "supports vltava.version 2 at most, but the cluster is finalized at")]
 fn a_node_below_the_finalized_level_does_not_start() {
