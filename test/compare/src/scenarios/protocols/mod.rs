@@ -15,6 +15,7 @@ pub mod streams;
 use super::groups;
 use crate::random::Dice;
 use crate::side::Side;
+use std::collections::BTreeMap;
 use types::Text;
 
 // Types of config resources.
@@ -117,12 +118,16 @@ fn administer(side: &mut Side, dice: &mut Dice, group: &Text, topic: &Text) {
             side.ask(0, &wire::OffsetDeleteRequest { group_id, topics });
         }
         _ => {
-            let consumer = side.ask(1, &message!(ConsumerGroupDescribeRequest { group_ids: group_ids.clone() }));
-            side.keep_only(&consumer.map(|it| it.groups.iter().map(|group| group.error_code).collect::<Vec<_>>()));
-            let share = side.ask(1, &message!(ShareGroupDescribeRequest { group_ids: group_ids.clone() }));
-            side.keep_only(&share.map(|it| it.groups.iter().map(|group| group.error_code).collect::<Vec<_>>()));
-            let streams = side.ask(0, &message!(StreamsGroupDescribeRequest { group_ids }));
-            side.keep_only(&streams.map(|it| it.groups.iter().map(|group| group.error_code).collect::<Vec<_>>()));
+            macro_rules! compare_errors {
+                ($version:literal, $request:ident) => {
+                    let response = side.ask($version, &message!($request { group_ids: group_ids.clone() }));
+                    let groups = response.into_iter().flat_map(|response| response.groups);
+                    side.keep_only(&groups.map(|it| (it.group_id, it.error_code)).collect::<BTreeMap<_, _>>());
+                };
+            }
+            compare_errors!(1, ConsumerGroupDescribeRequest);
+            compare_errors!(1, ShareGroupDescribeRequest);
+            compare_errors!(0, StreamsGroupDescribeRequest);
         }
     }
 }
