@@ -215,7 +215,9 @@ impl Group {
     /// Acknowledges some of the member's records, or sometimes records that it does not hold.
     fn acknowledge(&mut self, side: &mut Side, dice: &mut Dice, at: usize) {
         let held = if dice.one_in(10) { None } else { self.members[at].acquired.pop() };
-        let (first, end) = held.unwrap_or_else(|| (dice.range(0, 5), dice.range(5, 30)));
+        // Only one offset: Kafka fails with an internal error on a range that spans its start offset.
+        let other = dice.range(0, 30);
+        let (first, end) = held.unwrap_or((other, other));
         let last = if dice.one_in(3) { dice.range(first, end) } else { end };
         if last < end && held.is_some() {
             self.members[at].acquired.push((last + 1, end));
