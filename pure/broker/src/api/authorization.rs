@@ -236,7 +236,9 @@ impl Caller {
         let (is_allowed, is_first) = shard.authorization.allows(&shard.context.image, requester, act, quietly);
         // Each attempt at a change may have other content.
         let is_first = is_first || !is_allowed && super::audit::is_change(*key);
-        if !quietly && shard.authorization.wanted.is_some_and(|wanted| wanted.takes(operation, is_allowed, is_first)) {
+        // Resetting a share group's offsets is a change, although it needs only Read.
+        let audited = if (*key, resource) == (ApiKey::AlterShareGroupOffsets, Group) { Alter } else { operation };
+        if !quietly && shard.authorization.wanted.is_some_and(|wanted| wanted.takes(audited, is_allowed, is_first)) {
             self.note(shard, (operation, resource), name, is_allowed);
         }
         is_allowed

@@ -15,6 +15,8 @@ pub(super) fn refuse_size<D: Disk>(shard: &Shard<D>, request: &Request) -> Optio
         ApiKey::DescribeGroups
         | ApiKey::ConsumerGroupDescribe
         | ApiKey::ShareGroupDescribe
+        | ApiKey::ShareGroupHeartbeat
+        | ApiKey::DescribeShareGroupOffsets
         | ApiKey::StreamsGroupDescribe
         | ApiKey::DeleteGroups
         | ApiKey::DescribeTransactions => DECODED_REQUEST_BYTES_MAX / 8,
