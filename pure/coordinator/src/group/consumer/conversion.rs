@@ -122,7 +122,7 @@ pub(super) fn can_downgrade(group: &Group, step: &Step, leaving: &BTreeSet<Text>
 pub(super) fn downgrade_without(outer: &mut classic::Group, step: &mut Step, leaving: &BTreeSet<Text>) {
     let group: &Group = outer.as_modern().expect("only a consumer group is downgraded");
     let remaining = group.members.iter().filter(|(id, _)| !leaving.contains(*id));
-    let classic = to_classic(group, step, remaining.map(|(id, member)| (id, member, group.target_of(id))));
+    let classic = to_classic(group, step, remaining);
     install(outer, step, classic, true);
 }
 
@@ -130,9 +130,7 @@ pub(super) fn downgrade_without(outer: &mut classic::Group, step: &mut Step, lea
 pub(super) fn downgrade_with(outer: &mut classic::Group, step: &mut Step, update: &Update) {
     let group: &Group = outer.as_modern().expect("only a consumer group is downgraded");
     let others = || group.members.iter().filter(|(id, _)| **id != update.old_id);
-    let joining = (&update.id, &update.member, group.target_of(&update.old_id));
-    let classic = to_classic(group, step, others().map(|(id, it)| (id, it, group.target_of(id))).chain([joining]));
-    // Without a rebalance every member keeps its target assignment, which is only safe if all have reached it.
+    let classic = to_classic(group, step, others().chain([(&update.id, &update.member)]));
     let is_reconciled =
         |member: &Member| member.current.state == MemberState::Stable && member.current.epoch == update.group_epoch;
     let is_settled = is_reconciled(&update.member) && others().all(|(_, member)| is_reconciled(member));
@@ -140,13 +138,9 @@ pub(super) fn downgrade_with(outer: &mut classic::Group, step: &mut Step, update
     install(outer, step, classic, !is_settled);
 }
 
-fn to_classic<'a>(
-    group: &Group,
-    step: &Step,
-    members: impl Iterator<Item = (&'a Text, &'a Member, &'a [TopicPartition])>,
-) -> classic::Group {
+fn to_classic<'a>(group: &Group, step: &Step, members: impl Iterator<Item = (&'a Text, &'a Member)>) -> classic::Group {
     let mut classic = classic::Group::new(&group.id);
-    for (id, Member { metadata, .. }, target) in members {
+    for (id, Member { metadata, current }) in members {
         let own = metadata.classic.as_ref().expect("all remaining members are classic");
         let member = classic::Member {
             instance: metadata.instance.clone(),
@@ -155,7 +149,7 @@ fn to_classic<'a>(
             session_timeout_ms: own.session_timeout_ms,
             rebalance_timeout_ms: metadata.rebalance_timeout_ms,
             protocols: own.protocols.clone(),
-            assignment: classic_assignment(step, &own.protocols[0].1, target),
+            assignment: classic_assignment(step, &own.protocols[0].1, current.owned().collect::<BTreeSet<_>>()),
             joining: None,
             syncing: None,
             is_new: false,
@@ -172,11 +166,16 @@ fn to_classic<'a>(
 }
 
 /// The classic state is set at once, because its record keeps only one protocol for each member.
-fn install(outer: &mut classic::Group, step: &mut Step, classic: classic::Group, rebalance: bool) {
+fn install(outer: &mut classic::Group, step: &mut Step, mut classic: classic::Group, rebalance: bool) {
     let group: &Group = outer.as_modern().expect("only a consumer group is downgraded");
     group.members.keys().for_each(|member| group.cancel_timers(step, member));
     group.tombstones(&mut step.out.records);
+    // The record cannot say that a rebalance is pending. A generation that no member has makes all of them rejoin if the
+    // coordinator fails over before it completes.
+    let generation = classic.generation;
+    classic.generation = Generation(generation.0.saturating_add(i32::from(rebalance)));
     step.out.records.push(classic_records::group_metadata(&classic));
+    classic.generation = generation;
     step.out.undo.extend([Undo::Created(classic.id.clone()), Undo::Timers(classic.id.clone())]);
     step.note(&classic.id, "converted from the consumer to the classic protocol".to_owned());
     outer.replace_membership(classic);

@@ -3,6 +3,7 @@
 //! A heartbeat starts a resolution, which then runs in bounded steps between other work.
 
 use super::config::{GROUP_RESOLVED_BYTES_MAX, PATTERN_BYTES_MAX};
+use super::member::Member;
 use super::state::Resolved;
 use super::{Config, Group, Timer, TopicFilter, records};
 use crate::group::cluster::Cluster;
@@ -182,7 +183,13 @@ fn finish(group: &mut Group, step: &mut Step, mut resolution: Resolution) {
     let mut is_changed = hash != group.metadata_hash;
     let before = step.out.records.len();
     for (pattern, topics) in resolution.matches {
-        is_changed |= group.resolved.get(&pattern).map_or(!topics.is_empty(), |old| old.topics != topics);
+        // Even a new pattern without matches needs an assignment if its members' targets date from an earlier pattern.
+        let has_target =
+            |(id, member): (&Text, &Member)| member.metadata.pattern == pattern && !group.target_of(id).is_empty();
+        is_changed |= match group.resolved.get(&pattern) {
+            Some(old) => old.topics != topics,
+            None => !topics.is_empty() || group.members.iter().any(has_target),
+        };
         step.out.records.push(records::pattern(&group.id, &pattern, &Resolved { topics, at: resolution.started_at }));
     }
     if is_changed && step.out.records.len() > before {
