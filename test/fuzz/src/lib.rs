@@ -3,6 +3,7 @@
 
 mod allocations;
 mod cidr;
+mod consumer_groups;
 mod damage;
 mod local_copy;
 mod placeholders;
@@ -41,6 +42,7 @@ impl Tally {
             sasl::run(&mut Rng::new(case));
             scram_users::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
+            consumer_groups::run(&mut Rng::new(case));
             stores::run(case);
             local_copy::run(case);
             placeholders::run(&mut Rng::new(case));

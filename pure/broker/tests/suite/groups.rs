@@ -1,4 +1,4 @@
-//! Responses for groups whose coordinator is unavailable, and for unsupported group protocols.
+//! Responses for groups whose coordinator is unavailable, and for disabled group protocols.
 
 use crate::batches::spoil;
 use crate::brokers::Brokers;
@@ -159,20 +159,18 @@ fn what_a_group_cannot_store_in_time_is_refused() {
 }
 
 #[test]
-fn who_asks_for_what_is_not_served_is_told_at_once_and_named_in_the_log() {
-    let mut world = World::start(MemoryDisk::new(1), 1, &[]);
+fn disabled_protocols_and_unknown_versions_are_rejected() {
+    let mut world = World::start(
+        MemoryDisk::new(1),
+        1,
+        &[("vltava.initial.features", "group.version=0,share.version=0,streams.version=0")],
+    );
     let connection = world.connect(1);
     world.ask(connection, 7, &topic(1));
-    for _ in 0..3 {
-        let heartbeat = world.ask(connection, 1, &ConsumerGroupHeartbeatRequest::default());
-        assert_eq!(heartbeat.error_code, ErrorCode::UNSUPPORTED_VERSION);
-        let heartbeat = world.ask(connection, 1, &ShareGroupHeartbeatRequest::default());
-        assert_eq!(heartbeat.error_code, ErrorCode::UNSUPPORTED_VERSION);
-        let heartbeat = world.ask(connection, 0, &StreamsGroupHeartbeatRequest::default());
-        assert_eq!(heartbeat.error_code, ErrorCode::UNSUPPORTED_VERSION);
-    }
-    let told = world.lines.iter().filter(|line| line.contains("\"test\"") && line.contains("not supported")).count();
-    assert_eq!(told, 3, "one for each kind of request: {:?}", world.lines);
+    let consumer = world.ask(connection, 1, &ConsumerGroupHeartbeatRequest::default()).error_code;
+    let share = world.ask(connection, 1, &ShareGroupHeartbeatRequest::default()).error_code;
+    let streams = world.ask(connection, 0, &StreamsGroupHeartbeatRequest::default()).error_code;
+    assert_eq!([consumer, share, streams], [ErrorCode::UNSUPPORTED_VERSION; 3]);
     world.send_raw(connection, &[0, 83, 0, 1, 0, 0, 0, 5, 0, 2, b'm', b'e', 0]);
     assert!(world.closed[0].as_deref().is_some_and(|reason| reason.contains("\"me\"")), "{:?}", world.closed);
 }
