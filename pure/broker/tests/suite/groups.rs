@@ -159,7 +159,7 @@ fn what_a_group_cannot_store_in_time_is_refused() {
 }
 
 #[test]
-fn disabled_protocols_and_unknown_versions_are_rejected() {
+fn disabled_protocols_and_unknown_apis_are_rejected() {
     let mut world = World::start(
         MemoryDisk::new(1),
         1,
@@ -171,6 +171,6 @@ fn disabled_protocols_and_unknown_versions_are_rejected() {
     let share = world.ask(connection, 1, &ShareGroupHeartbeatRequest::default()).error_code;
     let streams = world.ask(connection, 0, &StreamsGroupHeartbeatRequest::default()).error_code;
     assert_eq!([consumer, share, streams], [ErrorCode::UNSUPPORTED_VERSION; 3]);
-    world.send_raw(connection, &[0, 83, 0, 1, 0, 0, 0, 5, 0, 2, b'm', b'e', 0]);
+    world.send_raw(connection, &[0, 250, 0, 1, 0, 0, 0, 5, 0, 2, b'm', b'e', 0]);
     assert!(world.closed[0].as_deref().is_some_and(|reason| reason.contains("\"me\"")), "{:?}", world.closed);
 }

@@ -2,7 +2,7 @@
 //!
 //! A member learns of a change only in a heartbeat response, so the interval determines how long a rebalance takes.
 //! Responses are never delayed: the Java client polls in a busy loop once a heartbeat is outstanding for longer than
-//! its interval, and a commit on the same connection would have to wait behind it.
+//! its interval, librdkafka times out, and a commit on the same connection would have to wait behind it.
 
 use super::Step;
 use types::Timestamp;

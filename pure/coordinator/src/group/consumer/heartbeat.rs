@@ -7,9 +7,13 @@ use super::{Config, Group, Heartbeat, HeartbeatReply, Timeout, conversion, patte
 use crate::group::command::Failure;
 use crate::group::timing::Progress;
 use crate::group::{Groups, Step, Undo, modern};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::limits::GROUP_TEXT_BYTES_MAX;
 use types::{ErrorCode, Text, Uuid};
+
+/// librdkafka uses the interval as the request timeout, so it must exceed a round trip.
+const INTERVAL_MIN_MS: i32 = 200;
 
 pub(super) fn handle(groups: &mut Groups, step: &mut Step, request: &Heartbeat) -> Result<HeartbeatReply, Failure> {
     check_lengths(request)?;
@@ -69,13 +73,25 @@ fn heartbeat(
         && (request.topics.is_some() || request.pattern.is_some())
         && request.owned.is_some();
     let is_changed = !Arc::ptr_eq(&before, current) && before.assigned != current.assigned;
+    // After a timeout librdkafka sends no full request, and shortened intervals make timeouts more likely.
+    let may_be_lost = step.config.fast_rebalance && !is_acknowledged(group, &update.id, &before, request);
     let progress = progress(group, step, &update);
+    let interval_ms = step.heartbeat_interval_ms(config.heartbeat_interval_ms, group.members.len(), progress);
     Ok(HeartbeatReply {
         epoch: current.epoch,
-        interval_ms: step.heartbeat_interval_ms(config.heartbeat_interval_ms, group.members.len(), progress),
-        assignment: (joins || is_full || is_changed).then(|| by_topic(current.assigned.keys())),
+        interval_ms: interval_ms.max(INTERVAL_MIN_MS).min(config.heartbeat_interval_ms),
+        assignment: (joins || is_full || is_changed || may_be_lost).then(|| by_topic(current.assigned.keys())),
         member: update.id,
     })
+}
+
+/// Whether the member has reported the partitions of `current`, in this heartbeat or an earlier one.
+fn is_acknowledged(group: &mut Group, id: &Text, current: &Current, request: &Heartbeat) -> bool {
+    let is_assignment = |owned: &[_]| flatten(owned).collect::<BTreeSet<_>>().iter().eq(current.assigned.keys());
+    if group.members.contains_key(id) && request.owned.as_deref().is_some_and(is_assignment) {
+        group.acknowledged.insert(id.clone());
+    }
+    group.acknowledged.contains(id)
 }
 
 /// The previous epoch is accepted from a member that owns nothing else, because a response may have been lost.

@@ -35,6 +35,8 @@ pub(in crate::group) struct Group {
     pub hash_version: u64,
     /// The metadata version and the start time of the latest pattern resolution. Not stored.
     pub last_resolution: (u64, Timestamp),
+    /// Members that have reported exactly their assigned partitions since those last changed. Not stored.
+    pub acknowledged: BTreeSet<Text>,
 }
 
 /// The topics that matched a pattern.
@@ -128,12 +130,16 @@ impl Group {
             self.set_metadata(id.detached(), Metadata::default());
         }
         let member = self.members.get_mut(id).expect("it was added if missing");
+        if !member.current.assigned.keys().eq(current.assigned.keys()) {
+            self.acknowledged.remove(id);
+        }
         decrement(&mut self.index.owners, member.current.owned());
         increment(&mut self.index.owners, current.owned());
         member.current = Arc::new(current);
     }
 
     pub fn remove_member(&mut self, id: &Text) {
+        self.acknowledged.remove(id);
         if let Some(member) = self.remove_metadata(id) {
             decrement(&mut self.index.owners, member.current.owned());
         }

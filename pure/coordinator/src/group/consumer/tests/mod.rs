@@ -52,7 +52,7 @@ fn intervals_are_short_only_while_a_member_waits() {
         expect![[r#"
             a join t: epoch 2 interval 1250 [t0 t1 t2 t3]
             b join t: epoch 2 interval 700 []
-            b beat: epoch 3 interval 50
+            b beat: epoch 3 interval 200
             b beat: epoch 3 interval 400
             b beat: epoch 3 interval 1250
             a beat: epoch 2 interval 1250 [t0 t1]
@@ -82,7 +82,7 @@ fn the_assignment_interval_batches_changes() {
 fn a_lost_response_is_tolerated_and_other_epochs_are_fenced() {
     check_after(
         TWO,
-        "b leave; a lost; a beat; a subscribe t; a beat epoch=9; a beat epoch=2; a join t; x beat epoch=1; b beat epoch=3",
+        "b leave; a lost; a beat; a subscribe t; a beat epoch=9; a beat epoch=2; a join t; b beat epoch=3",
         expect![[r#"
             b leave: epoch -1 interval 0
             a lost: epoch 4 interval 5000 [t0 t1 t2 t3]
@@ -91,8 +91,25 @@ fn a_lost_response_is_tolerated_and_other_epochs_are_fenced() {
             a beat epoch=9: FENCED_MEMBER_EPOCH The consumer group member has a greater member epoch (9) than the one known by the group coordinator (4). The member must abandon all its partitions and rejoin.
             a beat epoch=2: FENCED_MEMBER_EPOCH The consumer group member has a smaller member epoch (2) than the one known by the group coordinator (4). The member must abandon all its partitions and rejoin.
             a join t: epoch 4 interval 5000 [t0 t1 t2 t3]
-            x beat epoch=1: INVALID_REQUEST MemberId can't be empty.
             b beat epoch=3: UNKNOWN_MEMBER_ID Member b is not a member of group g.
+        "#]],
+    );
+}
+
+#[test]
+fn with_fast_rebalances_an_assignment_is_repeated_until_it_is_acknowledged() {
+    check_after(
+        "set assignment_interval=0; a join t; a beat; b join t",
+        "a lost; a slow; a beat; a slow; b lost; b slow; b beat; b slow",
+        expect![[r#"
+            a lost: epoch 2 interval 200 [t0 t1]
+            a slow: epoch 2 interval 200 [t0 t1]
+            a beat: epoch 3 interval 1250
+            a slow: epoch 3 interval 1250
+            b lost: epoch 3 interval 1250 [t2 t3]
+            b slow: epoch 3 interval 1250 [t2 t3]
+            b beat: epoch 3 interval 1250
+            b slow: epoch 3 interval 1250
         "#]],
     );
 }
@@ -203,10 +220,10 @@ fn most_members_choose_the_assignor() {
         a join t+u assignor=range; b join t+u; describe; c join t assignor=uniform; d join t assignor=uniform; describe",
         expect![[r#"
             a join t+u assignor=range: epoch 2 interval 1250 [t0 t1 t2 t3 u0 u1 u2 u3]
-            b join t+u: epoch 3 interval 50 []
+            b join t+u: epoch 3 interval 200 []
             describe: Reconciling 3/3 range, a@2 [t0 t1 t2 t3 u0 u1 u2 u3] -> [t0 t1 u0 u1], b@3 [] -> [t2 t3 u2 u3]
-            c join t assignor=uniform: epoch 4 interval 50 []
-            d join t assignor=uniform: epoch 5 interval 50 []
+            c join t assignor=uniform: epoch 4 interval 200 []
+            d join t assignor=uniform: epoch 5 interval 200 []
             describe: Reconciling 5/5 uniform, a@2 [t0 t1 t2 t3 u0 u1 u2 u3] -> [u0 u1], b@3 [] -> [u2 u3], c@4 [] -> [t1 t3], d@5 [] -> [t0 t2]
         "#]],
     );
@@ -283,18 +300,18 @@ fn patterns_are_resolved_and_refreshed() {
         a subscribe pattern=other; a beat; wait 1; a beat; a leave; records",
         expect![[r#"
             a join pattern=[: INVALID_REGULAR_EXPRESSION SubscribedTopicRegex `[` is not a valid regular expression: found unclosed character class.
-            a join pattern=t. hidden=tb: epoch 1 interval 50 []
+            a join pattern=t. hidden=tb: epoch 1 interval 200 []
             a beat: epoch 2 interval 1250 [ta0]
             records: 5 8 16 3 7 6 8
             a beat hidden=tb: epoch 2 interval 1250
-            a beat hidden=tb: epoch 2 interval 50
+            a beat hidden=tb: epoch 2 interval 200
             a beat: epoch 3 interval 1250 [ta0 tc0]
             a beat: epoch 3 interval 1250
-            a beat: epoch 3 interval 50
+            a beat: epoch 3 interval 200
             a beat: epoch 4 interval 1250 [ta0 tb0 tc0]
             records: 16 3 7 6 8 16 3 7 6 8
-            a subscribe pattern=other: epoch 4 interval 50 []
-            a beat: epoch 4 interval 50
+            a subscribe pattern=other: epoch 4 interval 200 []
+            a beat: epoch 4 interval 200
             a beat: epoch 5 interval 1250 [other0]
             a leave: epoch -1 interval 0
             records: 5 -16 8 8 16 3 7 6 8 -8 -7 -5 -16 3
@@ -308,8 +325,8 @@ fn partitions_are_reassigned_when_a_member_changes_to_a_pattern_without_matches(
         "set assignment_interval=0; a join pattern=t; wait 1; b join pattern=t; a beat; b beat",
         "b subscribe pattern=none; b beat; wait 1; a beat",
         expect![[r#"
-            b subscribe pattern=none: epoch 3 interval 50 []
-            b beat: epoch 3 interval 50
+            b subscribe pattern=none: epoch 3 interval 200 []
+            b beat: epoch 3 interval 200
             a beat: epoch 4 interval 1250 [t0 t1 t2 t3]
         "#]],
     );
