@@ -86,7 +86,7 @@ fn a_formatted_node_starts_with_its_cluster_id_users_and_release() {
         let kafkas = text.lines().filter(|line| !line.contains("vltava"));
         kafkas.filter_map(|line| line.split_whitespace().nth(7)).collect::<Vec<_>>().join(" ")
     };
-    assert_eq!(levels(), "0 0 1 3.9-IV0 0");
+    assert_eq!(levels(), "0 0 1 3.9-IV0 0 0 0");
     assert!(run_ours(&words(&format!("kafka-console-producer {broker} --topic t")), "before\n").succeeded);
     output(&format!("kafka-features {broker} upgrade --release-version 4.3"));
 
