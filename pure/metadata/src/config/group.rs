@@ -174,33 +174,27 @@ fn split_sign(text: &str) -> (i64, &str) {
     text.strip_prefix('-').map_or_else(|| (1, text.strip_prefix('+').unwrap_or(text)), |rest| (-1, rest))
 }
 
-/// Each setting that lists assignors, and the built-in ones with the names of Kafka's classes.
-const ASSIGNORS: [(&str, &[(&str, &str)]); 2] = [
-    ("group.consumer.assignors", &[("uniform", "UniformAssignor"), ("range", "RangeAssignor")]),
-    ("group.share.assignors", &[("simple", "SimpleAssignor")]),
-];
+const ASSIGNORS: &str = "group.consumer.assignors";
+/// The built-in assignors of consumer groups, with the names of Kafka's classes.
+const BUILT_IN: [(&str, &str); 2] = [("uniform", "UniformAssignor"), ("range", "RangeAssignor")];
 
-fn built_in(known: &[(&'static str, &str)], configured: &str) -> Option<&'static str> {
+fn built_in(configured: &str) -> Option<&'static str> {
     let class = configured.strip_prefix("org.apache.kafka.coordinator.group.assignor.");
-    known.iter().find(|(name, of_kafka)| *name == configured || class == Some(of_kafka)).map(|(name, _)| *name)
+    BUILT_IN.iter().find(|(name, of_kafka)| *name == configured || class == Some(of_kafka)).map(|(name, _)| *name)
 }
 
 impl Settings {
     /// The names of the assignors that consumer groups may use, the default first. Never empty.
     #[must_use]
     pub fn consumer_assignors(&self) -> Vec<&'static str> {
-        let (setting, known) = ASSIGNORS[0];
-        let names: Vec<_> = self.list(setting).iter().filter_map(|configured| built_in(known, configured)).collect();
-        if names.is_empty() { vec![known[0].0] } else { names }
+        let names: Vec<_> = self.list(ASSIGNORS).iter().filter_map(|configured| built_in(configured)).collect();
+        if names.is_empty() { vec![BUILT_IN[0].0] } else { names }
     }
 
-    /// The settings that name a Java assignor, which cannot be loaded.
-    pub(super) fn custom_assignors(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+    /// The setting and a warning, if it names a Java assignor.
+    pub(super) fn custom_assignors(&self) -> Option<(&'static str, &'static str)> {
         let why = "Not active: Java assignors cannot be loaded, so only the built-in ones are used.";
-        let has_custom = |(setting, known): &(&str, &[(&'static str, &str)])| {
-            self.list(setting).iter().any(|configured| built_in(known, configured).is_none())
-        };
-        ASSIGNORS.into_iter().filter(has_custom).map(move |(setting, _)| (setting, why))
+        self.list(ASSIGNORS).iter().any(|configured| built_in(configured).is_none()).then_some((ASSIGNORS, why))
     }
 }
 
@@ -250,8 +244,7 @@ mod tests {
     #[test]
     fn java_assignors_are_reported_and_skipped() {
         let list = "com.example.Mine,org.apache.kafka.coordinator.group.assignor.RangeAssignor";
-        let settings =
-            Settings::read([("group.consumer.assignors", list), ("group.share.assignors", "simple")]).unwrap();
+        let settings = Settings::read([("group.consumer.assignors", list)]).unwrap();
         assert_eq!(settings.consumer_assignors(), ["range"]);
         assert_eq!(settings.inactive().map(|(name, _)| name).collect::<Vec<_>>(), ["group.consumer.assignors"]);
     }

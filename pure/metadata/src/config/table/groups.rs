@@ -73,7 +73,7 @@ pub const TABLE: &[Definition] = &[
     boolean("group.share.assignor.offload.enable", "true").cluster_wide().inactive(ASSIGNOR_THREADS).internal(),
     list("group.share.assignors", "simple")
         .needs_element()
-        .doc("The assignor of share groups. Only simple is built in."),
+        .inactive("Not active: share groups always use the simple assignor."),
     int("group.share.delivery.count.limit", "5")
         .between(2, 10)
         .doc("Number of delivery attempts after which a record is archived."),
