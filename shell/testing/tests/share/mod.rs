@@ -17,6 +17,10 @@ async fn queue(client: &Client, replicas: i16, configs: &[(&str, &str)]) -> Resu
     let configs = configs.iter().chain([&("share.auto.offset.reset", "earliest")]);
     let changes = configs.map(|(name, value)| ((*name).into(), ConfigChange::Set((*value).into())));
     client.alter_configs(Resource::Group("workers".into()), changes.collect(), false).await?;
+    member(client)
+}
+
+fn member(client: &Client) -> Result<ShareConsumer, Error> {
     let acknowledgement_mode = AcknowledgementMode::Explicit;
     let options = ShareConsumerOptions { group_id: "workers".into(), acknowledgement_mode, ..Default::default() };
     let consumer = client.share_consumer(options)?;
@@ -112,14 +116,15 @@ fn a_record_whose_locks_keep_expiring_becomes_a_dead_letter() {
 fn a_lost_connection_fails_the_acknowledgement_and_redelivers_the_record() {
     let broker = TestBroker::start();
     run(async {
-        let consumer = queue(&Client::connect(&broker.bootstrap_servers()).await?, 1, &[]).await?;
+        let client = Client::connect(&broker.bootstrap_servers()).await?;
+        let consumer = queue(&client, 1, &[]).await?;
         let (sender, mut outcomes) = tokio::sync::mpsc::unbounded_channel();
         consumer.set_acknowledgement_callback(move |outcome| drop(sender.send(outcome)))?;
         let records = consumer.poll(TIMEOUT).await?;
         broker.network().disconnect_all();
-        while consumer.last_error().is_none() {
-            tokio::task::yield_now().await;
-        }
+        // Connections close one by one. The redelivery shows that the session's has closed.
+        let other = member(&client)?;
+        assert_eq!(other.poll(TIMEOUT).await?[0].delivery_count, 2);
         consumer.acknowledge(&records[0], AcknowledgeType::Accept)?;
         consumer.commit_async()?;
         let outcome = outcomes.recv().await.expect("the callback is set");
@@ -128,7 +133,8 @@ fn a_lost_connection_fails_the_acknowledgement_and_redelivers_the_record() {
         assert!(
             error.code() == Some(ErrorCode::SHARE_SESSION_NOT_FOUND) || matches!(error, Error::Disconnected { .. })
         );
-        assert_eq!(consumer.poll(TIMEOUT).await?[0].delivery_count, 2);
+        other.close().await?;
+        assert_eq!(consumer.poll(TIMEOUT).await?[0].delivery_count, 3);
         consumer.close().await
     });
 }
