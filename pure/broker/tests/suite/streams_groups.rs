@@ -264,6 +264,7 @@ fn a_classic_member_can_join_only_an_empty_streams_group() {
     let classic = JoinGroupRequest {
         group_id: "g".into(),
         session_timeout_ms: 10_000,
+        rebalance_timeout_ms: 10_000,
         protocol_type: "consumer".into(),
         protocols: vec![join_group_request::JoinGroupRequestProtocol { name: "stream".into(), ..Default::default() }],
         ..Default::default()
