@@ -7,6 +7,7 @@ mod mixed;
 mod restarts;
 mod security;
 mod security_setup;
+mod streams;
 mod takeover;
 mod zookeeper;
 mod zookeeper_secure;
