@@ -37,16 +37,16 @@ fn a_leaving_members_tasks_go_to_the_others() {
     check(
         "beat a; beat b; beat a leave; describe; beat b; beat a leave; beat b leave; describe; records",
         expect![[r#"
-        beat a: epoch=2 [0_0 0_1 0_2 0_3]
-        beat b: epoch=3 []
-        beat a leave: epoch=-1
-        describe: Assigning epoch=4 assigned=3 b@3[]->[0_2 0_3]
-        beat b: epoch=4 [0_0 0_1 0_2 0_3]
-        beat a leave: INVALID_REQUEST Topology can only be provided when (re-)joining.
-        beat b leave: epoch=-1
-        describe: Empty epoch=5 assigned=4
-        records: 19 23 17 21 20 22 19 17 21 21 20 22 -22 -21 -19 17 21 20 22 -22 -21 -19 17
-    "#]],
+            beat a: epoch=2 [0_0 0_1 0_2 0_3]
+            beat b: epoch=3 []
+            beat a leave: epoch=-1
+            describe: Assigning epoch=4 assigned=3 b@3[]->[0_2 0_3]
+            beat b: epoch=4 [0_0 0_1 0_2 0_3]
+            beat a leave: UNKNOWN_MEMBER_ID Member a is not a member of group g.
+            beat b leave: epoch=-1
+            describe: Empty epoch=5 assigned=4
+            records: 19 23 17 21 20 22 19 17 21 21 20 22 -22 -21 -19 17 21 20 22 -22 -21 -19 17
+        "#]],
     );
 }
 
@@ -105,6 +105,7 @@ fn a_standby_task_is_on_another_process_and_takes_over() {
             beat a2 leave: epoch=-1
             beat b: epoch=4 []
             beat b: epoch=6
+            beat b: epoch=6 [0_0 0_1]
         "#]],
     );
 }

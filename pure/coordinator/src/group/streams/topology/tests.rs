@@ -177,7 +177,7 @@ fn invalid_topologies_are_rejected() {
             it.subtopologies[0].state_changelog_topics[0].topic_configs =
                 vec![TopicConfig { key: "k".into(), ..Default::default() }; 2]
         },
-        expect!["invalid: Topic c sets  more than once."],
+        expect!["invalid: Topic c sets k more than once."],
     );
     changed(
         |it| it.subtopologies[0].subtopology_id = "x".repeat(SUBTOPOLOGY_ID_BYTES_MAX + 1).into(),
