@@ -12,6 +12,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.function.BooleanSupplier;
 import java.util.stream.Collectors;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.DescribeStreamsGroupsOptions;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.StreamsGroupDescription;
 import org.apache.kafka.clients.admin.StreamsGroupMemberAssignment.TaskIds;
@@ -147,8 +148,10 @@ public final class StreamsGroup {
 
     /** Returns null while the group does not exist. */
     private StreamsGroupDescription describe() {
+        // Kafka 4.3 cannot print a description without the authorized operations.
+        var options = new DescribeStreamsGroupsOptions().includeAuthorizedOperations(true);
         try {
-            return admin.describeStreamsGroups(List.of(GROUP)).all().get().get(GROUP);
+            return admin.describeStreamsGroups(List.of(GROUP), options).all().get().get(GROUP);
         } catch (ExecutionException | InterruptedException error) {
             return null;
         }
@@ -158,7 +161,8 @@ public final class StreamsGroup {
         long start = System.nanoTime();
         while (!condition.getAsBoolean()) {
             if (System.nanoTime() - start > STEP_MAX.toNanos()) {
-                throw new AssertionError("timed out until " + what + ": counted " + counted + " of " + produced + " in " + describe());
+                String progress = "counted " + counted + " of " + produced + " in " + describe();
+                throw new AssertionError("timed out waiting until " + what + ": " + progress);
             }
             for (int i = 0; produces && i < 4; i++, produced++) {
                 producer.send(new ProducerRecord<>("words", Long.toString(produced), "word" + produced % WORDS));
