@@ -48,7 +48,7 @@ fn admit(group: &Group, config: &Config, id: &Text, join: &Join) -> Result<(), F
         let message = "group.consumer.migration.policy does not allow classic members in a consumer group";
         return Err(Failure::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, message));
     }
-    group.check_capacity(config, id)?;
+    group.check_capacity(config, id, join.instance.as_ref())?;
     let classic: Vec<&Classic> = group.members.values().filter_map(|member| member.metadata.classic.as_ref()).collect();
     let is_common = |name: &Text| classic.iter().all(|member| member.protocols.iter().any(|(own, _)| own == name));
     if join.protocol_type != PROTOCOL_TYPE || !join.protocols.iter().any(|(name, _)| is_common(name)) {

@@ -53,13 +53,13 @@ fn heartbeat(
     config: &Config,
     request: &Heartbeat,
 ) -> Result<HeartbeatReply, Failure> {
-    group.check_capacity(config, &request.member)?;
+    group.check_capacity(config, &request.member, request.instance.as_ref())?;
     let id = if request.member.is_empty() { Uuid::random(step.rng).to_string().into() } else { request.member.clone() };
     let joins = request.epoch == JOIN_EPOCH;
     let identity = Identity { id, instance: request.instance.as_ref(), may_join: joins, is_classic: false };
     let mut update = Update::begin(group, step, identity)?;
     let before = update.member.current.clone();
-    check_epoch(&before, request)?;
+    check_epoch(&before, request, step.config.fast_rebalance)?;
     let change = update.set_metadata(group, step, updated_metadata(&update.member.metadata, request))?;
     update.advance_group_epoch(group, step, change.needs_assignment);
     update.compute_target(group, step, config);
@@ -95,12 +95,16 @@ fn is_acknowledged(group: &mut Group, id: &Text, current: &Current, request: &He
 }
 
 /// The previous epoch is accepted from a member that owns nothing else, because a response may have been lost.
-fn check_epoch(current: &Current, request: &Heartbeat) -> Result<(), Failure> {
+///
+/// With fast rebalances it is also accepted without a report of the owned partitions, which is how librdkafka retries
+/// after a timeout. That is safe, because the member left that epoch only once it had nothing to revoke.
+fn check_epoch(current: &Current, request: &Heartbeat, fast_rebalance: bool) -> Result<(), Failure> {
     let (received, known) = (request.epoch, current.epoch);
     let is_subset = |owned: &[_]| flatten(owned).all(|partition| current.assigned.contains_key(&partition));
+    let is_previous = received < known && received == current.previous_epoch;
     if received == JOIN_EPOCH
         || received == known
-        || received < known && received == current.previous_epoch && request.owned.as_deref().is_some_and(is_subset)
+        || is_previous && request.owned.as_deref().map_or(fast_rebalance, is_subset)
     {
         return Ok(());
     }

@@ -47,7 +47,10 @@ pub(super) struct SubscriptionChange {
 impl Update {
     pub fn begin(group: &Group, step: &mut Step, identity: Identity) -> Result<Update, Failure> {
         let Identity { id, instance, may_join, is_classic } = identity;
-        let replaced = instance.and_then(|instance| group.index.instances.get_key_value(instance)).filter(|_| may_join);
+        // A static member joins again under its own id after it was fenced, or if the response to its join was lost.
+        let is_active = group.members.get(&id).is_some_and(|member| member.current.epoch != STATIC_LEAVE_EPOCH);
+        let owner = instance.and_then(|instance| group.index.instances.get_key_value(instance));
+        let replaced = owner.filter(|(_, old_id)| may_join && !(is_active && **old_id == id));
         let member = match replaced {
             Some((instance, old_id)) => {
                 let old = group.member(old_id)?;
@@ -213,9 +216,15 @@ fn check_group_limits(group: &Group, old: &Metadata, new: &Metadata) -> Result<(
 }
 
 impl Group {
-    pub(super) fn check_capacity(&self, config: &Config, member: &Text) -> Result<(), Failure> {
+    pub(super) fn check_capacity(
+        &self,
+        config: &Config,
+        member: &Text,
+        instance: Option<&Text>,
+    ) -> Result<(), Failure> {
         let max_size = config.max_size.min(GROUP_MEMBERS_MAX);
-        if self.members.len() < max_size || self.members.contains_key(member) {
+        let is_known_instance = instance.is_some_and(|instance| self.index.instances.contains_key(instance));
+        if self.members.len() < max_size || self.members.contains_key(member) || is_known_instance {
             return Ok(());
         }
         let message = format!("The consumer group has reached its maximum capacity of {max_size} members.");

@@ -377,3 +377,39 @@ fn an_empty_group_is_deleted_or_expires() {
         "#]],
     );
 }
+
+#[test]
+fn with_fast_rebalances_a_retry_without_owned_partitions_is_not_fenced() {
+    let retry = |fast| {
+        let mut script = script::Script::new();
+        script.run(TWO);
+        script.run(&format!("set fast={fast}; b leave; a lost"));
+        script.run("a slow")
+    };
+    assert_eq!(retry(true), "a slow: epoch 4 interval 1250 [t0 t1 t2 t3]\n");
+    assert!(retry(false).contains("FENCED_MEMBER_EPOCH"));
+}
+
+#[test]
+fn a_static_member_can_join_again_under_its_own_id() {
+    check_after(
+        "set fast=false; a join t instance=i",
+        "a join t instance=i; records",
+        expect![[r#"
+            a join t instance=i: epoch 2 interval 5000 [t0 t1 t2 t3]
+            records: 
+        "#]],
+    );
+}
+
+#[test]
+fn a_static_member_of_a_full_group_can_restart() {
+    check_after(
+        "set fast=false max_size=1; a join t instance=i; a away",
+        "c join t instance=j; b join t instance=i",
+        expect![[r#"
+            c join t instance=j: GROUP_MAX_SIZE_REACHED The consumer group has reached its maximum capacity of 1 members.
+            b join t instance=i: epoch 2 interval 5000 [t0 t1 t2 t3]
+        "#]],
+    );
+}
