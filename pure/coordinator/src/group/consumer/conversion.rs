@@ -33,6 +33,8 @@ pub(super) fn upgrade<R>(
     out.extend(group.target.iter().map(|(member, target)| records::target(id, member, target)));
     out.push(records::target_epoch(id, group.assignment_epoch, group.assigned_at));
     out.extend(group.members.iter().map(|(member, it)| records::current(id, member, &it.current)));
+    // An earlier attempt whose records were not appended may have left timers running.
+    group.members.keys().for_each(|member| group.cancel_timers(step, member));
     group.start_timers(step);
     let joined = join(&mut group, step).inspect_err(|_| {
         step.out.records.truncate(before);
@@ -54,11 +56,17 @@ fn to_consumer(classic: &classic::Group, step: &mut Step, config: &Config) -> Re
     }
     let epoch = classic.generation.0;
     let mut group = Group { epoch, assignment_epoch: epoch, assigned_at: Timestamp(0), ..Group::new(&classic.id) };
+    let (mut members, mut taken) = (Vec::new(), BTreeSet::new());
     for (id, member) in classic.members() {
-        let (metadata, partitions) = convert_member(&*step.metadata.cluster, member, classic.protocol.as_ref())?;
-        if partitions.iter().any(|partition| group.index.owners.contains_key(partition)) {
+        let converted = convert_member(&*step.metadata.cluster, member, classic.protocol.as_ref())?;
+        if !converted.partitions.iter().all(|partition| taken.insert(*partition)) {
             return Err("its assignor gave a partition to several members");
         }
+        members.push((id, converted));
+    }
+    for (id, Converted { metadata, mut partitions, reported }) in members {
+        // During a cooperative rebalance, a member still consumes partitions that are in no assignment.
+        partitions.extend(reported.into_iter().filter(|partition| taken.insert(*partition)));
         let assigned = partitions.iter().map(|partition| (*partition, epoch)).collect();
         group.set_metadata(id.clone(), metadata);
         group.set_current(id, Current { epoch, previous_epoch: epoch, assigned, ..Current::default() });
@@ -68,11 +76,19 @@ fn to_consumer(classic: &classic::Group, step: &mut Step, config: &Config) -> Re
     Ok(group)
 }
 
+struct Converted {
+    metadata: Metadata,
+    /// Its last classic assignment.
+    partitions: BTreeSet<TopicPartition>,
+    /// The partitions that it owned when it last sent JoinGroup.
+    reported: BTreeSet<TopicPartition>,
+}
+
 fn convert_member(
     cluster: &dyn Cluster,
     member: &classic::Member,
     protocol: Option<&Text>,
-) -> Result<(Metadata, BTreeSet<TopicPartition>), &'static str> {
+) -> Result<Converted, &'static str> {
     const MALFORMED: &str = "the embedded consumer protocol is malformed";
     let assignment = subscription::read_assignment(&member.assignment).map_err(|_| MALFORMED)?;
     if assignment.has_user_data {
@@ -92,7 +108,8 @@ fn convert_member(
         classic: Some(Classic { session_timeout_ms: member.session_timeout_ms, protocols: member.protocols.clone() }),
         ..Metadata::default()
     };
-    Ok((metadata, flatten(&identified(cluster, assignment.topics)).collect()))
+    let partitions = |topics| flatten(&identified(cluster, topics)).collect();
+    Ok(Converted { metadata, partitions: partitions(assignment.topics), reported: partitions(subscription.owned) })
 }
 
 /// Tells the members that wait for a classic rebalance to join again.

@@ -2,6 +2,7 @@
 
 use super::script::{Script, check, check_after};
 use super::world::GROUP;
+use crate::group::subscription::write_assignment;
 use bytes::Bytes;
 use expect_test::expect;
 
@@ -197,4 +198,31 @@ fn an_assignment_that_cannot_be_converted_blocks_the_upgrade() {
         let output = script.run("a join t; list");
         assert!(output.contains(reason) && output.ends_with("g classic Stable\n"), "{output}");
     }
+}
+
+#[test]
+fn partitions_that_a_cooperative_member_is_revoking_are_not_given_away() {
+    let mut script = Script::new();
+    script.run(CLASSIC);
+    // It joined with t2 and t3, and its assignment leaves them out.
+    let subscription = b"\0\x01\0\0\0\x01\0\x01t\xff\xff\xff\xff\0\0\0\x01\0\x01t\0\0\0\x02\0\0\0\x02\0\0\0\x03";
+    for member in script.world.fixture.coordinator.groups.get_mut(&GROUP).unwrap().members_mut().values_mut() {
+        member.protocols[0].1 = Bytes::from_static(subscription);
+        member.assignment = write_assignment(&member.protocols[0].1, &vec![("t".into(), vec![0, 1])]);
+    }
+    expect![[r#"
+        a join t: epoch 2 interval 5000 []
+        c poll: heartbeat REBALANCE_IN_PROGRESS, join 2, sync ok [t0 t1]
+        a beat: epoch 2 interval 5000 [t2 t3]
+    "#]]
+    .assert_eq(&script.run("a join t; c poll; a beat"));
+}
+
+#[test]
+fn a_failed_upgrade_does_not_shorten_sessions_after_the_next() {
+    let mut script = Script::new();
+    script.run(CLASSIC);
+    script.run("fail; a join t; wait 19000; c poll; a join t; wait 2000");
+    let output = script.run("describe");
+    assert!(output.contains("c@1 classic"), "{output}");
 }
