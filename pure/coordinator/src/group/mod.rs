@@ -43,6 +43,7 @@ use cluster::{Cluster, ClusterChange, Metadata};
 use command::{JoinReply, SyncReply};
 use decision::Step;
 use expiry::Expiry;
+use replay::Unreadable;
 use state::Group;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -77,6 +78,7 @@ pub struct Coordinator {
     groups: Groups,
     /// Tombstones for modern groups that another type replaced without deleting them.
     superseded: BTreeMap<Text, Vec<Record>>,
+    unreadable: Option<Unreadable>,
     resolutions: consumer::Resolutions,
     share: share::Pending,
     /// The time of the latest decision.
@@ -100,6 +102,7 @@ impl Coordinator {
             metadata: Metadata::new(cluster),
             groups: BTreeMap::new(),
             superseded: BTreeMap::new(),
+            unreadable: None,
             resolutions: consumer::Resolutions::default(),
             share: share::Pending::default(),
             decided_at: Instant(0),
@@ -133,9 +136,10 @@ impl Coordinator {
         assert!(!self.is_loaded, "loaded once");
         self.is_loaded = true;
         self.timers.set(Timer::Retention, now.at.plus_ms(self.config.offsets_retention_check_interval_ms));
-        let cleanup = self.delete_superseded();
+        let (cleanup, unreadable) = (self.delete_superseded(), self.unreadable.take());
         self.run(now, |groups, step| {
             step.out.records = cleanup;
+            step.out.notes.extend(unreadable.map(Unreadable::into_note));
             for group in groups.values_mut() {
                 if let Some(modern) = &group.modern {
                     modern.start_timers(step);

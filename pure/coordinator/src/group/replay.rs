@@ -6,10 +6,31 @@
 use super::modern::RecordType;
 use super::records::{self, Key};
 use super::state::Group;
-use super::{Coordinator, Corrupt, Record, cancel_timers, on};
+use super::{Coordinator, Corrupt, Note, Record, cancel_timers, on};
 use bytes::Bytes;
 use types::codec::Reader;
 use types::{ProducerId, Text};
+
+/// Records of modern groups that could not be decoded while loading, with the group and the cause of the first.
+///
+/// Kafka changed their layouts without a new version while the protocols were in early access. They hold no offsets, and
+/// failing the load would take away every group of the partition.
+pub(super) struct Unreadable {
+    group: Text,
+    cause: Corrupt,
+    count: usize,
+}
+
+impl Unreadable {
+    pub fn into_note(self) -> Note {
+        let Unreadable { group, cause, count } = self;
+        let what = format!(
+            "skipped records that cannot be decoded ({cause}), {count} in this partition of __consumer_offsets; an \
+             early-access version of the group protocol may have written them"
+        );
+        Note { of: group, what, is_news: true }
+    }
+}
 
 impl Coordinator {
     /// Applies a record: while loading each one in the log, afterwards those that this coordinator produced.
@@ -55,7 +76,12 @@ impl Coordinator {
                 }
             }
             (Key::Group(id), None) => self.remove_classic(&id),
-            (Key::Modern { group, record_type }, value) => self.replay_modern(&group, record_type, key, value)?,
+            (Key::Modern { group, record_type }, value) => match self.replay_modern(&group, record_type, key, value) {
+                Err(cause) if !self.is_loaded => {
+                    self.unreadable.get_or_insert(Unreadable { group, cause, count: 0 }).count += 1;
+                }
+                result => result?,
+            },
             (Key::Other, _) => {}
         }
         Ok(())
@@ -75,11 +101,14 @@ impl Coordinator {
             if value.is_none() {
                 return Ok(());
             }
+            let mut modern = (record_type.new_group)(id);
+            modern.replay(record_type.number, &mut Reader::new(key.slice(2..)), value)?;
             self.supersede(id);
             self.remove_classic(id);
-            self.groups.entry(id.clone()).or_insert_with_key(Group::new).modern = Some((record_type.new_group)(id));
+            self.groups.entry(id.clone()).or_insert_with_key(Group::new).modern = Some(modern);
+            return Ok(());
         }
-        let group = self.groups.get_mut(id).expect("it was found or created above");
+        let group = self.groups.get_mut(id).expect("it was found above");
         if value.is_none() && record_type.is_metadata {
             group.modern = None;
             self.remove_if_unused(id);

@@ -32,13 +32,18 @@ fn records_and_hashes_are_kafkas_byte_for_byte() {
 }
 
 #[test]
-fn a_damaged_value_fails_the_load() {
+fn an_unreadable_value_is_skipped_and_reported() {
     let mut script = Script::new();
     script.run("a join t pattern=t; wait 1");
     for record in &script.world.fixture.log {
         let value = record.value.as_ref().unwrap();
-        let mut coordinator = Script::new().world.fixture.replayed();
-        assert!((0..value.len()).all(|end| coordinator.replay(&record.key, Some(&value.slice(..end))).is_err()));
+        let mut other = Script::new();
+        other.run("c classic t; wait 1; c poll; c commit 0");
+        let mut coordinator = other.world.fixture.replayed();
+        (0..value.len()).for_each(|end| coordinator.replay(&record.key, Some(&value.slice(..end))).unwrap());
+        let notes = coordinator.loaded(other.world.fixture.now).notes;
+        assert!(notes[0].is_news && notes[0].what.contains(&format!("{} in", value.len())), "{}", notes[0].what);
+        assert_eq!((coordinator.counts().stable, coordinator.counts().offsets), (1, 1));
     }
 }
 
