@@ -177,8 +177,12 @@ impl Resolution {
 
 fn finish(group: &mut Group, step: &mut Step, mut resolution: Resolution) {
     resolution.matches.retain(|pattern, _| group.index.patterns.contains_key(pattern));
-    let newer = group.resolved.iter().filter(|(pattern, _)| !resolution.matches.contains_key(*pattern));
-    let matched = resolution.matches.values().chain(newer.map(|(_, resolved)| &resolved.topics)).flatten();
+    // A log can hold a resolved pattern without subscribers, whose old timestamp would start every next resolution.
+    let (newer, unused): (Vec<_>, Vec<_>) = (group.resolved.iter())
+        .filter(|(pattern, _)| !resolution.matches.contains_key(*pattern))
+        .partition(|(pattern, _)| group.index.patterns.contains_key(*pattern));
+    step.out.records.extend(unused.iter().map(|(pattern, _)| records::pattern_tombstone(&group.id, pattern)));
+    let matched = resolution.matches.values().chain(newer.iter().map(|(_, resolved)| &resolved.topics)).flatten();
     let hash = step.metadata.hash(group.index.topics.keys().chain(matched));
     let mut is_changed = hash != group.metadata_hash;
     let before = step.out.records.len();

@@ -3,6 +3,7 @@
 use super::script::Script;
 use super::world::GROUP;
 use crate::group::consumer::records;
+use crate::group::consumer::state::Resolved;
 use crate::group::records::{group_tombstone, new_group};
 use expect_test::expect;
 use types::{Text, Timestamp};
@@ -90,4 +91,14 @@ fn the_partition_metadata_of_kafka_4_0_is_deleted() {
         records: -4
     "#]]
     .assert_eq(&script.run("records; reload; a beat; a beat; records"));
+}
+
+#[test]
+fn a_resolved_pattern_without_subscribers_does_not_keep_the_group_rebalancing() {
+    let mut script = Script::new();
+    script.run("set assignment_interval=0; topic other 1; a join pattern=t; wait 1; a beat; a beat");
+    let resolved = Resolved { topics: ["other".into()].into(), at: Timestamp(1) };
+    script.world.fixture.log.push(records::pattern(&GROUP, &"o.*".into(), &resolved));
+    script.run("reload; a beat; wait 2000; a beat; records");
+    assert_eq!(script.run("wait 2000; a beat; wait 1; records"), "a beat: epoch 2 interval 1250\nrecords: \n");
 }
