@@ -64,6 +64,7 @@ fn to_consumer(classic: &classic::Group, step: &mut Step, config: &Config) -> Re
         }
         members.push((id, converted));
     }
+    let assigned_count = taken.len();
     for (id, Converted { metadata, mut partitions, reported }) in members {
         // During a cooperative rebalance, a member still consumes partitions that are in no assignment.
         partitions.extend(reported.into_iter().filter(|partition| taken.insert(*partition)));
@@ -72,7 +73,12 @@ fn to_consumer(classic: &classic::Group, step: &mut Step, config: &Config) -> Re
         group.set_current(id, Current { epoch, previous_epoch: epoch, assigned, ..Current::default() });
         group.target.insert(id.clone(), partitions.into_iter().collect());
     }
-    group.metadata_hash = group.hash_after(step, &[], None);
+    let topics = group.index.topics.keys().filter_map(|name| step.metadata.cluster.topic(name));
+    let partition_count: usize = topics.map(|topic| usize::try_from(topic.partitions).unwrap_or(0)).sum();
+    let is_settled = classic.state() == classic::State::Stable && assigned_count == partition_count;
+    // An outdated hash makes the join start a new epoch even if it changes no subscription, as with a static member.
+    let hash = group.hash_after(step, &[], None);
+    group.metadata_hash = if is_settled { hash } else { !hash };
     Ok(group)
 }
 

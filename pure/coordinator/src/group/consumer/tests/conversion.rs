@@ -226,3 +226,28 @@ fn a_failed_upgrade_does_not_shorten_sessions_after_the_next() {
     let output = script.run("describe");
     assert!(output.contains("c@1 classic"), "{output}");
 }
+
+#[test]
+fn an_upgrade_by_a_static_member_completes_a_pending_rebalance() {
+    let alone = "set assignment_interval=0 fast=false; c classic t instance=i; wait 1; c poll";
+    for (cause, partitions) in
+        [("d classic t; c poll; d poll; c poll; d poll; d leave", "[t0 t1 t2 t3]"), ("topic t 5", "[t0 t1 t2 t3 t4]")]
+    {
+        let mut script = Script::new();
+        script.run(&format!("{alone}; {cause}"));
+        let output = script.run("a join t instance=i");
+        assert!(output.trim_end().ends_with(partitions), "{cause}: {output}");
+    }
+}
+
+#[test]
+fn an_upgrade_before_the_first_generation_does_not_return_epoch_0() {
+    let mut script = Script::new();
+    script.world.fixture.config.initial_rebalance_delay_ms = 3_000;
+    script.run("set assignment_interval=0 fast=false; c classic t");
+    expect![[r#"
+        a join pattern=none: epoch 1 interval 5000 []
+        c poll: join REBALANCE_IN_PROGRESS, join 1, sync ok [t0 t1 t2 t3]
+    "#]]
+    .assert_eq(&script.run("a join pattern=none; c poll"));
+}
