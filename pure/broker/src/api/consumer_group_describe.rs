@@ -19,12 +19,12 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Consu
     if let Some(rejected) = refuse_repeats(&request, body.group_ids.iter()) {
         return rejected;
     }
-    let enabled = shard.context.require_protocol(GroupProtocol::Consumer).map_err(|disabled| disabled.code);
+    // Existing groups are described even while the protocol is disabled, because DescribeGroups does not show them.
+    let disabled = shard.context.require_protocol(GroupProtocol::Consumer).err().map(|error| error.code);
     let caller = Caller::of(shard, &request);
     let describe = |group: &Text| {
-        let allowed = enabled
-            .and_then(|()| caller.may(shard, Operation::Describe, ResourceType::Group, group))
-            .and(if group.is_empty() { Err(ErrorCode::INVALID_GROUP_ID) } else { Ok(()) });
+        let valid = if group.is_empty() { Err(ErrorCode::INVALID_GROUP_ID) } else { Ok(()) };
+        let allowed = caller.may(shard, Operation::Describe, ResourceType::Group, group).and(valid);
         let command = Command::Consumer(consumer::Command::Describe(group.detached()));
         Groups::shard_op(&shard.context, group, command).where_allowed(allowed)
     };
@@ -36,6 +36,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Consu
                 Outcome::Group(Reply::Consumer(consumer::Reply::Describe(described))) => described,
                 other => Err(other.into_failure().0.into()),
             };
+            let described = described.map_err(|failure| disabled.map_or(failure, Failure::from));
             let mut group = described_group(group_id, described.and_then(|it| authorize_topics(shard, &caller, it)));
             if body.include_authorized_operations && group.error_code.is_ok() {
                 group.authorized_operations = caller.operations(shard, ResourceType::Group, &group.group_id);

@@ -23,9 +23,10 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Strea
         return refused;
     }
     let caller = Caller::of(shard, &request);
-    let enabled = shard.context.require_protocol(GroupProtocol::Streams).map_err(|error| error.code);
+    // Existing groups are described even while the protocol is disabled, because DescribeGroups does not show them.
+    let disabled = shard.context.require_protocol(GroupProtocol::Streams).err().map(|error| error.code);
     let describe = |group: &Text| {
-        let allowed = enabled.and_then(|()| caller.may(shard, Operation::Describe, ResourceType::Group, group));
+        let allowed = caller.may(shard, Operation::Describe, ResourceType::Group, group);
         match allowed {
             Err(code) => ShardOp::refused(code, String::new()),
             Ok(()) if group.is_empty() => ShardOp::refused(ErrorCode::INVALID_GROUP_ID, String::new()),
@@ -38,7 +39,9 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Strea
     Step::all(shard_ops, move |shard, outcomes| {
         let mut groups = Vec::with_capacity(outcomes.len());
         for (group_id, outcome) in body.group_ids.into_iter().zip(outcomes) {
-            let mut group = visible_group(shard, &caller, outcome).map_or_else(failed_group, |it| described_group(*it));
+            let visible =
+                visible_group(shard, &caller, outcome).map_err(|failure| disabled.map_or(failure, Failure::from));
+            let mut group = visible.map_or_else(failed_group, |it| described_group(*it));
             if body.include_authorized_operations && group.error_code.is_ok() {
                 group.authorized_operations = caller.operations(shard, ResourceType::Group, &group_id);
             }

@@ -182,3 +182,19 @@ fn topics_need_describe_permission_by_name_and_by_pattern() {
     let hidden = &world.ask(user, 1, &describe()).groups[0];
     assert_eq!((hidden.error_code, hidden.members.len()), (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 0));
 }
+
+#[test]
+fn an_existing_group_is_described_while_the_protocol_is_disabled() {
+    let mut world = World::start(MemoryDisk::new(1), 2, &[ONE_PARTITION]);
+    let connection = world.connect(1);
+    world.ask(connection, 3, &find());
+    world.sleep_ms(1000);
+    assert_eq!(world.ask(connection, 1, &join("a")).error_code, ErrorCode::NONE);
+    let world = &mut World::start(world.stop(), 2, &[("group.coordinator.rebalance.protocols", "classic")]);
+    let connection = world.connect(1);
+    world.sleep_ms(1000);
+    let request = ConsumerGroupDescribeRequest { group_ids: vec!["g".into(), "unknown".into()], ..describe() };
+    let groups = world.ask(connection, 1, &request).groups;
+    assert_eq!((groups[0].error_code, groups[0].members.len()), (ErrorCode::NONE, 1));
+    assert_eq!(groups[1].error_code, ErrorCode::UNSUPPORTED_VERSION);
+}
