@@ -33,6 +33,8 @@ final class Fixture {
     static Map<String, Object> options(Map<String, Object> extra) {
         Map<String, Object> options = new HashMap<>(extra);
         options.put("bootstrap.servers", BOOTSTRAP);
+        // While no broker is up, a rebootstrapping consumer spins and starves the broker that is starting.
+        options.put("metadata.recovery.strategy", "none");
         for (String part : List.of("key", "value")) {
             options.put(part + ".serializer", StringSerializer.class);
             options.put(part + ".deserializer", StringDeserializer.class);

@@ -211,6 +211,7 @@ public final class LiveGroups {
             var options = new Properties();
             options.putAll(Map.of(
                     "bootstrap.servers", Fixture.BOOTSTRAP,
+                    "metadata.recovery.strategy", "none",
                     "application.id", NAME,
                     "group.protocol", "streams",
                     "processing.guarantee", "exactly_once_v2",
