@@ -30,6 +30,8 @@ pub(super) struct Group {
     members: [Member; 2],
     /// Sessions end with their connections, so each group has its own.
     first_connection: usize,
+    /// Whether a record may have been released.
+    has_redeliveries: bool,
 }
 
 pub fn tell(side: &mut Side, dice: &mut Dice) {
@@ -58,7 +60,7 @@ impl Group {
         let member = |id: &'static str| Member { id: Text::from(id), ..Member::default() };
         let members = ["AAAAAAAAAAAAAAAAAAAAEA", "AAAAAAAAAAAAAAAAAAAAIA"].map(member);
         let first_connection = usize::try_from(side.number()).expect("counts up from 0");
-        let mut group = Group { name, topic, members, first_connection };
+        let mut group = Group { name, topic, members, first_connection, has_redeliveries: false };
         (0..2).for_each(|at| group.join(side, at));
         group.open(side, dice);
         group
@@ -66,6 +68,7 @@ impl Group {
 
     /// Kafka loads a share partition during its first fetch, so that one must wait for records.
     pub(super) fn open(&mut self, side: &mut Side, dice: &mut Dice) {
+        self.has_redeliveries |= self.members.iter().any(|member| !member.acquired.is_empty());
         self.members.iter_mut().for_each(|member| (member.session_epoch, member.acquired) = (0, Vec::new()));
         self.produce(side, dice);
         self.fetch(side, 0, 2, ShareFetchRequest { max_wait_ms: 9_000, ..self.fetch_request(side, 0) });
@@ -160,6 +163,11 @@ impl Group {
     fn fetch_some(&mut self, side: &mut Side, dice: &mut Dice, at: usize) {
         let mut request = self.fetch_request(side, at);
         (request.max_records, request.share_acquire_mode) = (dice.pick(&[1, 3, 10, 500]), dice.pick(&[0, 1]));
+        let version = dice.version(1..=2);
+        // Where the limit is soft, a redelivery ends with its first delivery's range in Kafka, and with a batch in Vltava.
+        if self.has_redeliveries && (version == 1 || request.share_acquire_mode == 0) {
+            request.max_records = 500;
+        }
         if dice.one_in(3)
             && let Some((first_offset, last_offset)) = self.members[at].acquired.pop()
         {
@@ -170,7 +178,7 @@ impl Group {
                     acknowledge_types: vec![ACCEPT]
                 })];
         }
-        self.fetch(side, at, dice.version(1..=2), request);
+        self.fetch(side, at, version, request);
     }
 
     /// Compares the delivery count of each offset. How ranges are split, and surplus batches, mean nothing to a client.
@@ -228,6 +236,7 @@ impl Group {
             3 if dice.one_in(2) => dice.pick(&[vec![], vec![9], vec![ACCEPT; 40]]),
             _ => vec![dice.pick(&[ACCEPT, ACCEPT, RELEASE, RELEASE, REJECT])],
         };
+        self.has_redeliveries |= types.contains(&RELEASE);
         let is_renew_ack = types == [RENEW];
         if is_renew_ack {
             self.members[at].acquired.extend(held.map(|_| (first, last)));
@@ -276,6 +285,7 @@ impl Group {
         let request = message!(ShareAcknowledgeRequest { group_id, member_id, share_session_epoch: -1 });
         side.ask_on(self.first_connection + at, 2, &request);
         (self.members[at].session_epoch, self.members[at].acquired) = (0, Vec::new());
+        self.has_redeliveries = true;
         // Kafka releases the member's records after responding.
         std::thread::sleep(Duration::from_millis(150));
     }
