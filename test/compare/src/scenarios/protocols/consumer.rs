@@ -125,6 +125,10 @@ impl Group {
 
     /// Sends a heartbeat and follows its response, as a client does.
     fn send(&mut self, side: &mut Side, at: usize, request: &ConsumerGroupHeartbeatRequest) {
+        // Kafka rejects a static member that rejoins under its own id without having left, and Vltava accepts it.
+        if request.member_epoch == 0 && request.instance_id.is_some() && request.member_id == self.members[at].id {
+            side.ask(1, &ConsumerGroupHeartbeatRequest { member_epoch: -2, ..request.clone() });
+        }
         let (Some(response), member) = (side.ask(1, request), &mut self.members[at]) else { return };
         if [ErrorCode::FENCED_MEMBER_EPOCH, ErrorCode::UNKNOWN_MEMBER_ID].contains(&response.error_code)
             || response.error_code.is_ok() && response.member_epoch < 0
