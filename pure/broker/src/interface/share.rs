@@ -69,6 +69,7 @@ impl SessionUpdate {
 #[derive(Clone, Debug)]
 pub struct SessionView {
     pub id: SessionId,
+    /// In the order in which a fetch tries them.
     pub partitions: Vec<TopicPartition>,
 }
 

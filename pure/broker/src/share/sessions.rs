@@ -26,6 +26,8 @@ struct Session {
     connection: ConnId,
     /// The epoch of the next request.
     epoch: i32,
+    /// Fetches since the first. The epoch also counts other requests, so it could skip the same partitions forever.
+    fetches: usize,
     partitions: BTreeSet<TopicPartition>,
 }
 
@@ -41,7 +43,8 @@ impl Sessions {
         (id, connection): (SessionId, ConnId),
         partitions: &[TopicPartition],
     ) -> Result<SessionView, Refused> {
-        let session = Session { id, connection, epoch: 1, partitions: partitions.iter().copied().collect() };
+        let session =
+            Session { id, connection, epoch: 1, fetches: 0, partitions: partitions.iter().copied().collect() };
         let replaced = self.by_member.get(member).map_or(0, |replaced| replaced.bytes(member));
         check_memory(self.bytes - replaced + session.bytes(member))?;
         self.remove(member);
@@ -71,6 +74,7 @@ impl Sessions {
         }
         self.bytes += session.bytes(member);
         session.epoch = session.epoch.checked_add(1).unwrap_or(1);
+        session.fetches = session.fetches.wrapping_add(update.is_fetch.into());
         Ok(Some(session.view(update.is_fetch)))
     }
 
@@ -104,8 +108,11 @@ impl Session {
         SESSION_BYTES + member.group.len() + member.id.len() + self.partitions.len() * PARTITION_BYTES
     }
 
+    /// Each fetch begins with the next partition, so that a busy one does not starve the others.
     fn view(&self, with_partitions: bool) -> SessionView {
-        let partitions = if with_partitions { self.partitions.iter().copied().collect() } else { Vec::new() };
+        let mut partitions = if with_partitions { self.partitions.iter().copied().collect() } else { Vec::new() };
+        let first = self.fetches.checked_rem(partitions.len());
+        partitions.rotate_left(first.unwrap_or(0));
         SessionView { id: self.id, partitions }
     }
 }

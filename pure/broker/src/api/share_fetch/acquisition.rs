@@ -54,14 +54,7 @@ impl<D: Disk> PendingFetch<D> {
         PendingFetch { response, caller, member, session, wanted, partitions, unvisited, loading, is_urgent: false }
     }
 
-    /// Each request of a session begins with the next partition, so that a busy one does not starve the others.
-    pub fn start(mut self, shard: &mut Shard<D>, epoch: i32) -> Step<D> {
-        let first = usize::try_from(epoch).unwrap_or(0).checked_rem(self.partitions.len());
-        self.partitions.rotate_left(first.unwrap_or(0));
-        self.attempt(shard)
-    }
-
-    fn attempt(mut self, shard: &mut Shard<D>) -> Step<D> {
+    pub fn attempt(mut self, shard: &mut Shard<D>) -> Step<D> {
         // ACLs may change while a fetch waits.
         self.partitions.retain(|partition| {
             let allowed = acknowledgements::authorize(shard, &self.caller, *partition);

@@ -42,7 +42,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Share
         acknowledgements::apply(shard, (&caller, &reader), acknowledgements, closing).then(move |shard, results| {
             let mut fetch = PendingFetch::new(response, (caller, reader), session, wanted);
             fetch.response.set_acknowledged(results);
-            fetch.start(shard, epoch)
+            fetch.attempt(shard)
         })
     });
     match epoch {
@@ -103,7 +103,7 @@ fn session_update(body: &ShareFetchRequest) -> SessionUpdate {
         epoch: body.share_session_epoch,
         added: partitions(body).map(|(key, _)| key).collect(),
         forgotten: forgotten.collect(),
-        is_fetch: !body.is_renew_ack,
+        is_fetch: body.max_records > 0,
     }
 }
 

@@ -266,3 +266,22 @@ fn a_reset_fences_the_state_in_memory() {
     assert_eq!(queue.stored(), (0, 0));
     assert_eq!(queue.fetch(&mut b, 10), "0-9x1");
 }
+
+#[test]
+fn acknowledging_between_fetches_starves_no_partition() {
+    let mut brokers = cluster(1, &[]);
+    let mut queue = Queue::create(&mut brokers, &[&[1], &[1]]);
+    for index in [0, 1].repeat(8) {
+        let batch = queue.batch(Template::default(), 1);
+        queue.append(index, None, batch);
+    }
+    let (mut a, mut served) = (queue.consumer("a", 0), [0, 0]);
+    for _ in 0..8 {
+        let request = queue.fetch_request(&mut a, 1, 0);
+        for (data, count) in queue.call(&a, &request).responses[0].partitions.iter().zip(&mut served) {
+            *count += data.acquired_records.len();
+        }
+        queue.acknowledge(&mut a, &[]);
+    }
+    assert!(served.iter().all(|count| *count >= 3), "{served:?}");
+}
