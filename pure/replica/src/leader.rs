@@ -21,6 +21,8 @@ pub(crate) struct LeaderState {
     pub followers: Vec<Progress>,
     /// Where the log ended when this term began: until that is committed, the end that clients may know is not known.
     pub epoch_start: Offset,
+    /// When this term began.
+    pub since: Instant,
     pub lag_max_ms: u64,
     /// Until then a batch may come before its predecessor, and is asked for again.
     pub sequence_grace_until: Instant,
@@ -122,6 +124,7 @@ impl LeaderState {
             proposal: None,
             followers,
             epoch_start,
+            since: now,
             lag_max_ms: LAG_MAX_MS,
             sequence_grace_until,
             leadership_check: LeadershipCheck::None,

@@ -106,6 +106,14 @@ impl<D: Disk> Replica<D> {
         }
     }
 
+    /// When this replica's current term as the leader began.
+    pub fn leader_since(&self) -> Option<Instant> {
+        match &self.role {
+            Role::Leader(leading) => Some(leading.since),
+            Role::Follower(_) => None,
+        }
+    }
+
     /// The leader as this replica knows it.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {

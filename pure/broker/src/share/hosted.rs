@@ -23,6 +23,8 @@ pub(super) struct Hosted {
     pub leader_epoch: LeaderEpoch,
     /// `None` until it is loaded.
     pub state: Option<SharePartition>,
+    /// The state that was kept only for its back-offs, while it is loaded again.
+    pub earlier: Option<SharePartition>,
     pub storage: Storage,
     pub dead_letters: DeadLetters,
     pub cache: PageCache,
@@ -53,6 +55,7 @@ impl Hosted {
             key,
             leader_epoch,
             state: None,
+            earlier: None,
             storage: Storage::default(),
             dead_letters: DeadLetters::default(),
             cache: PageCache::default(),
@@ -76,6 +79,10 @@ impl Hosted {
     ) -> Result<(), Refused> {
         if let Some(refused) = self.storage.load_failure() {
             return Err(refused.clone());
+        }
+        // Without members the group may have been deleted and created again, which a verification cannot always tell.
+        if self.is_idle() && self.state.is_some() && !self.storage.is_busy() {
+            self.earlier = self.state.take();
         }
         let is_first_use = match self.members.get_mut(member) {
             Some(reader) if reader.session == session => reader.last_used.replace(now).is_none(),
@@ -153,12 +160,18 @@ impl Hosted {
         if self.storage.load_failure().is_some() {
             return self.storage.retry_at().is_none_or(|at| at <= now);
         }
+        // The times of back-offs are not stored, so the partition stays in memory until they have passed.
+        self.is_idle() && self.state.iter().chain(&self.earlier).all(|state| state.next_retry(now).is_none())
+    }
+
+    fn is_idle(&self) -> bool {
         self.members.is_empty() && self.waiters.is_empty() && self.state.as_ref().is_none_or(SharePartition::is_idle)
     }
 
     pub fn next_deadline(&self, now: Instant) -> Option<Instant> {
         let deadlines = [
             self.state.as_ref().and_then(|state| state.next_deadline(now)),
+            self.earlier.as_ref().and_then(|state| state.next_retry(now)),
             self.storage.retry_at(),
             self.dead_letters.retry_at(),
             self.turn.map(|(_, until)| until),
@@ -167,7 +180,7 @@ impl Hosted {
     }
 
     pub fn bytes(&self) -> usize {
-        let ranges = self.state.as_ref().map_or(0, SharePartition::range_count);
+        let ranges: usize = self.state.iter().chain(&self.earlier).map(SharePartition::range_count).sum();
         PARTITION_BYTES + self.key.group.len() + ranges * RANGE_BYTES + self.members.len() * MEMBER_BYTES
     }
 }

@@ -1,8 +1,8 @@
 //! The data path of share groups on partition leaders: share sessions, and the share partitions of one shard.
 //!
-//! A share partition is loaded from the share coordinator at its first fetch and evicted when no session uses it. Every
-//! event ends in `advance`, which starts whatever the partition needs next. Work that involves other modules leaves as an
-//! [`Event`].
+//! A share partition is loaded from the share coordinator at its first fetch and evicted when no session uses it and
+//! its back-offs have passed. Every event ends in `advance`, which starts whatever the partition needs next. Work that
+//! involves other modules leaves as an [`Event`].
 
 mod dead_letter_batch;
 mod dead_letters;

@@ -52,6 +52,10 @@ impl Storage {
         self.needs_verification || matches!(self.in_flight, Some(InFlight::Verification))
     }
 
+    pub fn is_busy(&self) -> bool {
+        self.in_flight.is_some()
+    }
+
     pub fn load_failure(&self) -> Option<&Refused> {
         self.load_failure.as_ref()
     }
@@ -133,8 +137,8 @@ impl Hosted {
             (InFlight::Verification, Some(state)) => {
                 let own = (self.storage.state_epoch, state.start_offset());
                 match reply {
-                    // A lower start offset in the same epoch: the group was deleted and created again.
-                    Ok(Some(stored)) if stored.state_epoch != own.0 || stored.start_offset < own.1 => {
+                    // Another start offset in the same epoch: the group was deleted and created again.
+                    Ok(Some(stored)) if (stored.state_epoch, stored.start_offset) != own => {
                         return Err(Refused::new(ErrorCode::NOT_LEADER_OR_FOLLOWER, "the group's offsets were reset"));
                     }
                     Ok(_) => {}
@@ -155,8 +159,13 @@ impl Hosted {
     fn load<D: Disk>(&mut self, context: &Context<D>, replica: &mut Replica<D>, stored: &State) {
         let config = context.group_config(&self.key.group).delivery;
         self.storage.state_epoch = stored.state_epoch;
+        let earlier = self.earlier.take();
         if stored.start_offset > UNINITIALIZED_OFFSET {
-            self.state = Some(SharePartition::load(config, context.now.at, stored.start_offset, &stored.batches));
+            // A record was released before this term, or its back-off has passed, or `earlier` has it.
+            let since = replica.leader_since().unwrap_or(context.now.at);
+            let mut state = SharePartition::load(config, since, stored.start_offset, &stored.batches);
+            earlier.iter().for_each(|earlier| state.resume_back_offs(earlier));
+            self.state = Some(state);
             return;
         }
         match reset_offset(replica, context.now, config.offset_reset) {

@@ -99,7 +99,7 @@ impl SharePartition {
         counts
     }
 
-    /// Whether it could be loaded again without loss.
+    /// Whether it could be loaded again without loss, except for the times of its back-offs.
     pub fn is_idle(&self) -> bool {
         let is_busy = |range: &Range| matches!(range.state, State::Acquired { .. } | State::Archiving(_));
         self.writing.is_none()
@@ -109,11 +109,16 @@ impl SharePartition {
 
     /// The earliest time at which a lock may expire or a back-off ends.
     pub fn next_deadline(&self, now: Instant) -> Option<Instant> {
+        self.next_retry(now).into_iter().chain(self.next_expiry).min()
+    }
+
+    /// The earliest time at which a back-off ends.
+    pub fn next_retry(&self, now: Instant) -> Option<Instant> {
         let retries = self.ranges.iter().filter_map(|(_, range)| match range.state {
             State::Available { from } if from > now => Some(from),
             _ => None,
         });
-        retries.chain(self.next_expiry).min()
+        retries.min()
     }
 
     /// Releases the records whose locks have expired, and returns their number.

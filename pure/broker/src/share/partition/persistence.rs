@@ -18,9 +18,9 @@ pub(in crate::share) struct Changes {
 }
 
 impl SharePartition {
-    /// Locks are not stored. Nor is the time of a release, so each back-off begins again, nor the cause of a
-    /// dead letter, which is inferred from the delivery count.
-    pub fn load(config: ShareDelivery, now: Instant, start_offset: Offset, batches: &[StateBatch]) -> SharePartition {
+    /// Locks are not stored. Nor is the time of a release, so each back-off counts from `since`, nor the cause
+    /// of a dead letter, which is inferred from the delivery count.
+    pub fn load(config: ShareDelivery, since: Instant, start_offset: Offset, batches: &[StateBatch]) -> SharePartition {
         let mut partition = SharePartition { is_start_stored: true, ..SharePartition::new(config, start_offset) };
         for batch in batches {
             let offsets = batch.first_offset..Offset(batch.last_offset.0.saturating_add(1));
@@ -32,7 +32,7 @@ impl SharePartition {
                 }
                 StateBatch::ARCHIVING => State::Archiving(Cause::Rejected),
                 StateBatch::ARCHIVED => State::Archived,
-                _ => available(&partition.config, now, deliveries),
+                _ => available(&partition.config, since, deliveries),
             };
             let batch_records = if state.is_complete() { 0 } else { offsets.end.minus(offsets.start) };
             partition.ranges.update(offsets, |range| {
@@ -40,6 +40,19 @@ impl SharePartition {
             });
         }
         partition
+    }
+
+    /// Continues the back-offs of an earlier load, for the records that have not been reset since.
+    pub fn resume_back_offs(&mut self, earlier: &SharePartition) {
+        for (first, delayed) in
+            earlier.ranges.iter().filter(|(_, range)| matches!(range.state, State::Available { .. }))
+        {
+            self.ranges.update(first..delayed.end.min(self.ranges.end()), |range| {
+                if matches!(range.state, State::Available { .. }) && range.deliveries == delayed.deliveries {
+                    range.state = delayed.state.clone();
+                }
+            });
+        }
     }
 
     /// Returns the changes to write, unless there are none or a write is in flight.

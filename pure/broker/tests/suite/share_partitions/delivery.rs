@@ -268,6 +268,18 @@ fn a_reset_fences_the_state_in_memory() {
 }
 
 #[test]
+fn a_higher_start_offset_in_the_same_state_epoch_replaces_the_state_in_memory() {
+    let mut brokers = cluster(1, &[]);
+    let mut queue = Queue::create(&mut brokers, &[&[1]]);
+    queue.produce(&[5, 5, 5]);
+    let (mut a, mut b) = (queue.consumer("a", 0), queue.consumer("b", 1));
+    assert_eq!(queue.fetch(&mut a, 5), "0-4x1");
+    queue.acknowledge(&mut a, &[(0, 4, ACCEPT)]);
+    queue.initialize(1, 10);
+    assert_eq!(queue.fetch(&mut b, 5), "10-14x1");
+}
+
+#[test]
 fn acknowledging_between_fetches_starves_no_partition() {
     let mut brokers = cluster(1, &[]);
     let mut queue = Queue::create(&mut brokers, &[&[1], &[1]]);
@@ -284,4 +296,45 @@ fn acknowledging_between_fetches_starves_no_partition() {
         queue.acknowledge(&mut a, &[]);
     }
     assert!(served.iter().all(|count| *count >= 3), "{served:?}");
+}
+
+/// Fetches in a session of its own, and disconnects.
+fn fetch_once(queue: &mut Queue<'_>) -> String {
+    let mut consumer = queue.consumer("a", 0);
+    let acquired = queue.fetch(&mut consumer, 5);
+    queue.disconnect(consumer.connection);
+    queue.sleep_ms(100);
+    acquired
+}
+
+#[test]
+fn a_back_off_passes_while_the_group_has_no_consumers() {
+    let mut brokers = cluster(1, &[]);
+    let mut queue = Queue::create(&mut brokers, &[&[1]]);
+    queue.configure(Group, "g", &[("vltava.share.retry.backoff.ms", "10000")]);
+    queue.produce(&[1]);
+    queue.sleep_ms(60_000);
+    assert_eq!(fetch_once(&mut queue), "0-0x1");
+    for (pause_ms, expected) in [(4_000, ""), (4_000, ""), (4_000, "0-0x2"), (19_000, ""), (600_000, "0-0x3")] {
+        queue.sleep_ms(pause_ms);
+        assert_eq!(fetch_once(&mut queue), expected, "after {pause_ms} ms");
+    }
+    queue.initialize(2, 0);
+    assert_eq!(fetch_once(&mut queue), "0-0x1");
+}
+
+#[test]
+fn a_new_leader_begins_a_back_off_once() {
+    let mut brokers = cluster(2, &[]);
+    let mut queue = Queue::create(&mut brokers, &[&[1]]);
+    queue.configure(Group, "g", &[("vltava.share.retry.backoff.ms", "30000")]);
+    queue.produce(&[1]);
+    assert_eq!(fetch_once(&mut queue), "0-0x1");
+    queue.sleep_ms(60_000);
+    reassign(&mut queue, 2);
+    queue.sleep_ms(5_000);
+    queue.node = 2;
+    assert_eq!(fetch_once(&mut queue), "");
+    queue.sleep_ms(30_000);
+    assert_eq!(fetch_once(&mut queue), "0-0x2");
 }
