@@ -221,6 +221,23 @@ fn the_first_member_of_a_group_has_its_partitions_within_100_ms() {
 }
 
 #[test]
+fn the_assignment_of_a_lost_response_is_repeated() {
+    let mut brokers = cluster();
+    let mut client = Client::of(&mut brokers).ready();
+    let (epoch, _) = client.join("a");
+    client.brokers.sleep_ms(2_000);
+    client.join("b");
+    let mut heartbeat = |member_epoch| {
+        let request = message!(ShareGroupHeartbeatRequest { group_id: GROUP, member_id: "a".into(), member_epoch });
+        client.ask_group(1, &request)
+    };
+    let lost = heartbeat(epoch);
+    assert_eq!(lost.assignment.as_ref().expect("it has changed").topic_partitions[0].partitions, [0, 1, 2]);
+    assert_eq!(heartbeat(epoch).assignment, lost.assignment);
+    assert_eq!(heartbeat(lost.member_epoch).assignment, None);
+}
+
+#[test]
 fn offsets_are_described_reset_and_deleted_across_nodes() {
     let mut brokers = cluster();
     let mut client = Client::of(&mut brokers);

@@ -113,6 +113,8 @@ impl Group {
         let changed = self.reconcile(step, (&request.member, member), &subscription, &target, has_new_topics);
         let assignment = changed.as_ref().unwrap_or(&member.assignment);
         let progress = self.progress(step, &config, &target, &initialization, assignment.is_empty());
+        // The previous epoch shows that a response was lost, and not every client sends a full request after that.
+        let is_behind = request.member_epoch != member.epoch;
         let reply = HeartbeatReply {
             member_epoch: target.epoch,
             heartbeat_interval_ms: step.heartbeat_interval_ms(
@@ -120,7 +122,7 @@ impl Group {
                 self.members.len(),
                 progress,
             ),
-            assignment: (request.topics.is_some() || changed.is_some()).then(|| assignment.clone()),
+            assignment: (request.topics.is_some() || changed.is_some() || is_behind).then(|| assignment.clone()),
         };
         if !self.members.contains_key(&request.member) {
             step.note(&self.id, format!("member {:?} joined the share group", request.member));

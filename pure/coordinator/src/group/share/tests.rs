@@ -256,7 +256,7 @@ fn invalid_and_stale_heartbeats_are_rejected() {
             join b t: GROUP_MAX_SIZE_REACHED
             beat b 3: UNKNOWN_MEMBER_ID
             leave b: UNKNOWN_MEMBER_ID
-            beat a 2: epoch=3 next=5000 unchanged
+            beat a 2: epoch=3 next=5000 [t0]
             beat a 1: FENCED_MEMBER_EPOCH
             beat a 4: FENCED_MEMBER_EPOCH
             beat a -2: INVALID_REQUEST
