@@ -29,6 +29,9 @@ const LOGGED_KINDS: &[(&str, &str)] = &[
     ("leaderless", "all partitions have leaders again"),
     ("under_replicated", "no partition led by this broker is under-replicated any more"),
     ("open_transactions", "no long-running transaction blocks read_committed consumers any more"),
+    ("dead_letters", "share groups can write their dead letters again"),
+    ("share_state", "share groups can load and store their state again"),
+    ("share_memory", "share partitions are below their memory limit again"),
 ];
 
 #[derive(Default)]

@@ -52,6 +52,8 @@ fn records_wait_for_a_valid_target() {
     queue.disconnect(a.connection);
     queue.sleep_ms(11_000);
     assert!(queue.health_issue("dead_letters").unwrap().contains("it does not exist"));
+    queue.sleep_ms(5_000);
+    assert!(queue.lines.iter().any(|line| line.contains("cannot write the dead letters of t-0")));
     create_topic(&mut queue, "dlq.t", &[&[1]], &[]);
     assert!(queue.health_issue("dead_letters").unwrap().contains(OPT_IN.0));
     assert_eq!(queue.stored(), (0, 1));
