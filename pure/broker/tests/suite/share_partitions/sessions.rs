@@ -152,14 +152,16 @@ fn the_fetch_quota_delays_the_next_request_and_drops_no_records() {
     let batch = builder.finish();
     (0..4).for_each(|_| queue.append(0, None, batch.clone()));
     let (mut a, start) = (queue.consumer("a", 0), queue.now.at);
-    let mut throttle_time_ms = 0;
+    let mut throttle_times_ms = Vec::new();
     for offset in 0..4 {
         let request = queue.fetch_request(&mut a, 1, 0);
         let response = queue.call(&a, &request);
         assert_eq!(acquired(&response), format!("{offset}-{offset}x1"));
-        throttle_time_ms = response.throttle_time_ms;
+        throttle_times_ms.push(u64::from(response.throttle_time_ms.unsigned_abs()));
     }
-    assert!(throttle_time_ms > 0 && queue.now.at.ms_since(start) > 10_000);
+    // The first two fetches fit in the quota's window of ten seconds.
+    let elapsed_ms = queue.now.at.ms_since(start);
+    assert!((4_000..=elapsed_ms + 1).contains(&throttle_times_ms[2]), "{throttle_times_ms:?} in {elapsed_ms} ms");
 }
 
 #[test]
