@@ -360,18 +360,22 @@ fn deleting_a_topic_deletes_its_state() {
 
 #[test]
 fn a_deleted_state_topic_is_initialized_again() {
-    let mut brokers = single_broker(&[]);
-    let mut client = Client::of(&mut brokers);
-    let (mut epoch, _) = client.join("a");
-    delete_topic(client.brokers, STATE);
-    client.brokers.stop(1);
-    client.restart();
-    for _ in 0..4 {
-        epoch = client.heartbeat("a", epoch).member_epoch;
-        client.brokers.sleep_ms(1_000);
+    for restarts in [true, false] {
+        let mut brokers = single_broker(&[]);
+        let mut client = Client::of(&mut brokers);
+        let (mut epoch, _) = client.join("a");
+        delete_topic(client.brokers, STATE);
+        if restarts {
+            client.brokers.stop(1);
+            client.restart();
+        }
+        for _ in 0..4 {
+            epoch = client.heartbeat("a", epoch).member_epoch;
+            client.brokers.sleep_ms(1_000);
+        }
+        assert_eq!(client.read(0), Ok((-1, Vec::new())));
+        assert!(client.brokers.lines.iter().any(|line| line.contains("has lost the state of 1 partitions")));
     }
-    assert_eq!(client.read(0), Ok((-1, Vec::new())));
-    assert!(client.brokers.lines.iter().any(|line| line.contains("has lost the state of 1 partitions")));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Creates the state of subscribed partitions in the share coordinator, after which they can be assigned.
 //!
-//! After loading, the state is also verified. A power failure or the deletion of `__share_group_state` can remove it
-//! while the group still lists it, and partition leaders could then never serve the group again.
+//! The state is also verified after loading, and when `__share_group_state` is deleted. That or a power failure can
+//! remove it while the group still lists it, and partition leaders could then never serve the group again.
 
 use super::Config;
 use super::command::Partitions;

@@ -24,6 +24,8 @@ use std::collections::BTreeSet;
 use types::codec::Reader;
 use types::{ErrorCode, Text, TopicId, with_defaults};
 
+const STATE_TOPIC: &str = "__share_group_state";
+
 with_defaults! {
     /// The effective settings of one group.
     #[derive(Clone, Debug)]
@@ -120,15 +122,23 @@ pub(super) fn timer_expired(groups: &mut Groups, step: &mut Step, id: &Text, tim
 
 /// Runs once, after `start_timers`.
 pub(super) fn loaded(groups: &mut Groups, step: &mut Step) {
-    for group in groups.values_mut().filter_map(|group| group.as_modern_mut::<Group>()) {
-        group.volatile.needs_verification = !group.ledger.initialized.is_empty();
-    }
+    require_verification(groups);
     // Topics may have been deleted while there was no coordinator, or under a release without share groups.
     topics_deleted(groups, step, &[]);
 }
 
+fn require_verification(groups: &mut Groups) {
+    for group in groups.values_mut().filter_map(|group| group.as_modern_mut::<Group>()) {
+        group.volatile.needs_verification = !group.ledger.initialized.is_empty();
+        group.volatile.settled_version = None;
+    }
+}
+
 /// Forgets these topics, which the cluster view may still have, and those that it lacks.
 pub(super) fn topics_deleted(groups: &mut Groups, step: &mut Step, topics: &[DeletedTopic]) {
+    if topics.iter().any(|topic| topic.name == STATE_TOPIC) {
+        require_verification(groups);
+    }
     let cluster = &*step.metadata.cluster;
     let deleted: BTreeSet<TopicId> = topics.iter().map(|topic| topic.id).collect();
     for group in groups.values().filter_map(|group| group.as_modern::<Group>()) {
