@@ -158,6 +158,11 @@ pub struct Figures {
     pub assigned: u64,
     pub committed: u64,
     pub admin: u64,
+    pub dead_letters: u64,
+    /// Records that compaction removed from `__consumer_offsets`, in a scenario with groups.
+    pub compacted: u64,
+    /// Records that were pruned from `__share_group_state`.
+    pub pruned: u64,
 }
 
 impl Oracle {

@@ -5,7 +5,9 @@
 use super::{Cluster, Directories, Power, WELL_MS, Weather};
 use crate::actors::groups::{GroupOperator, Member, MemberPlan};
 use crate::actors::{NewTopic, Sender, Writer, create, options};
-use crate::groups::{DEAD_LETTERS, GroupType, LogMonitor, ShareHistory, SharePlan, SharedHistory, SourceLogs, TOPICS};
+use crate::groups::{
+    DEAD_LETTERS, GroupType, LogMonitor, ShareHistory, SharePlan, SharedHistory, SourceLogs, TOPICS, count_records,
+};
 use crate::ledger::SharedLedger;
 use crate::oracle::Nature;
 use crate::scenario::{Outcome, Scenario, Sim};
@@ -74,6 +76,7 @@ pub fn run(mut scenario: Scenario, print: bool) -> Outcome {
     let figures = &mut outcome.figures;
     (figures.assigned, figures.committed) = (history.ownership.assigned, history.ownership.commits);
     figures.consumed = history.delivered();
+    count_records(&disks(world)[0], figures);
     outcome
 }
 

@@ -2,6 +2,7 @@
 
 use super::{History, SharedHistory, TOPICS, label};
 use crate::actor::{Actor, ActorInput, ActorOutput};
+use crate::oracle::Figures;
 use bytes::Bytes;
 use client::Spot;
 use coordinator::generated::{ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue};
@@ -9,9 +10,10 @@ use log::{Disk, DiskFile, MemoryDisk, Open};
 use record::{Batches, ControlType, Header, Record, records};
 use std::collections::{BTreeMap, BTreeSet};
 use types::codec::Reader;
-use types::{Instant, Now, PartitionIndex, Text};
+use types::{Instant, Now, Offset, PartitionIndex, Text};
 
 pub const DEAD_LETTERS: &str = "dlq.sim";
+const CONSUMER_OFFSETS: &str = "__consumer_offsets";
 const SHARE_GROUP_STATE: &str = "__share_group_state";
 /// A record is seen at most this long after it was written.
 pub(super) const POLL_MS: u64 = 10;
@@ -163,7 +165,8 @@ impl SourceLogs {
             logs.dead_letters.retain(|letter| other.contains(letter));
         }
         let folders = disks[0].list("").expect("the root exists");
-        for folder in folders.iter().filter(|folder| folder.starts_with(SHARE_GROUP_STATE)) {
+        // A directory with a dot in its name is a stray replica, or is being deleted.
+        for folder in folders.iter().filter(|folder| folder.starts_with(SHARE_GROUP_STATE) && !folder.contains('.')) {
             for_each_in_log(&disks[0], folder, |_, record| {
                 if let Some(record) = state_record(history, record) {
                     let key = (record.group.clone(), record.spot.clone());
@@ -172,6 +175,23 @@ impl SourceLogs {
             });
         }
         logs
+    }
+}
+
+/// Counts dead letters and removed records, which show that a run reached these paths.
+pub fn count_records(disk: &MemoryDisk, figures: &mut Figures) {
+    figures.dead_letters = dead_letters(disk).len() as u64;
+    for folder in disk.list("").expect("the root exists") {
+        let removed = match folder.rsplit_once('-') {
+            Some((CONSUMER_OFFSETS, _)) => &mut figures.compacted,
+            Some((SHARE_GROUP_STATE, _)) => &mut figures.pruned,
+            _ => continue,
+        };
+        let mut next = Offset::ZERO;
+        for_each_in_log(disk, &folder, |_, record| {
+            *removed += u64::try_from(record.offset.minus(next)).unwrap_or(0);
+            next = record.offset.next();
+        });
     }
 }
 

@@ -38,7 +38,9 @@ fn invariants_hold_with_zookeeper_and_with_acl_changes() {
 #[test]
 fn group_invariants_hold_under_faults() {
     let figures: Vec<_> = (0..12).map(|seed| run(Some(Kind::Groups), seed)).collect();
-    assert!(figures.iter().any(|one| one.committed > 0) && figures.iter().any(|one| one.consumed > 0), "{figures:?}");
+    let counts = |one: &Figures| [one.committed, one.consumed, one.dead_letters, one.compacted, one.pruned];
+    let is_reached = |path: usize| figures.iter().any(|one| counts(one)[path] > 0);
+    assert!((0..5).all(is_reached), "{figures:?}");
 }
 
 #[test]
