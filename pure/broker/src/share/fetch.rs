@@ -97,6 +97,8 @@ impl Shares {
     }
 
     /// An error counts as enough, so that the fetch goes on and reports it.
+    ///
+    /// The fetch keeps its turn. Otherwise two fetches would pass it back and forth, and neither would acquire.
     pub(super) fn measure<D: Disk>(
         &mut self,
         context: &mut Context<D>,
@@ -108,7 +110,6 @@ impl Shares {
         let mut measure = |partition| {
             let admits_new = !self.is_full();
             let id = self.join(context, replicas, session, partition).ok()?;
-            self.hosted.get_mut(&id)?.end_turn(session.1);
             self.advance(context, replicas, id);
             let (hosted, replica) = (self.hosted.get(&id)?, leader(replicas, partition).ok()?);
             let Some(offset) = hosted.first_readable(context.now.at, replica, admits_new) else { return Some(0) };
