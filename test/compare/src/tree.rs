@@ -124,7 +124,8 @@ impl Tree {
             Tree::Fields(fields) => {
                 fields.iter_mut().filter(|(name, _)| name != "synonyms").for_each(|(_, tree)| tree.sort());
                 // Kafka has them from a hash table, in no order that means anything.
-                let is_hashed = |name: &str| ["unknown_state_filters", "subscribed_topic_names", "partitions"].contains(&name);
+                let is_hashed =
+                    |name: &str| ["unknown_state_filters", "subscribed_topic_names", "partitions"].contains(&name);
                 let hashed = fields.iter_mut().filter(|(name, _)| is_hashed(name));
                 hashed.for_each(|(_, tree)| tree.sort_values());
             }

@@ -1,9 +1,9 @@
-//! Creates the topics and group configs, then grows topics, deletes records and moves leaders under the groups.
+//! Creates the topics and group configs, then grows topics, deletes records, moves leaders and blocks dead letters.
 
 use super::pick;
 use crate::actors::SharedOracle;
 use crate::actors::admin::{NewTopic, create};
-use crate::groups::{LATE_TOPIC, SharedHistory, TOPICS};
+use crate::groups::{DEAD_LETTERS, LATE_TOPIC, SharedHistory, TOPICS};
 use crate::host::Host;
 use client::{Admin, Options, Target};
 use std::collections::VecDeque;
@@ -11,12 +11,14 @@ use types::{ErrorCode, Instant, Now, Rng, Text};
 use wire::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use wire::create_partitions_request::CreatePartitionsTopic;
 use wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use wire::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use wire::{
-    AlterPartitionReassignmentsRequest, CreatePartitionsRequest, DeleteRecordsRequest, ElectLeadersRequest, Request,
-    Response,
+    AlterPartitionReassignmentsRequest, CreatePartitionsRequest, DeleteRecordsRequest, ElectLeadersRequest,
+    IncrementalAlterConfigsRequest, Request, Response,
 };
 
 const TIMEOUT_MS: u64 = 1000;
+const TOPIC_RESOURCE: i8 = 2;
 const PARTITIONS_MAX: i32 = 4;
 
 pub struct GroupOperator {
@@ -28,6 +30,7 @@ pub struct GroupOperator {
     setup: VecDeque<Request>,
     late_topic: NewTopic,
     is_waiting: bool,
+    has_blocked_dead_letters: bool,
     next_act: Instant,
 }
 
@@ -45,6 +48,7 @@ impl GroupOperator {
             setup: setup.into(),
             late_topic: NewTopic { name: Text::from_static(LATE_TOPIC), partitions: 1, replicas, configs: Vec::new() },
             is_waiting: false,
+            has_blocked_dead_letters: false,
             next_act: Instant(0),
         }
     }
@@ -60,10 +64,13 @@ impl GroupOperator {
             self.is_waiting = true;
             self.host.engine.ask(now, Target::Controller, request.clone(), TIMEOUT_MS);
         }
-        if !is_set_up || self.history.borrow().is_healing {
+        if !is_set_up {
             return;
         }
+        let is_healing = self.history.borrow().is_healing;
         let change = match self.rng.below(10) {
+            // Repeated, because a late request may block the topic again.
+            _ if is_healing => self.has_blocked_dead_letters.then(|| allow_dead_letters(true)),
             0 => self.grow(),
             1 => Some((Target::Controller, create(&self.late_topic).into())),
             2 => self.delete_records(),
@@ -71,11 +78,20 @@ impl GroupOperator {
             6..9 => {
                 Some((Target::Controller, ElectLeadersRequest { topic_partitions: None, ..Default::default() }.into()))
             }
-            _ => None,
+            _ => self.toggle_dead_letters(),
         };
         if let Some((target, request)) = change {
             self.host.engine.ask_once(now, target, request, TIMEOUT_MS);
         }
+    }
+
+    /// While the topic takes no dead letters, records wait in the state "archiving", also across failovers.
+    fn toggle_dead_letters(&mut self) -> Option<(Target, Request)> {
+        let history = self.history.borrow();
+        // Runs with several share groups leave the topic open, so that their writes to it interleave.
+        history.topics.get(DEAD_LETTERS).filter(|_| history.shares.len() == 1)?;
+        let is_blocked = !std::mem::replace(&mut self.has_blocked_dead_letters, true) || self.rng.one_in(2);
+        Some(allow_dead_letters(!is_blocked))
     }
 
     fn grow(&mut self) -> Option<(Target, Request)> {
@@ -138,6 +154,21 @@ impl GroupOperator {
         }
         history.is_set_up = self.setup.is_empty() && TOPICS.iter().all(|name| history.topics.contains_key(*name));
     }
+}
+
+fn allow_dead_letters(is_allowed: bool) -> (Target, Request) {
+    let config = AlterableConfig {
+        name: Text::from_static("errors.deadletterqueue.group.enable"),
+        value: Some(Text::from(is_allowed.to_string())),
+        ..Default::default()
+    };
+    let resource = AlterConfigsResource {
+        resource_type: TOPIC_RESOURCE,
+        resource_name: Text::from_static(DEAD_LETTERS),
+        configs: vec![config],
+        ..Default::default()
+    };
+    (Target::Controller, IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() }.into())
 }
 
 asks!(GroupOperator);
