@@ -71,7 +71,6 @@ impl Member {
         let topic = |(topic, partitions)| consumer_protocol_subscription::TopicPartition {
             topic,
             partitions,
-            ..Default::default()
         };
         let subscription = ConsumerProtocolSubscription {
             topics: self.process.topics.clone(),
@@ -175,7 +174,6 @@ impl Member {
         let topic = |(topic, partitions)| consumer_protocol_assignment::TopicPartition {
             topic,
             partitions,
-            ..Default::default()
         };
         let of_member = |(member_id, _, assigned): (&Text, _, Assignment)| {
             let assigned_partitions = by_name(&assigned).into_iter().map(topic).collect();
