@@ -61,7 +61,9 @@ fn copies_and_originals_are_listed_and_sent_back_once() {
         config alter --group others errors.deadletterqueue.topic.name=dlq.jobs
         group dead-letters others
         config alter --group others errors.deadletterqueue.topic.name=dlq.later
-        group dead-letters others --redrive --execute",
+        group dead-letters others --redrive --execute
+        config alter --group others errors.deadletterqueue.topic.name=jobs
+        group dead-letters others",
         expect![[r#"
             $ group dead-letters workers
             LETTER        TIME                  SOURCE    DELIVERIES  STATUS   KEY  VALUE                                             ERROR
@@ -108,6 +110,12 @@ fn copies_and_originals_are_listed_and_sent_back_once() {
             altered group others
             $ group dead-letters others --redrive --execute
             no pending dead letters of group others in dlq.later
+            warning: topic `dlq.later` does not exist yet, so failed records may be waiting for it: see `vltava doctor`
+            $ config alter --group others errors.deadletterqueue.topic.name=jobs
+            altered group others
+            $ group dead-letters others
+            no pending dead letters of group others in jobs
+            warning: topic `jobs` does not have errors.deadletterqueue.group.enable=true, so failed records may be waiting for it: see `vltava doctor`
         "#]],
     );
 }

@@ -9,6 +9,7 @@ use super::offsets::GroupOffsets;
 use crate::error::CliError;
 use crate::output::name;
 use crate::session::Session;
+use crate::table::printable;
 use clap::Args;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,6 +19,7 @@ use vltava_client::{ErrorCode, Offset, OffsetAt, Resource, Spot, Text};
 /// With a share group's id, names the consumer group whose committed offsets say which letters were sent back.
 pub const POSITION_GROUP_PREFIX: &str = "vltava-redrive.";
 const TOPIC_CONFIG: &str = "errors.deadletterqueue.topic.name";
+const OPT_IN_CONFIG: &str = "errors.deadletterqueue.group.enable";
 const POLL_WAIT: Duration = Duration::from_millis(100);
 const STALL_SECONDS: u64 = 30;
 
@@ -88,6 +90,7 @@ impl<'a> Queue<'a> {
             Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Vec::new(),
             result => result.map_err(session.context(format!("describing topic `{topic}`")))?.partitions,
         };
+        warn_of_invalid_target(session, &topic, !partitions.is_empty()).await;
         let list = async |at| {
             let spots = partitions.iter().map(|partition| (topic.clone(), partition.index));
             session
@@ -109,6 +112,23 @@ impl<'a> Queue<'a> {
         });
         Ok(pending.filter(|(_, range)| !range.is_empty()).collect())
     }
+}
+
+/// Otherwise an empty listing would suggest that no record has failed.
+async fn warn_of_invalid_target(session: &Session, topic: &Text, exists: bool) {
+    let problem = if exists {
+        // The command does not require the permission to describe the topic's configuration.
+        let configs = session.client.configs(Resource::Topic(topic.clone())).await.unwrap_or_default();
+        let opt_in = configs.into_iter().find(|config| config.name == OPT_IN_CONFIG).and_then(|config| config.value);
+        if opt_in.is_none_or(|value| value.trim().eq_ignore_ascii_case("true")) {
+            return;
+        }
+        format!("does not have {OPT_IN_CONFIG}=true")
+    } else {
+        "does not exist yet".to_owned()
+    };
+    let warning = format!("topic `{topic}` {problem}, so failed records may be waiting for it: see `vltava doctor`");
+    eprintln!("warning: {}", printable(&warning));
 }
 
 /// How long reading or sending may make no progress.
