@@ -83,11 +83,11 @@ impl Members {
     fn run(&mut self, brokers: &mut Brokers, ms: u64, is_done: impl Fn(&Members) -> bool) -> u64 {
         let start = brokers.now.at;
         while !is_done(self) && brokers.now.at.ms_since(start) < ms {
-            let (due, member) = self.all.iter_mut().min_by_key(|(due, _)| *due).unwrap();
+            let (due, member) = self.all.iter_mut().min_by_key(|(due, _)| *due).expect("there are members");
             brokers.sleep_ms((*due).max(brokers.now.at).ms_since(brokers.now.at));
             let response = brokers.ask(1, 1, &*member);
             let wait_ms = if follow(member, &response) { 0 } else { response.heartbeat_interval_ms };
-            *due = brokers.now.at.plus_ms(wait_ms.try_into().unwrap());
+            *due = brokers.now.at.plus_ms(wait_ms.try_into().expect("an interval is not negative"));
             self.heartbeats += 1;
         }
         brokers.now.at.ms_since(start)
@@ -141,8 +141,8 @@ fn a_group_survives_a_restart_and_follows_new_partitions() {
 fn a_target_assignment_may_exceed_one_batch() {
     let mut brokers = start(100, &[]);
     // Member ids are part of each key, so 100 of these need two batches.
-    let mut members = Members::default();
-    members.all = (0..100).map(|index| (brokers.now.at, join(&format!("{index:0>16000}")))).collect();
+    let all = (0..100).map(|index| (brokers.now.at, join(&format!("{index:0>16000}")))).collect();
+    let mut members = Members { all, ..Members::default() };
     members.run(&mut brokers, 20_000, |members| members.all.iter().all(|(_, member)| owned(member) == 1));
     assert!(members.all.iter().all(|(_, member)| owned(member) == 1));
 }

@@ -21,7 +21,7 @@ pub fn cases() -> Vec<Case> {
         .given(KAFKA_TIMING),
         case("group.consumer.session.timeout.ms=50000 consumer.session.timeout.ms=50000", 1..=1, |f| {
             ready(f).ask(1, 1, &join("a"));
-            f.wait(49_000).ask(1, 1, &describe()).groups[0].members.len().try_into().unwrap()
+            f.wait(49_000).ask(1, 1, &describe()).groups[0].members.len().try_into().expect("a small number")
         }),
         case("group.consumer.assignment.interval.ms=0 consumer.assignment.interval.ms=0", 3..=3, |f| {
             ready(f).ask(1, 1, &join("a"));
@@ -59,7 +59,7 @@ pub fn cases() -> Vec<Case> {
             let before = f.wait(11_000).stored_batches("__consumer_offsets").len();
             f.ask(1, 1, &member);
             let after_heartbeat = f.wait(100).stored_batches("__consumer_offsets").len();
-            (after_heartbeat - before).try_into().unwrap()
+            (after_heartbeat - before).try_into().expect("a small number")
         }),
         case("group.coordinator.rebalance.protocols=classic", error(ErrorCode::UNSUPPORTED_VERSION), |f| {
             ready(f).ask(1, 1, &join("a")).error_code.0.into()

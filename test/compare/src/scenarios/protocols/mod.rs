@@ -1,5 +1,7 @@
 //! The group protocols of Kafka 4: consumer, share and streams groups, their timeouts, and coordinator reloads.
 
+#![expect(clippy::needless_update, reason = "`message!` does not know whether all fields are given")]
+
 /// A protocol message with the given fields, and defaults for the others.
 macro_rules! message {
     ($($name:ident)::+ { $($field:ident $(: $value:expr)?),* $(,)? }) => {

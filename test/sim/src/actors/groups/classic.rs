@@ -68,10 +68,7 @@ impl Member {
     }
 
     fn join(&self, member_id: Text) -> JoinGroupRequest {
-        let topic = |(topic, partitions)| consumer_protocol_subscription::TopicPartition {
-            topic,
-            partitions,
-        };
+        let topic = |(topic, partitions)| consumer_protocol_subscription::TopicPartition { topic, partitions };
         let subscription = ConsumerProtocolSubscription {
             topics: self.process.topics.clone(),
             owned_partitions: by_name(&self.process.owned).into_iter().map(topic).collect(),
@@ -171,10 +168,7 @@ impl Member {
                 members[chosen].2.insert(spot);
             }
         }
-        let topic = |(topic, partitions)| consumer_protocol_assignment::TopicPartition {
-            topic,
-            partitions,
-        };
+        let topic = |(topic, partitions)| consumer_protocol_assignment::TopicPartition { topic, partitions };
         let of_member = |(member_id, _, assigned): (&Text, _, Assignment)| {
             let assigned_partitions = by_name(&assigned).into_iter().map(topic).collect();
             let assignment = ConsumerProtocolAssignment { assigned_partitions, ..Default::default() };
