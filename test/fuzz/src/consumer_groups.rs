@@ -11,7 +11,7 @@ const SUBSCRIPTION: &[u8] =
     b"\0\x03\0\0\0\x01\0\x01t\xff\xff\xff\xff\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\0\0\0\0\x01\0\x01r";
 const ASSIGNMENT: &[u8] = b"\0\x03\0\0\0\x01\0\x01t\0\0\0\x02\0\0\0\0\0\0\0\x01\xff\xff\xff\xff";
 const PATTERN_PIECES: &[&str] = &["t", ".*", "\\", "\\Q", "\\E", "(", ")", "[", "]", "{99}", "|", "(?i)", "ž"];
-const NOW: Now = Now { at: Instant(0), wall: Timestamp(1_000_000) };
+pub const NOW: Now = Now { at: Instant(0), wall: Timestamp(1_000_000) };
 
 struct OneTopic(Topic);
 
@@ -45,11 +45,16 @@ impl Cluster for OneTopic {
     }
 }
 
-/// Forms a classic group, upgrades it, adds another classic member, and downgrades it.
-pub fn run(rng: &mut Rng) {
+/// A group coordinator that has not loaded yet.
+pub fn coordinator(rng: &mut Rng) -> Coordinator {
     let cluster = Arc::new(OneTopic(Topic { name: "t".into(), id: Uuid([1; 16]), partitions: 2 }));
     let config = Config { initial_rebalance_delay_ms: 0, ..Config::default() };
-    let mut coordinator = Coordinator::new(config, cluster, Rng::new(rng.next_u64()));
+    Coordinator::new(config, cluster, Rng::new(rng.next_u64()))
+}
+
+/// Forms a classic group, upgrades it, adds another classic member, and downgrades it.
+pub fn run(rng: &mut Rng) {
+    let mut coordinator = coordinator(rng);
     let loaded = coordinator.loaded(NOW);
     store(&mut coordinator, loaded);
     if let Some(Reply::Join(joined)) = send(&mut coordinator, join(rng)) {

@@ -4,6 +4,7 @@
 mod allocations;
 mod cidr;
 mod consumer_groups;
+mod coordinator_records;
 mod damage;
 mod local_copy;
 mod placeholders;
@@ -43,6 +44,7 @@ impl Tally {
             scram_users::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
             consumer_groups::run(&mut Rng::new(case));
+            coordinator_records::run(&mut Rng::new(case));
             stores::run(case);
             local_copy::run(case);
             placeholders::run(&mut Rng::new(case));
