@@ -13,10 +13,10 @@ const SHARE_PARTITION: [u8; 20] = [0; 20];
 pub fn run(rng: &mut Rng) {
     let group_key = |rng: &mut Rng| {
         let record_type = u8::try_from(3 + rng.below(21)).expect("at most 23");
-        [&[0, record_type], GROUP, crate::pick(rng, &MEMBERS)].concat()
+        [&[0, record_type][..], GROUP, *crate::pick(rng, &MEMBERS)].concat()
     };
     load(consumer_groups::coordinator(rng), rng, group_key);
-    let state_key = |rng: &mut Rng| [&[0, u8::from(rng.one_in(2))], GROUP, &SHARE_PARTITION].concat();
+    let state_key = |rng: &mut Rng| [&[0, u8::from(rng.one_in(2))][..], GROUP, &SHARE_PARTITION].concat();
     load(share_state::Coordinator::new(share_state::Config::default()), rng, state_key);
 }
 
