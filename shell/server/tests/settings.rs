@@ -240,7 +240,7 @@ fn the_configuration_that_kafka_ships_serves() {
     given.options.data_dir = None;
     let config = given.read();
     assert_eq!(config.notes.len(), 1, "one warning is enough: {:?}", config.notes);
-    for name in ["num.network.threads", "num.io.threads", "share.coordinator.state.topic.min.isr"] {
+    for name in ["num.network.threads", "num.io.threads", "num.recovery.threads.per.data.dir"] {
         assert!(config.notes[0].contains(name), "{name} is missing in {}", config.notes[0]);
     }
     let server = Server::start(config).expect("it begins a cluster of its own");
@@ -395,6 +395,21 @@ fn names(text: &str, setting: &str) -> bool {
             .any(|(start, end)| text.contains(&format!("\"{start}\"")) && text.contains(&format!("{{prefix}}{end}\"")))
 }
 
+/// Whether a text composes the name of a group protocol's setting, or of the bound of a group config.
+fn names_for_groups(text: &str, setting: &str) -> bool {
+    let Some((protocol, rest)) = setting.strip_prefix("group.").and_then(|name| name.split_once('.')) else {
+        return false;
+    };
+    match rest.strip_prefix("min.").or(rest.strip_prefix("max.")) {
+        Some(bounded) => {
+            let configs = [format!("{protocol}.{bounded}"), format!("{protocol}.num.{bounded}")];
+            text.contains("\"group.{protocol}.{which}.{}\"")
+                && definitions(ResourceKind::Group).any(|config| configs.iter().any(|name| name == config.name))
+        }
+        None => text.contains(&format!("membership!(\"{protocol}\")")) && text.contains(&format!("\".{rest}\"")),
+    }
+}
+
 #[test]
 fn a_setting_acts_or_says_that_it_does_not() {
     let mut sources = sources();
@@ -419,7 +434,8 @@ fn a_setting_acts_or_says_that_it_does_not() {
             let again = ["src/config/dynamic.rs", "src/config/security/", "src/security/tls/", "src/security/oauth/"];
             let acts =
                 |path: &str| !changes || path.starts_with("pure/") || again.iter().any(|again| path.contains(again));
-            let acts = sources.iter().any(|(path, text)| acts(path) && names(text, name));
+            let acts =
+                sources.iter().any(|(path, text)| acts(path) && (names(text, name) || names_for_groups(text, name)));
             if !acts {
                 idle.push(definition.name);
             }

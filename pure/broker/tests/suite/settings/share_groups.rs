@@ -81,6 +81,20 @@ fn bounds() -> Vec<Case> {
         case("group.share.max.assignment.interval.ms=2000", rejected(), |f| {
             set(f, "share.assignment.interval.ms", "3000")
         }),
+        case("group.share.min.delivery.count.limit=4", rejected(), |f| set(f, "share.delivery.count.limit", "3")),
+        case("group.share.max.delivery.count.limit=20", accepted(), |f| set(f, "share.delivery.count.limit", "20")),
+        case("group.share.min.record.lock.duration.ms=1000", accepted(), |f| {
+            set(f, "share.record.lock.duration.ms", "1000")
+        }),
+        case("group.share.max.record.lock.duration.ms=90000", accepted(), |f| {
+            set(f, "share.record.lock.duration.ms", "90000")
+        }),
+        case("group.share.min.partition.max.record.locks=500", rejected(), |f| {
+            set(f, "share.partition.max.record.locks", "200")
+        }),
+        case("group.share.max.partition.max.record.locks=9000", accepted(), |f| {
+            set(f, "share.partition.max.record.locks", "9000")
+        }),
     ]
 }
 

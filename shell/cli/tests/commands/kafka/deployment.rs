@@ -93,7 +93,7 @@ fn a_formatted_node_starts_with_its_cluster_id_users_and_release() {
     assert!(run(&format(&file)).stderr.contains("is already formatted"));
     assert_eq!(output(&(format(&file) + " -g")), "All of the log directories are already formatted.\n");
     world.restart(0, &file);
-    assert_eq!(levels(), "1 0 1 4.3-IV0 2");
+    assert_eq!(levels(), "1 1 1 4.3-IV0 1 1 2");
     assert_eq!(
         output(&format!("kafka-console-consumer {broker} --topic t --from-beginning --max-messages 1")),
         "before\n"
