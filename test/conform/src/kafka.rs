@@ -48,6 +48,8 @@ impl Kafka {
                  advertised.listeners=PLAINTEXT://127.0.0.1:{client}\ncontroller.listener.names=CONTROLLER\n\
                  log.dirs={}\ndefault.replication.factor={count}\noffsets.topic.replication.factor={count}\n\
                  offsets.topic.num.partitions=5\ntransaction.state.log.replication.factor={count}\n\
+                 share.coordinator.state.topic.replication.factor={count}\nshare.coordinator.state.topic.min.isr=1\n\
+                 share.coordinator.state.topic.num.partitions=5\n\
                  transaction.state.log.min.isr=1\ngroup.initial.rebalance.delay.ms=0\n{}\n",
                 voters.join(","),
                 home.join("logs").display(),

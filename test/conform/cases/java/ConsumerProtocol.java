@@ -94,6 +94,8 @@ public final class ConsumerProtocol {
         commitInTransaction(pattern.metadata);
 
         close(pattern, GroupMembershipOperation.LEAVE_GROUP);
+        // As in Kafka, a classic member that is an epoch behind at the downgrade cannot commit, and reads records again.
+        consumeAs(GroupType.CONSUMER);
         close(second, GroupMembershipOperation.LEAVE_GROUP);
         consumeAs(GroupType.CLASSIC);
         close(classic, GroupMembershipOperation.LEAVE_GROUP);
