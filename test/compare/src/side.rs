@@ -23,6 +23,20 @@ pub(crate) const NOW_MS: i64 = 3_600_000;
 const SILENCE: &str = "no answer";
 const CLOSED: &str = "the connection was closed";
 
+/// The topic and group configs that Kafka 4.3 lacks: those of Kafka 4.4, and Vltava's own.
+const NEWER_CONFIGS: &[&str] = &[
+    "errors.deadletterqueue.copy.record.enable",
+    "errors.deadletterqueue.group.enable",
+    "errors.deadletterqueue.topic.name",
+    "max.decompressed.message.bytes",
+    "remote.copy.lag.bytes",
+    "remote.copy.lag.ms",
+    "streams.assignor.name",
+    "streams.rack.aware.assignment.tags",
+    "vltava.share.retry.backoff.max.ms",
+    "vltava.share.retry.backoff.ms",
+];
+
 /// A question and what it brought.
 pub struct Exchange {
     pub key: ApiKey,
@@ -183,6 +197,7 @@ impl Side {
         let exchanges = std::mem::take(&mut self.exchanges);
         let finish = |mut raw: Raw| {
             raw.answer.rewrite("", &mut |name, value| self.take_out(now, name, value));
+            raw.answer.remove_named(NEWER_CONFIGS);
             raw.answer.sort();
             // Short ids may stand anywhere in a number.
             for (id, name) in self.names.iter().filter(|(id, _)| id.len() > 6) {

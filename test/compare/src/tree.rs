@@ -116,6 +116,21 @@ impl Tree {
         }
     }
 
+    /// Removes every list item whose `name` field is one of these.
+    pub fn remove_named(&mut self, names: &[&str]) {
+        let is_listed = |(field, value): &(String, Tree)| {
+            field == "name" && matches!(value, Tree::Leaf(name) if names.contains(&name.trim_matches('"')))
+        };
+        match self {
+            Tree::Leaf(_) => {}
+            Tree::Fields(fields) => fields.iter_mut().for_each(|(_, tree)| tree.remove_named(names)),
+            Tree::List(items) => {
+                items.retain(|item| !matches!(item, Tree::Fields(fields) if fields.iter().any(is_listed)));
+                items.iter_mut().for_each(|tree| tree.remove_named(names));
+            }
+        }
+    }
+
     /// Puts lists into the order of what their items are about.
     pub fn sort(&mut self) {
         match self {
