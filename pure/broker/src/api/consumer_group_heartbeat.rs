@@ -44,7 +44,7 @@ fn admit<D: Disk>(
     let owned = body.topic_partitions.map(|topics| {
         topics.into_iter().map(|it| TopicPartitions { topic: it.topic_id, partitions: it.partitions }).collect()
     });
-    let heartbeat = Heartbeat {
+    let mut heartbeat = Heartbeat {
         group: body.group_id.detached(),
         member: body.member_id.detached(),
         epoch: body.member_epoch,
@@ -60,6 +60,11 @@ fn admit<D: Disk>(
         visible: describable_topics(shard, request),
     };
     heartbeat.validate(request.version >= 1, &shard.context.settings.values.consumer_assignors())?;
+    if heartbeat.epoch == 0 {
+        // Null means unchanged, but a static member that restarts must not inherit the subscription of its last run.
+        heartbeat.topics.get_or_insert_default();
+        heartbeat.pattern.get_or_insert_default();
+    }
     Ok(heartbeat)
 }
 

@@ -156,9 +156,9 @@ impl Group {
             3 => request.member_epoch = -3,
             4 => request.server_assignor = Some(Text::from("unknown")),
             5 => request.rack_id = Some(Text::from(dice.pick(&["", "east"]))),
-            6 => {
-                request.instance_id = Some(Text::from(dice.pick(&["", "unknown"]))).filter(|_| request.member_epoch > 0)
-            }
+            // A member keeps its instance id for life, so a join never changes it.
+            6 if request.member_epoch == 0 => {}
+            6 => request.instance_id = Some(Text::from(dice.pick(&["", "unknown"]))),
             7 => request.group_id = Text::from(dice.pick(&["", " "])),
             8 => request.member_id = Text::default(),
             9 => request.subscribed_topic_regex = Some(Text::from("[")),
