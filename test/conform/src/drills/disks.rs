@@ -116,7 +116,13 @@ fn damaged(cluster: &mut Cluster) -> Outcome {
         }
         cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
         cluster.wait_healthy()?;
-        cluster.run("cmp <(cat data/3/lakes-0/*.log) <(cat data/1/lakes-0/*.log)")?;
+        // The copy begins with the batch that holds the log start offset. Older replicas still have deleted batches.
+        cluster.run(
+            "start=$(awk '$1 == \"lakes\" && $2 == 0 { print $3 }' data/1/log-start-offset-checkpoint) && \
+             segments=(data/3/lakes-0/*.log) && test \"$(basename \"${segments[0]}\" .log)\" -le \"$start\"",
+        )?;
+        let size = "$(cat data/3/lakes-0/*.log | wc -c)";
+        cluster.run(&format!("cmp <(cat data/3/lakes-0/*.log) <(cat data/1/lakes-0/*.log | tail -c {size})"))?;
         cluster.step("rm -r")?;
     }
     // Mistake: the directory of a healthy replica under load is removed, and the other nodes restart soon after.
