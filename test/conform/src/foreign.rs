@@ -50,19 +50,21 @@ pub fn install_kafka() -> Result<(), String> {
 
 /// Installs a Kafka that supports ZooKeeper, and returns its classpath.
 pub fn install_kafka3() -> Result<String, String> {
-    install_version(KAFKA3_VERSION)
+    // It brings a logging binding. With a second one, directory order would decide whether a drill sees its errors.
+    install_version(KAFKA3_VERSION, "slf4j-nop")
 }
 
 /// Installs Kafka 4.4's broker, clients and tools, and returns their classpath.
 pub fn install_kafka44() -> Result<String, String> {
-    install_version(KAFKA44_VERSION)
+    install_version(KAFKA44_VERSION, "")
 }
 
-fn install_version(version: &str) -> Result<String, String> {
+fn install_version(version: &str, excluded_artifacts: &str) -> Result<String, String> {
     let _lock = lock()?;
     let name = format!("kafka-{version}");
     let jars = cache().join(&name);
-    once(&name, &["clients/pom.xml"], || copy_jars(&jars, &[format!("-Dkafka.version={version}")]))?;
+    let properties = [format!("-Dkafka.version={version}"), format!("-DexcludeArtifactIds={excluded_artifacts}")];
+    once(&name, &["clients/pom.xml"], || copy_jars(&jars, &properties))?;
     Ok(format!("{}/*", jars.display()))
 }
 
