@@ -75,7 +75,8 @@ impl LogMonitor {
         let history = &mut *self.history.borrow_mut();
         for path in segments(&self.disks[disk], &self.folders[folder]) {
             let length = self.disks[disk].open(&path, Open::Read).and_then(|file| file.length()).expect("it is listed");
-            if self.lengths.insert((disk, path.clone()), length) == Some(length) {
+            // A follower may truncate a dead letter and append another of the same size between two polls.
+            if self.lengths.insert((disk, path.clone()), length) == Some(length) && folder != 0 {
                 continue;
             }
             for (header, batch) in Batches::new(&read(&self.disks[disk], &path)).map_while(Result::ok) {
