@@ -10,6 +10,7 @@ use crate::runtime::shard::Resources;
 use crate::runtime::shard_thread::{Event, Frontend, ShardThread};
 use crate::runtime::startup;
 use crate::security::audit::Audit;
+use crate::storage::disk::DirectoryLock;
 use broker::types::ShardId;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -29,6 +30,7 @@ const READY_POLL_MAX: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub struct Server {
     data_dirs: Vec<PathBuf>,
+    locks: Vec<DirectoryLock>,
     addresses: Vec<SocketAddr>,
     peer: Option<SocketAddr>,
     http: Option<SocketAddr>,
@@ -41,7 +43,7 @@ pub struct Server {
 impl Server {
     /// Starts a node. On return it is listening, and a single-node cluster also serves requests.
     pub fn start(config: Config) -> Result<Server, String> {
-        let startup::Prepared { listeners, addresses, peer, data_dirs, clock, shards, watchdog } =
+        let startup::Prepared { listeners, addresses, peer, data_dirs, locks, clock, shards, watchdog } =
             startup::prepare(&config)?;
         let tls_listeners = background::tls_listeners(&config);
         let http = http::bind(&config)?;
@@ -79,7 +81,7 @@ impl Server {
             let thread = ShardThread { me, shard, mail, resources, frontend: frontend.take(), events: sender.clone() };
             spawn(format!("shard-{index}"), move || thread.run())?;
         }
-        Ok(Server { data_dirs, addresses, peer, http: http_address, shards: mailboxes, background, events })
+        Ok(Server { data_dirs, locks, addresses, peer, http: http_address, shards: mailboxes, background, events })
     }
 
     #[must_use]
@@ -129,7 +131,7 @@ impl Server {
         match event {
             Ok(Event::Signal(name)) => {
                 tracing::info!("stopping: {name}");
-                self.stop()
+                self.stop_threads()
             }
             Ok(Event::Died(shard)) => Err(died(shard)),
             Ok(Event::Stopped) | Err(_) => Ok(()),
@@ -143,8 +145,23 @@ impl Server {
             && observed.blocking_recv().is_ok_and(|observed| !observed.ailments.iter().any(waits))
     }
 
-    /// Shuts the node down. Fails if a shard fails or does not stop in time.
-    pub fn stop(self) -> Result<(), String> {
+    /// Shuts the node down and releases its log directories. Fails if a shard fails or does not stop in time.
+    pub fn stop(mut self) -> Result<(), String> {
+        let locks = std::mem::take(&mut self.locks);
+        self.stop_threads()?;
+        // A job that outlives its shard, such as an fsync, still holds the lock.
+        let end = Instant::now() + STOP_MAX;
+        while locks.iter().any(DirectoryLock::is_held) {
+            if Instant::now() >= end {
+                return Err("shutdown timed out with a log directory still in use by background I/O".to_owned());
+            }
+            thread::sleep(READY_POLL_MIN);
+        }
+        Ok(())
+    }
+
+    /// Enough for a process that exits afterwards.
+    fn stop_threads(self) -> Result<(), String> {
         for mailbox in &self.shards {
             // A shard that is gone needs no telling.
             let _ = mailbox.send(Mail::Stop);

@@ -9,7 +9,7 @@ use crate::observability::watchdog::Watchdog;
 use crate::offline::inspect::reimport;
 use crate::platform::descriptors;
 use crate::runtime::clock::Clock;
-use crate::storage::disk::{LocalDisk, Unclaimed};
+use crate::storage::disk::{DirectoryLock, LocalDisk, Unclaimed};
 use crate::zookeeper::metadata_store;
 use broker::types::{NodeId, SecurityProtocol, Text};
 use broker::{LogFields, Shard};
@@ -27,6 +27,7 @@ pub(super) struct Prepared {
     pub addresses: Vec<SocketAddr>,
     pub peer: Option<SocketAddr>,
     pub data_dirs: Vec<PathBuf>,
+    pub locks: Vec<DirectoryLock>,
     pub clock: Clock,
     pub shards: Vec<Shard<LocalDisk>>,
     pub watchdog: Watchdog,
@@ -90,7 +91,8 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     }
     let advertised = booted.advertised.iter().map(|(host, port)| (host.to_string(), *port)).collect();
     let watchdog = Watchdog::new(present.iter().map(|disk| disk.latency().clone()).collect(), advertised);
-    Ok(Prepared { listeners, addresses, peer, data_dirs, clock, shards: booted.shards, watchdog })
+    let locks = present.iter().map(LocalDisk::lock).collect();
+    Ok(Prepared { listeners, addresses, peer, data_dirs, locks, clock, shards: booted.shards, watchdog })
 }
 
 /// The bootstrap servers to join, and the cluster id if it comes from them or from ZooKeeper.

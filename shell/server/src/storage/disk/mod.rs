@@ -16,7 +16,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 /// The name that Kafka gives to the lock of a log directory.
 const LOCK: &str = ".lock";
@@ -35,6 +35,8 @@ struct Inner {
     boot_id: Uuid,
     latency: Arc<DiskLatency>,
     _lock: File,
+    /// Dropped after `lock`, so that an observer never sees the lock as released before it is.
+    held: Arc<()>,
 }
 
 impl LocalDisk {
@@ -48,7 +50,8 @@ impl LocalDisk {
         let root = root.canonicalize().map_err(|error| unusable("use", error))?;
         let lock = lock(&root)?;
         let latency = DiskLatency::new(&root);
-        Ok(LocalDisk { inner: Arc::new(Inner { root, boot_id: boot_id(), latency, _lock: lock }), is_preferred: false })
+        let inner = Inner { root, boot_id: boot_id(), latency, _lock: lock, held: Arc::default() };
+        Ok(LocalDisk { inner: Arc::new(inner), is_preferred: false })
     }
 
     #[must_use]
@@ -64,6 +67,10 @@ impl LocalDisk {
         self
     }
 
+    pub(crate) fn lock(&self) -> DirectoryLock {
+        DirectoryLock(Arc::downgrade(&self.inner.held))
+    }
+
     pub(crate) fn latency(&self) -> &Arc<DiskLatency> {
         &self.inner.latency
     }
@@ -77,6 +84,16 @@ impl LocalDisk {
         let full = self.full(path);
         let result = self.inner.latency.time(Call::Names, 0, || act(&full));
         result.map_err(|error| disk_error(what, &full, &error))
+    }
+}
+
+/// Observes the lock on a log directory without holding it.
+#[derive(Debug)]
+pub(crate) struct DirectoryLock(Weak<()>);
+
+impl DirectoryLock {
+    pub fn is_held(&self) -> bool {
+        self.0.strong_count() > 0
     }
 }
 
