@@ -183,6 +183,30 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
+    /// A voter without pre-votes still tells, in a fetch response, whether it has a leader.
+    pub(crate) fn pre_vote_by_fetch(&mut self, now: Now, sent: Sent) {
+        let voter = sent.node.and_then(|node| self.storage.voters().get(node));
+        // A fetch acknowledges the log up to its offset.
+        match voter.filter(|_| sent.epoch == self.epoch && self.storage.synced() >= self.storage.end()) {
+            Some(voter) => {
+                self.send_probe(now, Peer { node: sent.node, endpoint: voter.endpoint.clone() }, Purpose::PreVoteFetch)
+            }
+            None => self.vote_failed(now, sent, true),
+        }
+    }
+
+    pub(crate) fn on_pre_vote_fetched(&mut self, now: Now, sent: Sent, error: ErrorCode, leader: LeaderView) {
+        let has_no_leader = leader.leader.is_none_or(|id| id == self.config.node) || leader.epoch < self.epoch;
+        // Without a log of its own, this node cannot tell whether the voter holds metadata that it lacks.
+        let granted = has_no_leader && !self.founds_cluster(true);
+        let error = match error {
+            ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_LEADER_EPOCH => ErrorCode::NONE,
+            other => other,
+        };
+        let sent = Sent { purpose: Purpose::Vote { pre_vote: true }, ..sent };
+        self.on_voted(now, sent, &VoteResponse { error, leader, granted });
+    }
+
     /// A node with an empty log needs more than a majority: no reachable voter may reject it. Otherwise voters whose disks were
     /// replaced would start an empty cluster beside the survivor that holds the metadata.
     fn founds_cluster(&self, pre_vote: bool) -> bool {
@@ -302,9 +326,13 @@ impl<D: Disk> Quorum<D> {
         }
         let to = known.swap_remove(self.probes % known.len());
         self.probes = self.probes.wrapping_add(1);
+        self.send_probe(now, to, Purpose::Probe);
+    }
+
+    fn send_probe(&mut self, now: Now, to: Peer, purpose: Purpose) {
         let call = Call::Fetch(Fetch { max_wait_ms: 0, max_bytes: 0, ..self.next_fetch() });
         let timeout_ms = self.config.request_timeout_ms;
-        self.send(now, to, call, Purpose::Probe, timeout_ms);
+        self.send(now, to, call, purpose, timeout_ms);
     }
 
     pub(crate) fn on_begin(&mut self, now: Now, token: u64, begin: BeginQuorumEpoch) {
@@ -326,6 +354,7 @@ impl<D: Disk> Quorum<D> {
         if end.epoch < self.epoch {
             error = ErrorCode::FENCED_LEADER_EPOCH;
         } else if end.leader != self.config.node {
+            self.resigned_epoch = end.epoch;
             self.observe(now, &LeaderView { leader: None, epoch: end.epoch, endpoint: None });
             if let Role::Follower(_) | Role::Unattached(_) = &self.role {
                 let me = self.key();

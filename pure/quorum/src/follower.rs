@@ -145,6 +145,9 @@ impl<D: Disk> Quorum<D> {
         following.download = None;
         if error == ErrorCode::NOT_LEADER_OR_FOLLOWER && leader.epoch == epoch && leader.leader.is_none() {
             // The leader resigned, and what would have said so was lost.
+            if self.is_voter() {
+                self.resigned_epoch = epoch;
+            }
             let wait_ms = self.rng.below(HINT_JITTER_MS);
             self.wait(now, wait_ms);
             return false;

@@ -15,6 +15,8 @@ pub enum Input {
     Response { token: u64, response: Response },
     /// The request with the token will not be answered: nobody listens, or the connection closed.
     Failed { token: u64 },
+    /// The request with the token was not sent, because the other node's release lacks it.
+    Unsupported { token: u64 },
     /// The connection to a node closed. A leader that is killed is noticed so at once.
     LinkClosed { node: NodeId },
     /// A job is done.

@@ -198,6 +198,7 @@ impl<D: Disk> Quorum<D> {
             caught_up_at: None,
             caught_up_wall: Timestamp::NONE,
             leader_end: end,
+            sent_high_watermark: Offset::NONE,
         };
         let progress = leading.progress.entry(replica).or_insert(new);
         if let Some(offset) = offset {
@@ -229,11 +230,22 @@ impl<D: Disk> Quorum<D> {
     }
 
     fn has_new_data(&self, fetch: &Fetch) -> bool {
-        self.storage.end() > fetch.offset || self.high_watermark > fetch.high_watermark
+        // Before Fetch 18, a follower does not say which high watermark it knows.
+        let known = match &self.role {
+            Role::Leader(leading) if fetch.high_watermark == Offset(i64::MAX) => leading
+                .progress
+                .get(&fetch.replica)
+                .map_or(fetch.high_watermark, |progress| progress.sent_high_watermark),
+            _ => fetch.high_watermark,
+        };
+        self.storage.end() > fetch.offset || self.high_watermark > known
     }
 
     fn answer_fetch(&mut self, token: u64, fetch: &Fetch) {
         let mut response = self.empty_fetch();
+        if let Some(progress) = self.leading().and_then(|leading| leading.progress.get_mut(&fetch.replica)) {
+            progress.sent_high_watermark = response.high_watermark;
+        }
         let max_bytes = fetch.max_bytes.min(self.config.fetch_bytes_max);
         if max_bytes > 0 {
             match self.storage.read(fetch.offset, self.storage.end(), max_bytes) {

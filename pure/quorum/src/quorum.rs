@@ -25,6 +25,8 @@ pub(crate) enum Purpose {
     /// A fetch of a node that looks for the leader.
     Probe,
     Update,
+    /// A fetch in place of a pre-vote, to a voter that has none (Kafka 3.9).
+    PreVoteFetch,
     /// A pre-vote to this voter's own former address.
     DuplicateCheck,
 }
@@ -35,7 +37,7 @@ impl Purpose {
             Purpose::Vote { .. } | Purpose::DuplicateCheck => matches!(response, Response::Vote(_)),
             Purpose::Begin => matches!(response, Response::BeginQuorumEpoch(_)),
             Purpose::End => matches!(response, Response::EndQuorumEpoch(_)),
-            Purpose::Fetch | Purpose::Probe => matches!(response, Response::Fetch(_)),
+            Purpose::Fetch | Purpose::Probe | Purpose::PreVoteFetch => matches!(response, Response::Fetch(_)),
             Purpose::Snapshot => matches!(response, Response::FetchSnapshot(_)),
             Purpose::Update => matches!(response, Response::UpdateVoter(_)),
         }
@@ -76,6 +78,8 @@ pub struct Quorum<D: Disk> {
     pub(crate) lost_elections: u32,
     /// When this node last stood up against a leader that it followed.
     pub(crate) suspected_at: Option<Instant>,
+    /// The last epoch whose leader has told this voter that it resigned.
+    pub(crate) resigned_epoch: LeaderEpoch,
     /// Which of the known addresses is asked next for the leader.
     pub(crate) probes: usize,
     pub(crate) relocation: Relocation,
@@ -133,6 +137,7 @@ impl<D: Disk> Quorum<D> {
             failed: false,
             lost_elections: 0,
             suspected_at: None,
+            resigned_epoch: LeaderEpoch::NONE,
             probes: 0,
             told: (None, LeaderEpoch::NONE),
         };
@@ -187,6 +192,11 @@ impl<D: Disk> Quorum<D> {
                     self.on_failed(now, token, sent);
                 }
             }
+            Input::Unsupported { token } => match self.sent.remove(&token) {
+                Some(sent) if sent.purpose == (Purpose::Vote { pre_vote: true }) => self.pre_vote_by_fetch(now, sent),
+                Some(sent) => self.on_failed(now, token, sent),
+                None => {}
+            },
             Input::LinkClosed { node } => self.on_link_closed(now, node),
             Input::JobDone(done) => self.job_done(now, done),
             Input::Wake => {}
@@ -225,7 +235,14 @@ impl<D: Disk> Quorum<D> {
         if response.error() == ErrorCode::INCONSISTENT_CLUSTER_ID {
             *response.leader_mut() = LeaderView { leader: None, epoch: LeaderEpoch::NONE, endpoint: None };
         }
+        if self.names_former_leader(sent, &mut response) {
+            let view = response.leader_mut();
+            (view.leader, view.endpoint) = (None, None);
+        }
         match response {
+            Response::Fetch(fetched) if sent.purpose == Purpose::PreVoteFetch => {
+                self.on_pre_vote_fetched(now, sent, fetched.error, fetched.leader);
+            }
             Response::Vote(vote) if sent.purpose == Purpose::DuplicateCheck => {
                 self.end_duplicate_check(now, Some(&vote))
             }
@@ -241,9 +258,22 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
+    /// Kafka's voters name an epoch's leader even after it has resigned or stopped responding. Following it again would abandon
+    /// every election that this node starts.
+    fn names_former_leader(&self, sent: Sent, response: &mut Response) -> bool {
+        let LeaderView { leader, epoch, .. } = *response.leader_mut();
+        match response {
+            Response::Fetch(fetched) if fetched.error.is_ok() => false,
+            Response::Vote(vote) if vote.granted => true,
+            _ if response.error() == ErrorCode::NOT_LEADER_OR_FOLLOWER && leader == sent.node => true,
+            _ => epoch == self.resigned_epoch,
+        }
+    }
+
     fn on_failed(&mut self, now: Now, token: u64, sent: Sent) {
         match sent.purpose {
             Purpose::Vote { pre_vote } => self.vote_failed(now, sent, pre_vote),
+            Purpose::PreVoteFetch => self.vote_failed(now, sent, true),
             Purpose::Fetch | Purpose::Snapshot => self.fetch_failed(now, token),
             Purpose::DuplicateCheck => self.end_duplicate_check(now, None),
             Purpose::Begin | Purpose::End | Purpose::Probe | Purpose::Update => {}

@@ -87,6 +87,8 @@ pub(crate) struct Progress {
     pub caught_up_wall: Timestamp,
     /// Where the leader's log ended at its last fetch.
     pub leader_end: Offset,
+    /// The high watermark in the last response.
+    pub sent_high_watermark: Offset,
 }
 
 #[derive(Debug)]
