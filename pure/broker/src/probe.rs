@@ -1,22 +1,25 @@
 //! Requests that a node sends to its peers before it starts, and what it concludes from the responses.
 
+use crate::interface::rpc::decode_response;
 use bytes::Bytes;
-use types::codec::Reader;
 use types::{ErrorCode, Text};
-use wire::{ApiKey, ApiVersionsRequest, ApiVersionsResponse, Call, DescribeClusterRequest, ResponseHeader};
+use wire::{ApiKey, ApiVersionsRequest, Call, DescribeClusterRequest};
 
-const VERSION: i16 = 0;
+const API_VERSIONS_VERSION: i16 = 0;
+/// The first with an endpoint type.
+const DESCRIBE_CLUSTER_VERSION: i16 = 1;
 const CLIENT_ID: Text = Text::from_static("vltava-join");
 
-/// A DescribeCluster request, with its length prefix.
+/// A DescribeCluster request, with its length prefix. Kafka rejects it unless `of_controllers` matches the kind of listener.
 #[must_use]
-pub fn ask_cluster_id() -> Bytes {
-    wire::encode_request(0, Some(&CLIENT_ID), VERSION, &DescribeClusterRequest::default())
+pub fn ask_cluster_id(of_controllers: bool) -> Bytes {
+    let request = DescribeClusterRequest { endpoint_type: 1 + i8::from(of_controllers), ..Default::default() };
+    wire::encode_request(0, Some(&CLIENT_ID), DESCRIBE_CLUSTER_VERSION, &request)
 }
 
 /// The cluster id in the response, which comes without its length prefix.
 pub fn read_cluster_id(response: Bytes) -> Result<Text, String> {
-    let response = decode::<DescribeClusterRequest>(ApiKey::DescribeCluster, response)?;
+    let response = decode::<DescribeClusterRequest>(response, DESCRIBE_CLUSTER_VERSION)?;
     match response.error_code {
         ErrorCode::NONE => Ok(response.cluster_id.detached()),
         code => Err(format!("DescribeCluster failed with {code}")),
@@ -26,32 +29,25 @@ pub fn read_cluster_id(response: Bytes) -> Result<Text, String> {
 /// An ApiVersions request, with its length prefix.
 #[must_use]
 pub fn ask_api_versions() -> Bytes {
-    wire::encode_request(0, Some(&CLIENT_ID), VERSION, &ApiVersionsRequest::default())
+    wire::encode_request(0, Some(&CLIENT_ID), API_VERSIONS_VERSION, &ApiVersionsRequest::default())
 }
 
-/// Fails if the voter at `address` that sent this ApiVersions response runs Apache Kafka.
-pub fn refuse_kafka_voter(address: &str, response: Bytes) -> Result<(), String> {
-    match decode::<ApiVersionsRequest>(ApiKey::ApiVersions, response) {
-        Ok(response) if is_kafka_controller(&response) => Err(mixed_quorum(address)),
-        Ok(_) | Err(_) => Ok(()),
+/// Fails if the controller at `address` that sent this ApiVersions response runs a Kafka release before 3.9.
+pub fn refuse_outdated_controller(address: &str, response: Bytes) -> Result<(), String> {
+    let apis = decode::<ApiVersionsRequest>(response, API_VERSIONS_VERSION).map(|response| response.api_keys);
+    match apis.iter().flatten().any(|api| api.api_key == ApiKey::Vote.number() && api.max_version == 0) {
+        true => Err(outdated_kafka(&format!("{address} supports only version 0 of Vote"))),
+        false => Ok(()),
     }
 }
 
-/// Kafka's controllers advertise the Raft APIs. Vltava serves them without advertising them.
-pub(crate) fn is_kafka_controller(response: &ApiVersionsResponse) -> bool {
-    response.api_keys.iter().any(|api| api.api_key == ApiKey::Vote as i16)
-}
-
-pub(crate) fn mixed_quorum(address: &str) -> String {
+pub(crate) fn outdated_kafka(evidence: &str) -> String {
     format!(
-        "the voter at {address} runs Apache Kafka, and a quorum of Kafka and Vltava voters is not supported: a Vltava controller \
-         would fence every Kafka broker. Stop all nodes of one kind before starting the first of the other"
+        "a controller runs Apache Kafka 3.8 or older ({evidence}), and Vltava can only run beside Kafka 3.9 or newer. Upgrade \
+         Kafka first, or stop all Kafka nodes before starting the first Vltava node"
     )
 }
 
-fn decode<C: Call>(key: ApiKey, response: Bytes) -> Result<C::Response, String> {
-    let mut reader = Reader::new(response);
-    ResponseHeader::decode(&mut reader, key.response_header_version(VERSION))
-        .and_then(|_| C::decode_response(&mut reader, VERSION))
-        .map_err(|error| format!("malformed response: {error}"))
+fn decode<C: Call>(response: Bytes, version: i16) -> Result<C::Response, String> {
+    decode_response::<C>(Ok(response), version).map_err(|error| error.to_string())
 }

@@ -4,7 +4,9 @@
 //! The response's header is of version 0 always, and a version that is not known is answered in version 0, so that a
 //! newer client can find out what to speak.
 
-use super::{Disk, Request, SERVED, Shard, Step};
+use super::{BETWEEN_NODES, Disk, Request, SERVED, Shard, Step};
+use crate::interface::ConnId;
+use crate::interface::node::Listener;
 use ::metadata::upgrade;
 use bytes::Bytes;
 use types::{ErrorCode, Text};
@@ -24,8 +26,9 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ApiV
     // A node that has not loaded the metadata knows no finalized level.
     let level = image.features().next().map(|_| (&gate, image.finalized_level()));
     let features = image.features().chain(level);
+    let is_controller_listener = is_controller_listener(shard, request.slot.connection);
     let response = ApiVersionsResponse {
-        api_keys: served(),
+        api_keys: listed(SERVED.iter().chain(if is_controller_listener { BETWEEN_NODES } else { &[] })),
         supported_features: upgrade::local_features(&shard.context.given)
             // A minimum of 0 confuses clients below version 4.
             .filter(|(_, min, _)| request.version >= 4 || *min > 0)
@@ -36,7 +39,8 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ApiV
                 ..Default::default()
             })
             .collect(),
-        finalized_features_epoch: 0,
+        // Java clients keep the features of the highest epoch that any node has reported.
+        finalized_features_epoch: if level.is_some() { 0 } else { -1 },
         finalized_features: features
             .map(|(name, level)| FinalizedFeatureKey {
                 name: name.clone(),
@@ -52,19 +56,30 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ApiV
 
 /// The answer to a version that is not known.
 pub(crate) fn unsupported(correlation_id: i32) -> Bytes {
-    let response =
-        ApiVersionsResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, api_keys: served(), ..Default::default() };
+    let response = ApiVersionsResponse {
+        error_code: ErrorCode::UNSUPPORTED_VERSION,
+        api_keys: listed(SERVED.iter()),
+        ..Default::default()
+    };
     wire::encode_response(correlation_id, 0, &response).buffer.freeze()
 }
 
-fn served() -> Vec<ApiVersion> {
+/// Kafka's nodes send only the requests that a listener advertises.
+fn is_controller_listener<D: Disk>(shard: &Shard<D>, connection: ConnId) -> bool {
+    let names = shard.context.given.list("controller.listener.names");
+    let is_named = |listener: &Listener| names.iter().any(|name| name.eq_ignore_ascii_case(&listener.name));
+    let local = shard.connections.peer(connection).map(|peer| peer.local);
+    !names.is_empty() && local.is_some_and(|local| shard.context.node.listener_at(local).is_none_or(is_named))
+}
+
+fn listed<'a>(apis: impl Iterator<Item = &'a (ApiKey, i16, i16)>) -> Vec<ApiVersion> {
     let entry = |(key, min, max): &(ApiKey, i16, i16)| ApiVersion {
         api_key: *key as i16,
         min_version: *min,
         max_version: *max,
         ..Default::default()
     };
-    SERVED.iter().map(entry).collect()
+    apis.map(entry).collect()
 }
 
 /// Letters, digits, dots and dashes, beginning and ending with a letter or digit (KIP-511).

@@ -136,7 +136,7 @@ pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
     let store = MetadataStore::open(resources, has_metadata_log(&disk), now, trust, quorum_rng).map_err(metadata)?;
     let mut controller_host =
         ControllerHost::new(store, node.id, (!start.is_controller_alone).then_some(broker.incarnation));
-    let lifecycle = || Lifecycle::new(broker, last_stop);
+    let lifecycle = || Lifecycle::new(broker, last_stop, directories[METADATA_DIR].last_run.broker_epoch);
     let mut lifecycle = (!start.is_controller_alone).then(lifecycle);
     let mut told = Vec::new();
     let alone = controller_host.start_single_voter(now, &settings, &mut told).map_err(metadata)?;

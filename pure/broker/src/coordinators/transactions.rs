@@ -7,7 +7,7 @@ use crate::coordinators::txn_markers::Markers;
 use crate::interface::job::JobFor;
 use crate::interface::metrics::{HealthIssue, TransactionMetrics};
 use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
-use crate::interface::rpc::{EncodedRpc, Rpc, RpcChannel, RpcError, decode_response};
+use crate::interface::rpc::{EncodedRpc, Rpc, RpcChannel, RpcError, RpcResult, decode_result};
 use crate::replicas::Replicas;
 use bytes::Bytes;
 use coordinator::transaction::command::AddPartitions;
@@ -50,7 +50,7 @@ pub(crate) enum Event<D: Disk> {
     /// Run operations on this node.
     Perform { shard_ops: Vec<ShardOp>, then: Then<D, Vec<Outcome<D>>> },
     /// Send a request to another node.
-    SendRpc { encoded: EncodedRpc, then: Then<D, Result<Bytes, RpcError>> },
+    SendRpc { encoded: EncodedRpc, then: Then<D, RpcResult> },
 }
 
 impl HostedCoordinator for Coordinator {
@@ -233,7 +233,7 @@ impl<D: Disk> Transactions<D> {
         let encoded = rpc.encode(&context.node.peer_name);
         let then = Box::new(
             move |transactions: &mut Transactions<D>, context: &mut Context<D>, _: &mut Replicas<D>, answer| {
-                transactions.answered(context, asked, decode_response::<AddPartitionsToTxnRequest>(answer, VERSION));
+                transactions.answered(context, asked, decode_result::<AddPartitionsToTxnRequest>(answer));
             },
         );
         self.events.push_back(Event::SendRpc { encoded, then });

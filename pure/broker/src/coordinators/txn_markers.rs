@@ -6,7 +6,7 @@ use crate::coordinators::Transactions;
 use crate::coordinators::host;
 use crate::coordinators::transactions::{Event, by_topic, find};
 use crate::interface::operation::{Marker, Outcome, PartitionOp, ShardOp};
-use crate::interface::rpc::{Rpc, RpcChannel, RpcError, decode_response};
+use crate::interface::rpc::{Rpc, RpcChannel, decode_result};
 use crate::replicas::Replicas;
 use coordinator::transaction::{Coordinator, Marking, Next, Place, Producer};
 use log::Disk;
@@ -138,8 +138,7 @@ impl<D: Disk> Transactions<D> {
         let encoded = rpc.encode(&context.node.peer_name);
         let then =
             Box::new(move |it: &mut Transactions<D>, context: &mut Context<D>, replicas: &mut Replicas<D>, answer| {
-                let answer: Result<WriteTxnMarkersResponse, RpcError> =
-                    decode_response::<WriteTxnMarkersRequest>(answer, VERSION);
+                let answer = decode_result::<WriteTxnMarkersRequest>(answer);
                 it.heard(context, replicas, &key, producer, answer.map(results).unwrap_or_default());
             });
         self.events.push_back(Event::SendRpc { encoded, then });

@@ -5,7 +5,7 @@ use bytes::{Bytes, BytesMut};
 use std::fmt;
 use types::Text;
 use types::codec::Reader;
-use wire::{Call, ResponseHeader};
+use wire::{ApiKey, Call, RequestHeader, ResponseHeader};
 
 /// Where a node is reached.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,15 +60,43 @@ pub(crate) enum RpcError {
     TimedOut,
     /// The answer makes no sense.
     Malformed(String),
+    /// The other node supports no version that can carry the request, which was not sent.
+    Unsupported(String),
 }
 
 impl fmt::Display for RpcError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            RpcError::Closed(reason) => f.write_str(reason),
+            RpcError::Closed(reason) | RpcError::Unsupported(reason) => f.write_str(reason),
             RpcError::TimedOut => f.write_str("request timed out"),
             RpcError::Malformed(reason) => write!(f, "malformed response: {reason}"),
         }
+    }
+}
+
+/// An undecoded response, and the version in which its request was sent.
+pub(crate) struct RawResponse {
+    pub frame: Bytes,
+    pub version: i16,
+}
+
+pub(crate) type RpcResult = Result<RawResponse, RpcError>;
+
+/// The oldest version that can carry this broker's requests, for the APIs of which a supported Kafka release lacks the
+/// preferred version. The others are sent without negotiation. What the older version drops is in the comments.
+fn oldest_version(key: ApiKey) -> Option<i16> {
+    match key {
+        // The follower's high watermark, which only ends a long poll sooner.
+        ApiKey::Fetch => Some(17),
+        // The pre-vote flag; see `EncodedRpc::exact`.
+        ApiKey::Vote => Some(1),
+        // The transaction version, with which the leader checks the epoch more strictly.
+        ApiKey::WriteTxnMarkers => Some(1),
+        // The option to respond before the change is committed.
+        ApiKey::AddRaftVoter => Some(0),
+        // The count of completed deliveries, from which the lag is computed.
+        ApiKey::WriteShareGroupState | ApiKey::ReadShareGroupStateSummary => Some(0),
+        _ => None,
     }
 }
 
@@ -76,6 +104,7 @@ impl fmt::Display for RpcError {
 pub(crate) struct Rpc<'a, C> {
     pub to: &'a Address,
     pub channel: RpcChannel,
+    /// The preferred version.
     pub version: i16,
     pub request: &'a C,
     pub timeout_ms: u64,
@@ -86,22 +115,60 @@ pub(crate) struct EncodedRpc {
     pub to: Address,
     pub channel: RpcChannel,
     pub timeout_ms: u64,
+    pub key: ApiKey,
+    pub version: i16,
+    /// None if the version is not negotiated.
+    pub oldest_version: Option<i16>,
     frame: BytesMut,
+    transcode: fn(Bytes, i16) -> BytesMut,
 }
 
 impl<C: Call> Rpc<'_, C> {
     /// `sender` is the client id that the other node sees.
     pub fn encode(&self, sender: &Text) -> EncodedRpc {
         let frame = wire::encode_request_around(0, Some(sender), self.version, self.request).buffer;
-        EncodedRpc { to: self.to.clone(), channel: self.channel, timeout_ms: self.timeout_ms, frame }
+        let Rpc { to, channel, version, timeout_ms, .. } = *self;
+        let (key, oldest_version) = (C::KEY, oldest_version(C::KEY));
+        EncodedRpc {
+            to: to.clone(),
+            channel,
+            timeout_ms,
+            key,
+            version,
+            oldest_version,
+            frame,
+            transcode: transcode::<C>,
+        }
     }
 }
 
+/// Encodes a request again in an older version. Only requests to older Kafka releases pay for this.
+fn transcode<C: Call>(frame: Bytes, version: i16) -> BytesMut {
+    let mut reader = Reader::new(frame.slice(size_of::<i32>()..));
+    let (_, header) = RequestHeader::read(&mut reader).expect("this node encoded the header");
+    let request = C::decode(&mut reader, header.request_api_version).expect("this node encoded the request");
+    wire::encode_request_around(0, header.client_id.as_ref(), version, &request).buffer
+}
+
 impl EncodedRpc {
+    /// For a request that would mean something else in an older version.
+    pub fn exact(self) -> EncodedRpc {
+        EncodedRpc { oldest_version: Some(self.version), ..self }
+    }
+
+    pub fn downgraded(self, version: i16) -> EncodedRpc {
+        EncodedRpc { version, frame: (self.transcode)(self.frame.freeze(), version), ..self }
+    }
+
     pub fn numbered(mut self, correlation_id: i32) -> Bytes {
         wire::number_request(&mut self.frame, correlation_id);
         self.frame.freeze()
     }
+}
+
+/// Decodes the result of an RPC of type `C`, in the version that was negotiated.
+pub(crate) fn decode_result<C: Call>(result: RpcResult) -> Result<C::Response, RpcError> {
+    result.and_then(|RawResponse { frame, version }| decode_response::<C>(Ok(frame), version))
 }
 
 /// Decodes the response to a request of type `C`.

@@ -186,13 +186,13 @@ impl<D: Disk> Membership<D> {
     pub(crate) fn quorum_warning(&mut self, context: &Context<D>) -> Option<HealthIssue> {
         let AutoJoin { is_newcomer, is_replacing, is_unlisted, .. } = self.auto_join;
         let is_controller_only = self.lifecycle.is_none() && self.image_known;
-        let (kafka, me) = (self.kafka_voter(), context.node.id);
+        let (outdated, me) = (self.outdated_voter.clone(), context.node.id);
         let quorum = self.quorum()?;
         let (voters, silent) = (quorum.voters().len(), quorum.silent_voters(context.now));
         let is_replaced = is_replacing || quorum.voters().get(me).is_some();
         let is_needed = is_newcomer && voters < VOTERS && (voters == 2 || context.image.brokers().count() >= VOTERS);
-        let cause = if let Some(mixed) = kafka {
-            mixed
+        let cause = if let Some((_, reason)) = outdated {
+            reason
         } else if !silent.is_empty() {
             let silent: Vec<String> = silent.iter().map(ToString::to_string).collect();
             format!("of {voters} voters, these are not replicating the metadata log: {}", silent.join(", "))

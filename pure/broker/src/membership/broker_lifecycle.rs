@@ -12,6 +12,7 @@ use types::{ErrorCode, Instant, Offset, ShardId, Uuid};
 
 /// How soon a request to the controller that failed is asked again.
 const RETRY_MS: u64 = 50;
+const REJECTION_LOG_INTERVAL_MS: u64 = 10_000;
 /// How often a broker that starts or leaves asks whether it may go on.
 const IMPATIENT_MS: u64 = 20;
 /// How long a broker that is told to stop waits for its leaderships to move away.
@@ -26,6 +27,10 @@ pub(crate) struct Lifecycle {
     /// As it registers; its epoch is not yet known.
     pub broker: Broker,
     pub last_stop: LastStop,
+    /// The epoch of the previous registration, if it is known.
+    last_epoch: Option<i64>,
+    /// When a failed registration is logged again.
+    quiet_until: Option<Instant>,
     /// Under which it is registered.
     pub epoch: Option<i64>,
     pub fenced: bool,
@@ -44,10 +49,12 @@ pub(crate) struct Lifecycle {
 }
 
 impl Lifecycle {
-    pub fn new(broker: Broker, last_stop: LastStop) -> Lifecycle {
+    pub fn new(broker: Broker, last_stop: LastStop, last_epoch: Option<i64>) -> Lifecycle {
         Lifecycle {
             broker,
             last_stop,
+            last_epoch,
+            quiet_until: None,
             epoch: None,
             fenced: true,
             was_unfenced: false,
@@ -71,12 +78,16 @@ impl Lifecycle {
         self.fenced = false;
         self.was_unfenced = true;
     }
+
+    /// The value of `previous_broker_epoch`. Kafka takes anything but the registered epoch for an unclean shutdown.
+    pub fn previous_epoch(&self) -> i64 {
+        previous_epoch(self.last_stop, self.last_epoch)
+    }
 }
 
-/// What stands in a registration for how the last run ended.
-pub(crate) fn previous_epoch(last_stop: LastStop) -> i64 {
+pub(crate) fn previous_epoch(last_stop: LastStop, last_epoch: Option<i64>) -> i64 {
     match last_stop {
-        LastStop::Clean => 0,
+        LastStop::Clean => last_epoch.unwrap_or(0),
         LastStop::Killed => AFTER_KILL,
         LastStop::PowerLost => AFTER_POWER_LOSS,
     }
@@ -135,14 +146,16 @@ impl<D: Disk> Membership<D> {
         lifecycle.asking = false;
         match outcome {
             Outcome::Controller(Reply::RegisterBroker(Ok(epoch))) => {
-                lifecycle.epoch = Some(epoch);
+                (lifecycle.epoch, lifecycle.last_epoch) = (Some(epoch), Some(epoch));
                 lifecycle.fenced = true;
                 context.log(Level::Info, format!("registered with the controller, broker epoch {epoch}"));
                 self.tick_lifecycle_in(context, 0);
             }
             Outcome::Controller(Reply::RegisterBroker(Err(refused))) => {
-                let text = format!("broker registration failed, retrying: {}: {}", refused.code, refused.message);
-                context.log(Level::Warn, text);
+                if lifecycle.quiet_until.is_none_or(|until| until <= context.now.at) {
+                    lifecycle.quiet_until = Some(context.now.at.plus_ms(REJECTION_LOG_INTERVAL_MS));
+                    self.report_rejection(context, &refused);
+                }
                 if refused.code == ErrorCode::DUPLICATE_BROKER_REGISTRATION {
                     self.stop_if_copy(context);
                 }

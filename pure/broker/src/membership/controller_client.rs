@@ -111,6 +111,8 @@ impl<D: Disk> Membership<D> {
             max_supported_version: *max,
             ..Default::default()
         };
+        // It may be another broker's, which took this node for the controller.
+        let own = self.lifecycle.as_ref().filter(|_| broker.id == context.node.id);
         let request = BrokerRegistrationRequest {
             broker_id: broker.id.0,
             cluster_id: context.node.cluster_id.clone(),
@@ -119,8 +121,7 @@ impl<D: Disk> Membership<D> {
             features: broker.features.iter().map(feature).collect(),
             rack: broker.rack.clone(),
             log_dirs: broker.directories.clone(),
-            // It may be another broker's, which asked this one for the controller.
-            previous_broker_epoch: previous_epoch(last_stop),
+            previous_broker_epoch: own.map_or(previous_epoch(last_stop, None), |own| own.previous_epoch()),
             ..Default::default()
         };
         self.ask_active(context, RpcChannel::Controller, 4, &request, to, |answer| match answer.error_code {

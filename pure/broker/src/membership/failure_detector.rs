@@ -28,7 +28,6 @@ impl<D: Disk> Membership<D> {
     /// With ZooKeeper, a killed controller stays elected until its session expires, so a node that cannot reach it
     /// forces an election. A false positive costs only that election.
     pub(crate) fn link_closed(&mut self, context: &mut Context<D>, to: &Address) {
-        self.peer_kinds.remove(to);
         let Some(holder) =
             self.active_controller.as_ref().filter(|active_controller| active_controller.address.as_ref() == Some(to))
         else {
@@ -59,7 +58,7 @@ impl<D: Disk> Membership<D> {
                     }
                 }
                 // Perhaps this node is cut off, and the others are not.
-                Err(RpcError::TimedOut | RpcError::Malformed(_)) => {}
+                Err(RpcError::TimedOut | RpcError::Malformed(_) | RpcError::Unsupported(_)) => {}
             }
         });
     }

@@ -11,23 +11,22 @@ mod controller_client;
 mod failure_detector;
 mod health;
 pub(crate) mod metadata_store;
-mod peer_check;
 pub(crate) mod producer_ids;
 mod quorum;
+mod rejected_registration;
 pub(crate) mod relocation;
 mod store_migration;
 pub(crate) mod zookeeper_mirror;
 
 use crate::context::{Context, Deadline};
 use crate::interface::operation::ControllerOp;
-use crate::interface::rpc::{Address, EncodedRpc, Rpc, RpcChannel, RpcError, decode_response};
+use crate::interface::rpc::{Address, EncodedRpc, Rpc, RpcChannel, RpcError, RpcResult, decode_result};
 use crate::interface::{ActiveController, Level};
 use crate::membership::broker_lifecycle::Lifecycle;
 use crate::membership::controller::ControllerHost;
-use bytes::Bytes;
 use log::Disk;
 use metadata::{Delta, Image};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use types::Instant;
 
@@ -51,7 +50,8 @@ pub(crate) struct Membership<D: Disk> {
     /// When the controller first refused this broker's id as a duplicate.
     duplicate_since: Option<Instant>,
     auto_join: auto_join::AutoJoin,
-    peer_kinds: BTreeMap<Address, peer_check::PeerKind>,
+    /// Describes a voter whose Kafka release is too old, until it responds again.
+    outdated_voter: Option<(Address, String)>,
     events: VecDeque<Event<D>>,
     /// This node stops then at the latest.
     leaves_at: Option<Instant>,
@@ -61,7 +61,7 @@ pub(crate) struct Membership<D: Disk> {
 pub(crate) type FirstShardState<D> = (Box<ControllerHost<D>>, Option<Box<Lifecycle>>);
 
 /// What comes back to this part: the answer of another node, or why there is none.
-pub(crate) type RpcCallback<D> = Box<dyn FnOnce(&mut Membership<D>, &mut Context<D>, Result<Bytes, RpcError>) + Send>;
+pub(crate) type RpcCallback<D> = Box<dyn FnOnce(&mut Membership<D>, &mut Context<D>, RpcResult) + Send>;
 
 /// An action or change for the shard to route.
 pub(crate) enum Event<D: Disk> {
@@ -97,7 +97,7 @@ impl<D: Disk> Membership<D> {
             producer_ids: producer_ids::ProducerIdPool::default(),
             duplicate_since: None,
             auto_join: auto_join::AutoJoin::default(),
-            peer_kinds: BTreeMap::new(),
+            outdated_voter: None,
             events: VecDeque::new(),
             leaves_at: None,
         }
@@ -161,10 +161,8 @@ impl<D: Disk> Membership<D> {
         rpc: &Rpc<'_, C>,
         then: impl FnOnce(&mut Membership<D>, &mut Context<D>, Result<C::Response, RpcError>) + Send + 'static,
     ) {
-        let version = rpc.version;
-        let then: RpcCallback<D> = Box::new(move |membership, context, answer| {
-            then(membership, context, decode_response::<C>(answer, version))
-        });
+        let then: RpcCallback<D> =
+            Box::new(move |membership, context, result| then(membership, context, decode_result::<C>(result)));
         self.events.push_back(Event::SendRpc { encoded: rpc.encode(&context.node.peer_name), then });
     }
 }

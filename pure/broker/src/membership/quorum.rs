@@ -6,15 +6,17 @@ use crate::interface::ActiveController;
 use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::Outcome;
 use crate::interface::operation::ReplyTo;
-use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
+use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError, decode_result};
 use crate::interface::{Level, Output};
-use crate::membership::Membership;
 use crate::membership::controller::ControllerHost;
 use crate::membership::metadata_store::StoreOutput;
+use crate::membership::{Event, Membership, RpcCallback};
+use crate::probe::outdated_kafka;
 use crate::raft::{self, Rpc as RaftRpc};
 use log::Disk;
 use quorum::{Call, Input, LeaderView, Output as QuorumOutput, Peer, Request};
 use types::ErrorCode;
+use wire::ApiKey;
 
 /// The shortest timeout of a link to another quorum node. The quorum gives up on a request sooner.
 const TIMEOUT_MS: u64 = 5_000;
@@ -257,33 +259,42 @@ impl<D: Disk> Membership<D> {
         // The link must outlast the quorum's own timeouts, which an operator may have raised.
         let configured = ["controller.quorum.request.timeout.ms", "controller.quorum.fetch.timeout.ms"];
         let timeout_ms = configured.iter().map(|name| 2 * context.settings.unsigned(name)).fold(TIMEOUT_MS, u64::max);
-        self.check_peer(context, to, channel, timeout_ms);
-        // The quorum times the request out.
-        if self.is_kafka(to) {
-            return;
-        }
-        let rpc = Rpc { to, channel, version: C::VERSION, request, timeout_ms };
+        let encoded = Rpc { to, channel, version: C::VERSION, request, timeout_ms }.encode(&context.node.peer_name);
+        let is_pre_vote = request.is_pre_vote();
         let to = to.clone();
-        self.send_rpc(context, &rpc, move |membership, context, answer| {
-            if membership.is_kafka(&to) {
-                return;
-            }
-            if answer.is_err() {
-                membership.peer_kinds.remove(&to);
+        let then: RpcCallback<D> = Box::new(move |membership, context, result| {
+            let input = match &result {
+                Err(RpcError::Unsupported(_)) if is_pre_vote => Input::Unsupported { token },
+                _ => Input::Failed { token },
+            };
+            match &result {
+                Err(RpcError::Unsupported(why)) if !is_pre_vote => membership.on_outdated_voter(context, to, why),
+                Ok(_) => {
+                    drop(membership.outdated_voter.take_if(|(outdated, _)| *outdated == to && C::KEY == ApiKey::Fetch))
+                }
+                Err(_) => {}
             }
             let now = context.now;
             let Some(quorum) = membership.quorum() else { return };
-            let broke = matches!(answer, Err(RpcError::Closed(_)));
-            match answer.ok().and_then(C::read) {
-                Some(response) => quorum.handle(now, Input::Response { token, response }),
-                None => quorum.handle(now, Input::Failed { token }),
-            }
+            let broke = matches!(result, Err(RpcError::Closed(_)));
+            let response = decode_result::<C>(result).ok().and_then(C::read);
+            quorum.handle(now, response.map_or(input, |response| Input::Response { token, response }));
             // The connection to a leader that was killed closes at once: that is worth a question whether it leads.
             if let (true, RpcChannel::Metadata, Some(node)) = (broke, channel, node) {
                 quorum.handle(now, Input::LinkClosed { node });
             }
             membership.drive_quorum(context);
         });
+        self.events.push_back(Event::SendRpc { encoded: if is_pre_vote { encoded.exact() } else { encoded }, then });
+    }
+
+    /// A node that already serves clients only reports the voter: one stray process must not stop the cluster.
+    fn on_outdated_voter(&mut self, context: &mut Context<D>, address: Address, why: &str) {
+        let reason = outdated_kafka(why);
+        if !self.image_known {
+            context.out.push(Output::Fatal { reason: reason.clone() });
+        }
+        self.outdated_voter = Some((address, reason));
     }
 
     fn plan_quorum_wake(&mut self, context: &mut Context<D>) {

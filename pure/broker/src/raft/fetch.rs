@@ -41,7 +41,6 @@ impl Rpc for FetchRequest {
     fn call(&self) -> Option<Call> {
         let part = self.topics.first()?.partitions.first()?;
         let replica_id = if self.replica_id >= 0 { self.replica_id } else { self.replica_state.replica_id };
-        let bytes = self.max_bytes.min(part.partition_max_bytes);
         Some(Call::Fetch(Fetch {
             replica: ReplicaKey { id: NodeId(replica_id), directory: part.replica_directory_id },
             current_epoch: LeaderEpoch(part.current_leader_epoch),
@@ -49,7 +48,8 @@ impl Rpc for FetchRequest {
             last_epoch: LeaderEpoch(part.last_fetched_epoch),
             high_watermark: Offset(part.high_watermark),
             max_wait_ms: u64::try_from(self.max_wait_ms).unwrap_or(0),
-            max_bytes: u32::try_from(bytes).unwrap_or(0),
+            // Kafka leaves the partition's limit at 0.
+            max_bytes: u32::try_from(self.max_bytes).unwrap_or(0),
         }))
     }
 

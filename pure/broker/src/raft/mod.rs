@@ -34,8 +34,12 @@ in_cluster!(AddRaftVoterRequest RemoveRaftVoterRequest UpdateRaftVoterRequest);
 
 /// A request of the wire that is a call to the quorum.
 pub(crate) trait Rpc: wire::Call + InCluster {
-    /// Versions that we ask with: the newest.
+    /// The preferred version.
     const VERSION: i16;
+    /// Whether this is a pre-vote, which an older version would turn into a vote.
+    fn is_pre_vote(&self) -> bool {
+        false
+    }
     /// The call; none where the request does not name the metadata log.
     fn call(&self) -> Option<Call>;
     /// The wire's form of the quorum's answer.

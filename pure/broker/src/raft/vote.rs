@@ -30,6 +30,10 @@ pub(crate) fn vote_request(cluster_id: Option<Text>, vote: &Vote) -> VoteRequest
 impl Rpc for VoteRequest {
     const VERSION: i16 = 2;
 
+    fn is_pre_vote(&self) -> bool {
+        self.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.pre_vote)
+    }
+
     fn call(&self) -> Option<Call> {
         let part = self.topics.first()?.partitions.first()?;
         Some(Call::Vote(Vote {

@@ -6,7 +6,8 @@ use crate::interface::operation::CheckpointRow;
 use crate::interface::{Level, Message, Output};
 use crate::replicas::partitions::{Hosted, State};
 use crate::replicas::{
-    CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, RECOVERY_POINTS, Replicas, START_OFFSETS, TOPICS, clean_mark, encode_ids,
+    CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, METADATA_DIR, RECOVERY_POINTS, Replicas, START_OFFSETS, TOPICS,
+    clean_mark, encode_ids,
 };
 use log::checkpoint::{Offsets, encode_offsets};
 use log::{Disk, ErrorKind};
@@ -78,8 +79,8 @@ impl<D: Disk> Replicas<D> {
             self.write_checkpoints(context, &rows);
         }
         let clean = !self.closing.unrecovered;
-        let epoch = context.image.broker(context.node.id).map_or(-1, |broker| broker.epoch);
-        let mark = clean_mark(epoch);
+        let registered = context.image.broker(context.node.id).map(|broker| broker.epoch);
+        let mark = clean_mark(registered.or(self.directories[METADATA_DIR].last_run.broker_epoch).unwrap_or(-1));
         for directory in self.online_directories().filter(|_| clean).collect::<Vec<_>>() {
             if let Err(error) = self.disk(directory).write_small(CLEAN_SHUTDOWN, &mark, false) {
                 context.log(Level::Warn, format!("failed to write the clean shutdown marker: {error}"));

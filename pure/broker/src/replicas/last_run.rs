@@ -32,6 +32,8 @@ pub(crate) const SMALL_FILE_BYTES_MAX: usize = 64 << 20;
 #[derive(Clone, Debug)]
 pub(crate) struct LastRun {
     pub trust: Trust,
+    /// From the clean shutdown marker, whether Kafka or Vltava wrote it.
+    pub broker_epoch: Option<i64>,
     recovery_points: Offsets,
     start_offsets: Offsets,
     cleaned: Offsets,
@@ -45,7 +47,15 @@ impl LastRun {
     pub fn none() -> LastRun {
         let none = Offsets::new;
         let (recovery_points, start_offsets, cleaned, high_watermarks) = (none(), none(), none(), none());
-        LastRun { trust: Trust::PowerLost, recovery_points, start_offsets, cleaned, high_watermarks, topics: None }
+        LastRun {
+            trust: Trust::PowerLost,
+            broker_epoch: None,
+            recovery_points,
+            start_offsets,
+            cleaned,
+            high_watermarks,
+            topics: None,
+        }
     }
 
     /// What it knew of a partition in this directory.
@@ -79,6 +89,11 @@ pub(crate) fn clean_mark(broker_epoch: i64) -> Vec<u8> {
     [CLEAN_SINCE, format!("\"brokerEpoch\":{broker_epoch}}}").as_bytes()].concat()
 }
 
+fn marked_epoch(mark: &[u8]) -> Option<i64> {
+    let (_, rest) = std::str::from_utf8(mark).ok()?.split_once("\"brokerEpoch\":")?;
+    rest.split([',', '}']).next()?.trim().parse().ok().filter(|epoch| *epoch >= 0)
+}
+
 /// Whether Kafka has stopped here cleanly, and nobody has started since.
 pub(crate) fn was_kafka<D: Disk>(disk: &D) -> Result<bool, log::DiskError> {
     if !disk.exists(CLEAN_SHUTDOWN) {
@@ -110,7 +125,8 @@ pub(crate) fn last_run<D: Disk>(disk: &D) -> Result<LastRun, log::DiskError> {
     let start_offsets = decode_offsets(&read(START_OFFSETS)?).unwrap_or_default();
     let cleaned = decode_offsets(&read(CLEANED)?).unwrap_or_default();
     let high_watermarks = decode_offsets(&read(HIGH_WATERMARKS)?).unwrap_or_default();
-    Ok(LastRun { trust, recovery_points, start_offsets, cleaned, high_watermarks, topics })
+    let broker_epoch = marked_epoch(&read(CLEAN_SHUTDOWN)?);
+    Ok(LastRun { trust, broker_epoch, recovery_points, start_offsets, cleaned, high_watermarks, topics })
 }
 
 /// From here on a crash is a crash: the mark of a clean stop goes before anything is written.
@@ -145,4 +161,16 @@ pub(crate) fn read_ids<D: Disk>(disk: &D, name: &str) -> Option<BTreeMap<Text, U
 
 pub(crate) fn encode_ids(ids: &BTreeMap<Text, Uuid>) -> Vec<u8> {
     ids.iter().map(|(name, id)| format!("{id} {name}\n")).collect::<String>().into_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_broker_epoch_is_read_from_either_marker() {
+        assert_eq!(marked_epoch(br#"{"version":0,"brokerEpoch":1207}"#), Some(1207));
+        assert_eq!(marked_epoch(&clean_mark(9)), Some(9));
+        assert_eq!([&clean_mark(-1)[..], CLEAN, b"", b"\"brokerEpoch\":"].map(marked_epoch), [None; 4]);
+    }
 }

@@ -12,6 +12,7 @@ pub(crate) mod fetch_session;
 pub(crate) mod forwarding;
 pub(crate) mod listener_policies;
 pub(crate) mod peer_auth;
+mod peer_versions;
 pub(crate) mod peers;
 pub(crate) mod quotas;
 pub(crate) mod sasl_authentication;

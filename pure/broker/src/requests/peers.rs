@@ -2,12 +2,13 @@
 //!
 //! A link is one connection, on which responses arrive in order. Requests that may be delayed, such as long-polling
 //! fetches, therefore have their own channel. Links connect on first use and after a failure; retrying is up to the
-//! caller.
+//! caller. A new link authenticates first, and negotiates versions before the first request that needs it.
 
 use crate::context::{Context, Deadline};
-use crate::interface::rpc::{Address, EncodedRpc, RpcChannel, RpcError};
+use crate::interface::rpc::{Address, EncodedRpc, RawResponse, RpcChannel, RpcError, RpcResult};
 use crate::interface::{Level, LinkId, Output};
 use crate::requests::peer_auth::{AuthStep, PeerAuthentication};
+use crate::requests::peer_versions::PeerVersions;
 use bytes::Bytes;
 use log::Disk;
 use sasl::Credentials;
@@ -16,15 +17,18 @@ use types::Instant;
 
 const REFUSAL_TOLD_MS: u64 = 10_000;
 
-pub(crate) type Then<S> = Box<dyn FnOnce(&mut S, Result<Bytes, RpcError>) + Send>;
+pub(crate) type Then<S> = Box<dyn FnOnce(&mut S, RpcResult) + Send>;
 
 /// Who is to be told what, now.
-pub(crate) type Completions<S> = Vec<(Then<S>, Result<Bytes, RpcError>)>;
+pub(crate) type Completions<S> = Vec<(Then<S>, RpcResult)>;
 
 struct InFlight<S> {
     correlation_id: i32,
+    version: i16,
     until: Instant,
     then: Then<S>,
+    /// Why it was not sent. It is reported from the link's timer, because the caller may still be running.
+    unsent: Option<RpcError>,
 }
 
 struct Link<S> {
@@ -32,7 +36,10 @@ struct Link<S> {
     to: Address,
     next_correlation_id: i32,
     in_flight: VecDeque<InFlight<S>>,
+    /// The requests of `in_flight` that wait for the link to be ready, by correlation id.
+    held: VecDeque<(i32, EncodedRpc)>,
     state: LinkState,
+    versions: Option<PeerVersions>,
     /// From the shell, until the link opens.
     credentials: Option<Result<Credentials, String>>,
     /// When the other node wants to know again who this is; another link is dialled before.
@@ -41,9 +48,44 @@ struct Link<S> {
 
 /// Whether a link can carry requests.
 enum LinkState {
-    /// It waits until the other node knows who this is, with the requests that were asked meanwhile.
-    Authenticating(Option<PeerAuthentication>, Vec<Bytes>),
+    Authenticating(Option<PeerAuthentication>),
+    /// ApiVersions was sent after `unanswered` other requests.
+    Negotiating {
+        unanswered: usize,
+    },
     Ready,
+}
+
+impl<S> Link<S> {
+    /// Sends the held requests in order, as far as the link's state allows.
+    fn flush<D: Disk>(&mut self, context: &mut Context<D>, id: LinkId) {
+        while matches!(self.state, LinkState::Ready)
+            && let Some((correlation_id, rpc)) = self.held.pop_front()
+        {
+            let adapted = match &self.versions {
+                Some(versions) => versions.adapt(rpc),
+                None if rpc.oldest_version.is_none() => Ok(rpc),
+                None => {
+                    self.held.push_front((correlation_id, rpc));
+                    self.state = LinkState::Negotiating { unanswered: self.in_flight.len() - self.held.len() };
+                    let frame = PeerVersions::request(&context.node.peer_name);
+                    return context.out.push(Output::SendLink { link: id, frame });
+                }
+            };
+            let in_flight = self.in_flight.iter_mut().rfind(|in_flight| in_flight.correlation_id == correlation_id);
+            let in_flight = in_flight.expect("a held request is in flight");
+            match adapted {
+                Ok(rpc) => {
+                    in_flight.version = rpc.version;
+                    context.out.push(Output::SendLink { link: id, frame: rpc.numbered(correlation_id) });
+                }
+                Err(error) => {
+                    in_flight.unsent = Some(error);
+                    context.set_timer(context.now.at, Deadline::Link(id));
+                }
+            }
+        }
+    }
 }
 
 /// The links of one shard.
@@ -69,12 +111,9 @@ impl<S> Peers<S> {
         let link = self.links.get_mut(&id).expect("it was just looked up");
         link.next_correlation_id = link.next_correlation_id.wrapping_add(1) & i32::MAX;
         let correlation_id = link.next_correlation_id;
-        link.in_flight.push_back(InFlight { correlation_id, until, then });
-        let frame = encoded.numbered(correlation_id);
-        match &mut link.state {
-            LinkState::Authenticating(_, held) => held.push(frame),
-            LinkState::Ready => context.out.push(Output::SendLink { link: id, frame }),
-        }
+        link.in_flight.push_back(InFlight { correlation_id, version: encoded.version, until, then, unsent: None });
+        link.held.push_back((correlation_id, encoded));
+        link.flush(context, id);
         context.set_timer(until, Deadline::Link(id));
     }
 
@@ -93,10 +132,18 @@ impl<S> Peers<S> {
         self.next_link += 1;
         let id = LinkId(self.next_link);
         let is_asked = context.node.security.badges.contains_key(&to.side);
-        let state = if is_asked { LinkState::Authenticating(None, Vec::new()) } else { LinkState::Ready };
-        let (in_flight, good_until) = (VecDeque::new(), None);
-        let link =
-            Link { channel, to: to.clone(), next_correlation_id: 0, in_flight, state, credentials: None, good_until };
+        let state = if is_asked { LinkState::Authenticating(None) } else { LinkState::Ready };
+        let link = Link {
+            channel,
+            to: to.clone(),
+            next_correlation_id: 0,
+            in_flight: VecDeque::new(),
+            held: VecDeque::new(),
+            state,
+            versions: None,
+            credentials: None,
+            good_until: None,
+        };
         self.links.insert(id, link);
         self.by_channel.insert(key, id);
         context.out.push(Output::Dial { link: id, host: to.host.clone(), port: to.port, side: to.side });
@@ -113,15 +160,14 @@ impl<S> Peers<S> {
     pub fn opened<D: Disk>(&mut self, context: &mut Context<D>, id: LinkId, is_open: bool) {
         let Some(link) = self.links.get_mut(&id) else { return };
         if is_open {
-            if let LinkState::Authenticating(_, held) = std::mem::replace(&mut link.state, LinkState::Ready) {
-                for frame in held {
-                    context.out.push(Output::SendLink { link: id, frame });
-                }
+            if let LinkState::Authenticating(_) = link.state {
+                link.state = LinkState::Ready;
+                link.flush(context, id);
             }
             return;
         }
         let badge = context.node.security.badges.get(&link.to.side);
-        if let (LinkState::Authenticating(authentication, _), Some(badge)) = (&mut link.state, badge) {
+        if let (LinkState::Authenticating(authentication), Some(badge)) = (&mut link.state, badge) {
             let credentials = link.credentials.take().unwrap_or_else(|| Ok(badge.credentials(context.nonces.text())));
             let (begun, frame) = PeerAuthentication::begin(badge.mechanism, credentials, &context.node.peer_name);
             *authentication = Some(begun);
@@ -133,16 +179,14 @@ impl<S> Peers<S> {
         let Some(link) = self.links.get_mut(&id) else {
             return Vec::new();
         };
-        if let LinkState::Authenticating(Some(authentication), held) = &mut link.state {
+        if let LinkState::Authenticating(Some(authentication)) = &mut link.state {
             match authentication.on_response(frame, &context.node.peer_name) {
                 Ok(AuthStep::Send(frame)) => context.out.push(Output::SendLink { link: id, frame }),
                 Ok(AuthStep::Authenticated { lifetime_ms }) => {
                     // A tenth is left for requests that are on their way.
                     link.good_until = lifetime_ms.map(|lifetime_ms| context.now.at.plus_ms(lifetime_ms / 10 * 9));
-                    for frame in std::mem::take(held) {
-                        context.out.push(Output::SendLink { link: id, frame });
-                    }
                     link.state = LinkState::Ready;
+                    link.flush(context, id);
                 }
                 Err(why) => {
                     let is_new = self.muted_until.get(&link.to).is_none_or(|until| *until <= context.now.at);
@@ -155,8 +199,23 @@ impl<S> Peers<S> {
             }
             return Vec::new();
         }
+        match &mut link.state {
+            LinkState::Negotiating { unanswered: 0 } => {
+                return match PeerVersions::decode(frame) {
+                    Ok(versions) => {
+                        (link.versions, link.state) = (Some(versions), LinkState::Ready);
+                        link.flush(context, id);
+                        Vec::new()
+                    }
+                    Err(why) => self.drop_link(context, id, &why, true),
+                };
+            }
+            LinkState::Negotiating { unanswered } => *unanswered -= 1,
+            LinkState::Authenticating(_) | LinkState::Ready => {}
+        }
         let correlation_id = frame.first_chunk::<4>().map(|head| i32::from_be_bytes(*head));
-        let at = link.in_flight.iter().position(|in_flight| Some(in_flight.correlation_id) == correlation_id);
+        let mut sent = link.in_flight.iter().take(link.in_flight.len() - link.held.len());
+        let at = sent.position(|in_flight| Some(in_flight.correlation_id) == correlation_id);
         let Some(in_flight) = at.and_then(|at| link.in_flight.remove(at)) else {
             // The peer speaks of something that was never asked: nothing it says can be trusted to be what it seems.
             return self.drop_link(context, id, "received a response with an unknown correlation id", true);
@@ -165,7 +224,7 @@ impl<S> Peers<S> {
         if !link.in_flight.iter().any(|other| other.until == in_flight.until) {
             context.cancel_timer(in_flight.until, Deadline::Link(id));
         }
-        vec![(in_flight.then, Ok(frame))]
+        vec![(in_flight.then, Ok(RawResponse { frame, version: in_flight.version }))]
     }
 
     /// Where a link leads.
@@ -180,12 +239,18 @@ impl<S> Peers<S> {
     /// A request's time is up: the link is given up with it, for what comes behind it would come late as well.
     pub fn check<D: Disk>(&mut self, context: &mut Context<D>, id: LinkId) -> Completions<S> {
         let now = context.now.at;
-        match self.links.get(&id) {
-            Some(link) if link.in_flight.iter().any(|in_flight| in_flight.until <= now) => {
-                self.drop_link(context, id, "request timed out", true)
-            }
-            Some(_) | None => Vec::new(),
+        let Some(link) = self.links.get_mut(&id) else { return Vec::new() };
+        if link.in_flight.iter().any(|in_flight| in_flight.until <= now) {
+            return self.drop_link(context, id, "request timed out", true);
         }
+        let mut unsent = Vec::new();
+        for in_flight in std::mem::take(&mut link.in_flight) {
+            match in_flight.unsent {
+                Some(error) => unsent.push((in_flight.then, Err(error))),
+                None => link.in_flight.push_back(in_flight),
+            }
+        }
+        unsent
     }
 
     /// Closes the link of a channel, so that the next request dials anew.

@@ -3,7 +3,7 @@
 use crate::coordinators;
 use crate::interface::Message;
 use crate::interface::operation::ShardOp;
-use crate::interface::rpc::{Rpc, RpcChannel, RpcError, decode_response};
+use crate::interface::rpc::{Rpc, RpcChannel, RpcError, decode_result};
 use crate::membership;
 use crate::replicas;
 use crate::requests::peers::Completions;
@@ -143,8 +143,8 @@ impl<D: Disk> Shard<D> {
         rpc: &Rpc<'_, C>,
         then: impl FnOnce(&mut Shard<D>, Result<C::Response, RpcError>) + Send + 'static,
     ) {
-        let (encoded, version) = (rpc.encode(&self.context.node.peer_name), rpc.version);
-        let then = Box::new(move |shard: &mut Shard<D>, answer| then(shard, decode_response::<C>(answer, version)));
+        let encoded = rpc.encode(&self.context.node.peer_name);
+        let then = Box::new(move |shard: &mut Shard<D>, answer| then(shard, decode_result::<C>(answer)));
         self.peers.send_rpc(&mut self.context, encoded, then);
     }
 

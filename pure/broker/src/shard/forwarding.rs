@@ -72,7 +72,7 @@ impl<D: Disk> Shard<D> {
             }
             // It was not carried out, or nobody knows: asking again is what the client would do.
             Ok(_) | Err(RpcError::Closed(_)) => self.forwardings.try_later(&mut self.context, forwarding),
-            Err(RpcError::TimedOut | RpcError::Malformed(_)) => self.answer_here(forwarding),
+            Err(RpcError::TimedOut | RpcError::Malformed(_) | RpcError::Unsupported(_)) => self.answer_here(forwarding),
         }
     }
 

@@ -238,7 +238,7 @@ fn a_backup_runs_at_new_addresses_beside_the_original() {
     }
 }
 
-/// Responds to the first request of each connection as a Kafka controller does to ApiVersions 0: it advertises Vote.
+/// Responds to the first request of each connection as a Kafka 3.8 controller does to ApiVersions 0: it has Vote 0 and Fetch 16.
 fn imitate_kafka(address: &str) {
     let listener = TcpListener::bind(address).unwrap();
     std::thread::spawn(move || {
@@ -246,8 +246,8 @@ fn imitate_kafka(address: &str) {
         for mut stream in listener.incoming().take(100).flatten() {
             let mut request = [0; 12];
             if stream.read_exact(&mut request).is_ok() {
-                let body = [0, 0, 0, 0, 0, 1, 0, 52, 0, 0, 0, 2];
-                drop(stream.write_all(&[&[0, 0, 0, 16], &request[8..], &body].concat()));
+                let body = [0, 0, 0, 0, 0, 2, 0, 52, 0, 0, 0, 0, 0, 1, 0, 0, 0, 16];
+                drop(stream.write_all(&[&[0, 0, 0, 22], &request[8..], &body].concat()));
             }
             open.push(stream);
         }
@@ -255,14 +255,14 @@ fn imitate_kafka(address: &str) {
 }
 
 #[test]
-fn a_voter_refuses_to_run_beside_kafka() {
+fn a_voter_refuses_to_run_beside_an_outdated_kafka() {
     let mut cluster = Cluster::new();
     cluster.start(1, &cluster.voters());
     cluster.until(|| cluster.health(1).contains("no_controller"));
     imitate_kafka(&cluster.address(3));
-    cluster.await_refusal(1, "runs Apache Kafka");
+    cluster.await_refusal(1, "runs Apache Kafka 3.8 or older");
     cluster.start(2, &cluster.voters());
-    cluster.await_refusal(2, "runs Apache Kafka");
+    cluster.await_refusal(2, "runs Apache Kafka 3.8 or older");
     assert!(!cluster.root.join("2").exists(), "nothing was written");
 }
 

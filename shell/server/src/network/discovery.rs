@@ -1,4 +1,4 @@
-//! Queries other nodes before startup for the cluster id, and checks that no voter runs Apache Kafka.
+//! Queries other nodes before startup for the cluster id, and checks that no controller runs an outdated Kafka release.
 
 use crate::config::{Address, Config};
 use crate::runtime::executor;
@@ -113,17 +113,15 @@ fn has_metadata(config: &Config, nodes: &[(Address, Text)]) -> bool {
     in_parallel(nodes.iter().map(|(node, _)| node.clone()).collect(), 2 * TIMEOUT, probe).contains(&true)
 }
 
-/// Refuses to start as a voter beside Kafka's, before anything is written. Peers that need TLS, or start later, are checked when
-/// the quorum connects to them.
-pub fn refuse_kafka_voters(config: &Config) -> Result<(), String> {
-    let is_listed = config.voters.iter().any(|(id, _)| *id == config.settings.node_id().0);
-    let is_controller = config.settings.list("process.roles").iter().any(|role| *role == "controller");
-    if !is_listed && !is_controller || config.link_tls.contains_key(&config.security.voters) {
+/// Refuses to start beside a Kafka release that is too old, before anything is written. Peers that need TLS, or start later, are
+/// checked when the quorum connects to them.
+pub fn refuse_outdated_controllers(config: &Config) -> Result<(), String> {
+    if config.link_tls.contains_key(&config.security.voters) {
         return Ok(());
     }
     let refusal = |node: &Address| {
-        let response = exchange(connect(node).ok()?, &broker::ask_api_versions()).ok()?;
-        broker::refuse_kafka_voter(&node.to_string(), response).err()
+        let response = exchange(&mut connect(node).ok()?, &broker::ask_api_versions()).ok()?;
+        broker::refuse_outdated_controller(&node.to_string(), response).err()
     };
     in_parallel(peers(config), LOOKUP_MAX, refusal).pop().map_or(Ok(()), Err)
 }
@@ -167,9 +165,11 @@ fn with_client<T>(
 
 fn ask(node: &Address, security: &[(String, Secret)]) -> Result<Text, String> {
     // A client would retry a refused connection until its timeout.
-    let stream = connect(node)?;
+    let mut stream = connect(node)?;
     if security.is_empty() {
-        return broker::read_cluster_id(exchange(stream, &broker::ask_cluster_id())?);
+        let response = exchange(&mut stream, &broker::ask_cluster_id(false))?;
+        let as_controller = |_| broker::read_cluster_id(exchange(&mut stream, &broker::ask_cluster_id(true))?);
+        return broker::read_cluster_id(response).or_else(as_controller);
     }
     drop(stream);
     let overview = with_client(node, security, async |client| client.overview().await)?;
@@ -187,7 +187,7 @@ fn connect(node: &Address) -> Result<TcpStream, String> {
     Err(last)
 }
 
-fn exchange(mut stream: TcpStream, request: &[u8]) -> Result<Bytes, String> {
+fn exchange(stream: &mut TcpStream, request: &[u8]) -> Result<Bytes, String> {
     let text = |error: std::io::Error| error.to_string();
     stream.set_read_timeout(Some(TIMEOUT)).map_err(text)?;
     stream.write_all(request).map_err(text)?;

@@ -2,8 +2,7 @@
 
 use super::Call;
 use crate::context::Context;
-use crate::interface::rpc::{Address, EncodedRpc, Rpc, RpcChannel, RpcError, decode_response};
-use bytes::Bytes;
+use crate::interface::rpc::{Address, EncodedRpc, Rpc, RpcChannel, RpcError, RpcResult, decode_result};
 use coordinator::share_state::{Failure, Op, Reply, State, StateBatch, UNKNOWN_COUNT};
 use log::Disk;
 use std::collections::BTreeMap;
@@ -113,11 +112,7 @@ fn encode_batch(batch: &StateBatch) -> write::StateBatch {
 }
 
 /// Pairs each call with its reply.
-pub(crate) fn decode(
-    kind: Kind,
-    calls: Vec<Call>,
-    response: Result<Bytes, RpcError>,
-) -> impl Iterator<Item = (Call, Reply)> {
+pub(crate) fn decode(kind: Kind, calls: Vec<Call>, response: RpcResult) -> impl Iterator<Item = (Call, Reply)> {
     let mut replies = decode_replies(kind, response);
     calls.into_iter().map(move |call| {
         let reply = match &mut replies {
@@ -130,11 +125,11 @@ pub(crate) fn decode(
     })
 }
 
-fn decode_replies(kind: Kind, response: Result<Bytes, RpcError>) -> Result<BTreeMap<TopicPartition, Reply>, RpcError> {
+fn decode_replies(kind: Kind, response: RpcResult) -> Result<BTreeMap<TopicPartition, Reply>, RpcError> {
     let mut replies = BTreeMap::new();
     macro_rules! collect {
         ($request:ident, $result:ident => $state:expr) => {
-            for topic in decode_response::<$request>(response, kind.version())?.results {
+            for topic in decode_result::<$request>(response)?.results {
                 for $result in topic.partitions {
                     let reply = match $result.error_code {
                         ErrorCode::NONE => Ok($state),
@@ -198,12 +193,9 @@ pub(crate) fn encode_end_offsets<D: Disk>(
     encode_rpc(context, to, LIST_OFFSETS_VERSION, &ListOffsetsRequest { replica_id: -1, topics, ..Default::default() })
 }
 
-pub(crate) fn decode_end_offsets(
-    partitions: &[(Text, i32)],
-    response: Result<Bytes, RpcError>,
-) -> Vec<Result<Offset, ErrorCode>> {
+pub(crate) fn decode_end_offsets(partitions: &[(Text, i32)], response: RpcResult) -> Vec<Result<Offset, ErrorCode>> {
     let mut offsets = BTreeMap::new();
-    let response = decode_response::<ListOffsetsRequest>(response, LIST_OFFSETS_VERSION);
+    let response = decode_result::<ListOffsetsRequest>(response);
     for topic in response.into_iter().flat_map(|response| response.topics) {
         for partition in topic.partitions {
             let offset =

@@ -1,0 +1,52 @@
+//! Explains why the controller rejected this broker's registration. The response has only an error code.
+
+use crate::context::Context;
+use crate::interface::{Level, Output};
+use crate::membership::Membership;
+use log::Disk;
+use metadata::{Image, Refused, upgrade};
+use types::{ErrorCode, Text};
+
+impl<D: Disk> Membership<D> {
+    /// Stops a starting broker if the cause is certain and permanent, so that its clients fail over instead of waiting.
+    pub(super) fn report_rejection(&self, context: &mut Context<D>, refused: &Refused) {
+        let supported: Vec<_> = upgrade::local_features(&context.given).collect();
+        let image = self.controller_host.as_ref().map(|controller_host| controller_host.image());
+        let unsupported = image.and_then(|image| unsupported_feature(image, &supported));
+        let (code, id) = (refused.code, context.node.id);
+        let cause = match (code, unsupported) {
+            (ErrorCode::UNSUPPORTED_VERSION, Some(feature)) if !self.image_known => {
+                let reason = format!("the controller rejected this broker: {feature}. Run a release that supports it on this node");
+                return context.out.push(Output::Fatal { reason });
+            }
+            _ if !refused.message.is_empty() => refused.message.to_string(),
+            (ErrorCode::UNSUPPORTED_VERSION, _) => {
+                "the cluster has finalized a feature level that this release does not support; run `vltava migrate check`".to_owned()
+            }
+            (ErrorCode::DUPLICATE_BROKER_REGISTRATION, _) => format!(
+                "broker {id} still has a session. After an unclean shutdown it expires within broker.session.timeout.ms; \
+                 otherwise another process has the same node.id"
+            ),
+            (ErrorCode::INCONSISTENT_CLUSTER_ID, _) => {
+                format!("the controller belongs to another cluster than {}; check the controller addresses", context.node.cluster_id)
+            }
+            (ErrorCode::CLUSTER_AUTHORIZATION_FAILED, _) => {
+                "this node's principal needs ClusterAction on the cluster, or an entry in the controllers' super.users".to_owned()
+            }
+            (ErrorCode::INVALID_REGISTRATION, _) => {
+                "its listeners or log directory ids conflict with the cluster's; the controller's log has the details".to_owned()
+            }
+            _ => "the controller's log has the details".to_owned(),
+        };
+        context.log(Level::Warn, format!("broker registration failed, retrying: {code}: {cause}"));
+    }
+}
+
+fn unsupported_feature(image: &Image, supported: &[(Text, i16, i16)]) -> Option<String> {
+    image.features().find_map(|(name, level)| {
+        let (min, max) =
+            supported.iter().find(|(known, ..)| known == name).map_or((0, 0), |(_, min, max)| (*min, *max));
+        let text = || format!("the cluster has finalized {name} {level}, and this release supports {min} to {max}");
+        (!(min..=max).contains(&level)).then(text)
+    })
+}
