@@ -25,6 +25,8 @@ pub struct Delta {
     /// Resources whose configurations changed; not those of deleted topics.
     pub configs: BTreeSet<Resource>,
     pub brokers: BTreeSet<NodeId>,
+    /// Whether a controller registration changed.
+    pub controllers: bool,
     pub features: bool,
     /// Resources with other rules, as these name them: type, kind of the pattern, name.
     pub acls: BTreeSet<(i8, i8, Text)>,
@@ -68,6 +70,7 @@ impl Delta {
         delta.configs = changed.filter(|resource| !is_gone(resource)).cloned().collect();
         let brokers = old.brokers().chain(new.brokers()).map(|broker| broker.id);
         delta.brokers = brokers.filter(|id| old.broker(*id) != new.broker(*id)).collect();
+        delta.controllers = !old.controllers().eq(new.controllers());
         delta.features = !old.features().eq(new.features());
         let only_in = |one: &Image, other: &Image| {
             let rules = one.rules().iter().filter(|acl| other.rules().get(acl.id) != Some(*acl));
@@ -100,6 +103,7 @@ impl Delta {
         }
         self.configs.extend(later.configs);
         self.brokers.extend(later.brokers);
+        self.controllers |= later.controllers;
         self.features |= later.features;
         self.acls.extend(later.acls);
         self.users.extend(later.users);

@@ -12,6 +12,8 @@ mod delta;
 mod generated;
 mod group_protocol;
 mod image;
+mod metadata_version;
+mod mixed_cluster;
 pub mod names;
 mod placement;
 mod preserved;
@@ -27,9 +29,10 @@ pub use api_error::Refused;
 pub use delta::{Delta, TopicChange};
 pub use generated::{
     BrokerRegistrationChangeRecord, ConfigRecord, DelegationTokenRecord, FeatureLevelRecord, PartitionChangeRecord,
-    PartitionRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
-    UserScramCredentialRecord, register_broker_record,
+    PartitionRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord, TopicRecord,
+    UserScramCredentialRecord, register_broker_record, register_controller_record,
 };
 pub use group_protocol::GroupProtocol;
 pub use image::{Broker, Endpoint, Image, Inconsistent, LOST, Leadership, Partition, Topic};
+pub use metadata_version::MetadataVersion;
 pub use record_version::wire_version;

@@ -25,6 +25,13 @@ pub const FIRST_RELEASE: i16 = 1;
 pub const SECOND_RELEASE: i16 = 2;
 /// The highest level of this build. From level 3 on, every node enforces the gate.
 pub const LATEST: i16 = 3;
+/// The first level that runs beside Kafka, and covers everything that Kafka 4.4 may have enabled.
+const LIVE_MIGRATION: i16 = 3;
+
+/// A feature that a broker adds to its registration if the active controller runs Kafka, which stores no level.
+///
+/// Without it, such a cluster would look like one whose brokers were upgraded from an older release before its controllers.
+pub const KAFKA_CONTROLLER_MARKER: (&str, i16, i16) = ("vltava.kafka.controller", 0, 1);
 
 pub(crate) const TRANSACTION_VERSION: &str = "transaction.version";
 /// The `metadata.version` of a new cluster (4.3-IV0). The first release used no other, and the second none higher.
@@ -105,7 +112,14 @@ impl Image {
     /// The level that every node of the cluster must support.
     #[must_use]
     pub fn finalized_level(&self) -> i16 {
-        stored_level(self).unwrap_or_else(|| if is_past_first_release(self) { SECOND_RELEASE } else { FIRST_RELEASE })
+        let released = || if is_past_first_release(self) { SECOND_RELEASE } else { FIRST_RELEASE };
+        stored_level(self).or_else(|| level_beside_kafka(self)).unwrap_or_else(released)
+    }
+
+    /// Whether a Vltava broker has ever registered. Until then, the finalized level binds no node.
+    #[must_use]
+    pub fn has_run_vltava(&self) -> bool {
+        stored_level(self).is_some() || self.brokers().any(Broker::is_vltava)
     }
 }
 
@@ -123,6 +137,22 @@ pub fn finalized_by(record: &Record) -> Option<i16> {
     cluster_state::set_by(record, FEATURE)
 }
 
+/// The level of a cluster that Kafka runs in whole or in part. It has no older Vltava release to roll back to.
+fn level_beside_kafka(image: &Image) -> Option<i16> {
+    if image.brokers().any(Broker::is_early_release) {
+        return None;
+    }
+    let vltava = image.brokers().filter(|broker| broker.is_vltava());
+    let Some(supported) = vltava.map(Broker::supported_level).min() else {
+        let has_kafka = image.brokers().next().is_some() || image.controllers().any(|it| !it.is_vltava());
+        return has_kafka.then_some(LIVE_MIGRATION);
+    };
+    // A fenced Kafka broker may be left over from an offline migration to an older release.
+    let is_mixed = image.kafka_brokers().any(|broker| !broker.fenced)
+        || image.brokers().any(|broker| broker.feature_max(KAFKA_CONTROLLER_MARKER.0).is_some());
+    is_mixed.then_some(supported.min(LIVE_MIGRATION))
+}
+
 /// Older releases stored no level, so it is inferred from what they left in the metadata.
 fn is_past_first_release(image: &Image) -> bool {
     let has_newer_metadata = image.feature(TRANSACTION_VERSION).is_some()
@@ -130,7 +160,7 @@ fn is_past_first_release(image: &Image) -> bool {
         || !image.rules().is_empty()
         || !image.quotas().is_empty()
         || image.users().records().next().is_some()
-        || image.preserved().next().is_some();
+        || image.preserved().any(|record| !matches!(record, Record::RegisterController(it) if it.is_vltava()));
     if has_newer_metadata {
         return true;
     }
@@ -154,8 +184,15 @@ impl Broker {
     }
 
     /// Older releases register `group.version` with a maximum of 0. Apache Kafka omits such features.
-    pub(crate) fn is_vltava(&self) -> bool {
+    #[must_use]
+    pub fn is_vltava(&self) -> bool {
         self.declares_level() || self.feature_max("group.version") == Some(0)
+    }
+
+    /// Whether it runs build 6bb0077 or 9a06232.
+    #[must_use]
+    pub fn is_early_release(&self) -> bool {
+        self.is_vltava() && !self.declares_level()
     }
 
     fn feature_max(&self, feature: &str) -> Option<i16> {

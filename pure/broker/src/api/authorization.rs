@@ -130,6 +130,7 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::BrokerRegistration, Cluster(ClusterAction)),
     (ApiKey::BrokerHeartbeat, Cluster(ClusterAction)),
     (ApiKey::AllocateProducerIds, Cluster(ClusterAction)),
+    (ApiKey::ControllerRegistration, Cluster(ClusterAction)),
     (ApiKey::UpdateRaftVoter, Cluster(ClusterAction)),
     (ApiKey::AssignReplicasToDirs, Cluster(ClusterAction)),
 ];
@@ -378,6 +379,7 @@ pub(super) fn refuse<D: Disk>(shard: &mut Shard<D>, request: &Request) -> Option
         BrokerRegistration => BrokerRegistrationResponse,
         BrokerHeartbeat => BrokerHeartbeatResponse,
         AllocateProducerIds => AllocateProducerIdsResponse,
+        ControllerRegistration => ControllerRegistrationResponse,
         UpdateRaftVoter => UpdateRaftVoterResponse,
         AssignReplicasToDirs => AssignReplicasToDirsResponse,
     ))

@@ -20,6 +20,7 @@ mod broker_registration;
 mod client_quotas;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
+mod controller_registration;
 mod create_partitions;
 mod create_topics;
 mod delegation_tokens;
@@ -199,8 +200,8 @@ serve! {
         (DeleteShareGroupOffsets, 0, 0) => decoded(share_offsets::start_delete),
     ];
 
-    /// What nodes of a cluster ask each other; not advertised, for no client asks it.
-    const BETWEEN_NODES = [
+    /// The APIs that only nodes use. They are not advertised to clients.
+    pub(crate) const BETWEEN_NODES = [
         (Vote, 0, 2) => decoded(quorum::start::<D, wire::VoteRequest>),
         (BeginQuorumEpoch, 0, 1) => decoded(quorum::start::<D, wire::BeginQuorumEpochRequest>),
         (EndQuorumEpoch, 0, 1) => decoded(quorum::start::<D, wire::EndQuorumEpochRequest>),
@@ -210,6 +211,7 @@ serve! {
         (BrokerRegistration, 0, 4) => decoded(broker_registration::start),
         (BrokerHeartbeat, 0, 2) => decoded(broker_heartbeat::start),
         (AllocateProducerIds, 0, 0) => decoded(allocate_producer_ids::start),
+        (ControllerRegistration, 0, 0) => decoded(controller_registration::start),
         (UpdateRaftVoter, 0, 0) => decoded(quorum::start::<D, wire::UpdateRaftVoterRequest>),
         (AssignReplicasToDirs, 0, 0) => decoded(assign_replicas_to_dirs::start),
     ];

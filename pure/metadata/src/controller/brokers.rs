@@ -56,7 +56,7 @@ pub(super) fn register(
         return Ok((vec![broker_record(&same)], previous.epoch));
     }
     let initial_level = finalize::initial_level(image, settings, broker);
-    let mut records = first_features(image, settings, initial_level.unwrap_or_else(|| image.finalized_level()));
+    let mut records = first_features(image, settings, initial_level.unwrap_or_else(|| upgrade::local_level(settings)));
     // The first level is never stored: the second release may still take the cluster past it, and would not update it.
     records.extend(initial_level.filter(|level| *level > upgrade::FIRST_RELEASE).map(upgrade::level_record));
     // Only once, so that a restart neither resets a changed password nor restores a deleted user.
@@ -84,7 +84,7 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
         let message = format!("Another broker is registered with that broker id: {}.", broker.id);
         return Err(Refused::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
     }
-    if image.feature(METADATA_VERSION).is_some() && broker.is_vltava() {
+    if image.has_run_vltava() && broker.is_vltava() {
         upgrade::check_node(&format!("Broker {}", broker.id), broker.supported_level(), image.finalized_level())?;
     }
     // An older release runs a cluster that Kafka created with these features, and rejects the groups' requests.
@@ -113,6 +113,11 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
         }
     }
     Ok(())
+}
+
+/// PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.
+pub(super) fn is_security_protocol(id: i16) -> bool {
+    (0..=3).contains(&id)
 }
 
 fn first_features(image: &Image, settings: &Settings, level: i16) -> Vec<Record> {

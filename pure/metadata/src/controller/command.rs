@@ -4,7 +4,7 @@ use super::{PasswordChange, QuotaChange};
 use crate::acl::{Acl, Filter};
 use crate::api_error::Refused;
 use crate::config::{ConfigEntry, Operation, Resource};
-use crate::generated::DelegationTokenRecord;
+use crate::generated::{DelegationTokenRecord, RegisterControllerRecord};
 use crate::image::Broker;
 use types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId, Text, TopicId, TopicPartition, Uuid};
 
@@ -31,6 +31,7 @@ pub enum Command {
         epoch: i64,
     },
     RegisterBroker(Box<Registration>),
+    RegisterController(Box<RegisterControllerRecord>),
     Heartbeat(Heartbeat),
     /// A broker is dead, as far as anybody can tell. Of an older registration than the present one this does nothing.
     FenceBroker {
@@ -293,6 +294,7 @@ pub enum Reply {
     AllocateProducerIds(Result<ProducerIds, Refused>),
     /// The epoch under which it is registered.
     RegisterBroker(Result<i64, Refused>),
+    RegisterController(Result<(), Refused>),
     Heartbeat(Result<HeartbeatReply, Refused>),
     FenceBroker,
     UnregisterBroker(Result<(), Refused>),
@@ -326,7 +328,7 @@ impl Reply {
             Reply::Heartbeat(result) => result.err(),
             Reply::AlterPartition(result) => result.err(),
             Reply::AssignReplicasToDirs(result) => result.err(),
-            Reply::UnregisterBroker(result) | Reply::UpdateFeatures(result) => result.err(),
+            Reply::RegisterController(result) | Reply::UnregisterBroker(result) | Reply::UpdateFeatures(result) => result.err(),
             Reply::CreateTopics(_)
             | Reply::DeleteTopics(_)
             | Reply::CreatePartitions(_)

@@ -4,20 +4,20 @@ use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::snapshot::{METADATA_VERSION, feature_record};
 use crate::upgrade::{
-    FEATURE, FIRST_RELEASE, GROUP_PROTOCOLS, TRANSACTION_VERSION, level_record, local_level, stored_level,
+    FEATURE, FIRST_RELEASE, GROUP_PROTOCOLS, TRANSACTION_VERSION, level_record, local_level,
 };
 use crate::{Broker, GroupProtocol, Image, Record, Refused};
 use types::Text;
 
 /// The level of a cluster whose first Vltava broker registers: it is new or was Kafka's, so there is no release to roll back to.
 pub(super) fn initial_level(image: &Image, settings: &Settings, first: &Broker) -> Option<i16> {
-    let is_first = stored_level(image).is_none() && !image.brokers().any(Broker::is_vltava);
+    let is_first = first.is_vltava() && !image.has_run_vltava();
     is_first.then(|| first.supported_level().min(local_level(settings)))
 }
 
 /// Stores an inferred level when a decision removes the evidence for it, such as the last ACL or the last old registration.
-pub(super) fn preserve(before: i16, had_brokers: bool, after: &Image) -> Option<Record> {
-    (had_brokers && after.finalized_level() < before).then(|| level_record(before))
+pub(super) fn preserve(before: i16, had_vltava: bool, after: &Image) -> Option<Record> {
+    (had_vltava && after.finalized_level() < before).then(|| level_record(before))
 }
 
 /// Raises the finalized level. The caller has checked the voters that are not brokers.
@@ -33,6 +33,7 @@ pub(super) fn finalize(image: &Image, settings: &Settings, level: i16) -> Result
         return Ok(Vec::new());
     }
     let blocker = |broker: &Broker| match (broker.id, broker.supported_level()) {
+        (id, _) if !broker.is_vltava() => Some(format!("broker {id} runs Apache Kafka")),
         (id, supported) if supported < level => Some(format!("broker {id} supports only {supported}")),
         // Its registration is that of its last run, and it may have been stopped for a rollback.
         (id, _) => (!broker.is_alive()).then(|| format!("broker {id} is not running")),

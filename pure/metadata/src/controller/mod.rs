@@ -8,6 +8,7 @@ mod acls;
 mod brokers;
 mod command;
 mod configs;
+mod controllers;
 mod delete;
 mod directories;
 mod elections;
@@ -84,9 +85,9 @@ impl Controller {
     /// Decides, and counts on the records being committed.
     pub fn decide(&mut self, command: &Command, rng: &mut Rng) -> Decision {
         let (mut records, reply) = self.answer(command, rng);
-        let (level, had_brokers) = (self.image.finalized_level(), self.image.brokers().next().is_some());
+        let (level, had_vltava) = (self.image.finalized_level(), self.image.has_run_vltava());
         self.apply(&records);
-        let preserved = finalize::preserve(level, had_brokers, &self.image);
+        let preserved = finalize::preserve(level, had_vltava, &self.image);
         self.apply(preserved.as_slice());
         records.extend(preserved);
         if !records.is_empty() && std::mem::take(&mut self.aborts) {
@@ -120,6 +121,9 @@ impl Controller {
             }
             Command::RegisterBroker(registration) => {
                 split(brokers::register(image, settings, registration), Reply::RegisterBroker)
+            }
+            Command::RegisterController(registration) => {
+                split(controllers::register(image, registration).map(|records| (records, ())), Reply::RegisterController)
             }
             Command::Heartbeat(beat) => {
                 let (mut records, reply) = split(heartbeat::heartbeat(image, settings, beat), Reply::Heartbeat);

@@ -14,7 +14,7 @@ pub use topic::{LOST, Partition, Topic};
 
 use crate::acl::Rules;
 use crate::config::{Overrides, Resource, ResourceKind};
-use crate::generated::Record;
+use crate::generated::{Record, RegisterControllerRecord};
 use crate::names::collision_key;
 use crate::preserved::PreservedRecords;
 use crate::quotas::Quotas;
@@ -141,6 +141,16 @@ impl Image {
 
     pub fn brokers(&self) -> impl Iterator<Item = &Broker> {
         self.brokers.values().map(AsRef::as_ref)
+    }
+
+    /// Controller registrations by id, including those of nodes that have left the quorum.
+    pub fn controllers(&self) -> impl Iterator<Item = &RegisterControllerRecord> {
+        self.preserved.controllers()
+    }
+
+    #[must_use]
+    pub fn controller(&self, id: NodeId) -> Option<&RegisterControllerRecord> {
+        self.controllers().find(|controller| controller.controller_id == id.0)
     }
 
     pub fn alive_brokers(&self) -> impl Iterator<Item = &Broker> {

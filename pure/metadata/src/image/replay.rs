@@ -72,6 +72,7 @@ impl Image {
 
     fn apply_decided(&mut self, record: &Record, delta: &mut Delta) -> Result<(), Inconsistent> {
         if self.preserved.take(record) {
+            delta.controllers |= !matches!(record, Record::ZkMigrationState(_));
             return Ok(());
         }
         if self.users.take(record, delta) || self.quotas.take(record, delta) {

@@ -1,7 +1,7 @@
-//! Kafka records that Vltava does not use: controller registrations and the ZooKeeper migration state. They are copied
-//! into every snapshot, so that a rollback to Kafka loses nothing.
+//! Records that the image keeps verbatim: controller registrations and the ZooKeeper migration state. They are copied
+//! into every snapshot, so that Kafka loses nothing.
 
-use crate::generated::Record;
+use crate::generated::{Record, RegisterControllerRecord};
 use imbl::OrdMap;
 use std::sync::Arc;
 
@@ -31,6 +31,13 @@ impl PreservedRecords {
         };
         self.0.insert(subject, Arc::new(record.clone()));
         true
+    }
+
+    pub fn controllers(&self) -> impl Iterator<Item = &RegisterControllerRecord> {
+        self.0.values().filter_map(|record| match record.as_ref() {
+            Record::RegisterController(controller) => Some(controller),
+            _ => None,
+        })
     }
 
     pub fn records(&self) -> impl Iterator<Item = Record> {

@@ -28,7 +28,7 @@ impl<D: Disk> Membership<D> {
         };
         let (supported, image) = (upgrade::local_level(&context.given), &controller_host.image);
         if supported < upgrade::LATEST
-            && image.brokers().next().is_some()
+            && image.has_run_vltava()
             && let Err(refused) = upgrade::check_node("this node", supported, image.finalized_level())
         {
             return context.out.push(Output::Fatal { reason: refused.message });
@@ -108,6 +108,7 @@ fn is_for_broker(reply: &Reply) -> bool {
     matches!(
         reply,
         Reply::RegisterBroker(_)
+            | Reply::RegisterController(_)
             | Reply::Heartbeat(_)
             | Reply::AlterPartition(_)
             | Reply::AssignReplicasToDirs(_)

@@ -1,7 +1,7 @@
 //! Checks controller-only voters before feature levels change.
 //!
-//! They have no broker registration, and older releases send no controller registration either. So the active controller sends
-//! each an ApiVersions request, whose response also cannot be stale after a rollback.
+//! Kafka checks their controller registrations. Older Vltava releases send none, so a registration may be missing, or stale
+//! after a rollback. The active controller therefore sends each an ApiVersions request.
 
 use crate::context::Context;
 use crate::interface::operation::{Outcome, ReplyTo};
@@ -39,16 +39,17 @@ impl<D: Disk> Membership<D> {
             return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
         };
         let image = controller_host.image();
-        let raises = pending.updates.iter().any(|update| match update.name.as_str() {
+        let is_raise = |update: &&FeatureUpdate| match update.name.as_str() {
             upgrade::FEATURE => update.level > image.finalized_level(),
             name => update.level > image.feature(name).unwrap_or(0),
-        });
+        };
+        let raised: Vec<FeatureUpdate> = pending.updates.iter().filter(is_raise).cloned().collect();
         // With ZooKeeper there are no voters, and every node is a broker.
         let voters =
             controller_host.store.describe(context.now).ok().flatten().map(|quorum| quorum.nodes).unwrap_or_default();
         let is_unchecked =
             |id: NodeId| id != context.node.id && image.broker(id).is_none() && !pending.checked.contains(&id);
-        let Some((voter, endpoint)) = voters.into_iter().find(|(id, _)| raises && is_unchecked(*id)) else {
+        let Some((voter, endpoint)) = voters.into_iter().find(|(id, _)| !raised.is_empty() && is_unchecked(*id)) else {
             let PendingUpdate { updates, validate_only, to, .. } = pending;
             let outcome = self.decide(context, &Command::UpdateFeatures { updates, validate_only }, Some(to));
             self.drive_quorum(context);
@@ -70,7 +71,7 @@ impl<D: Disk> Membership<D> {
         pending.checked.insert(voter);
         self.send_rpc(context, &rpc, move |membership, context, response| {
             let (to, response) = (pending.to, response.map_err(|error| format!("is not reachable ({error})")));
-            let outcome = match response.and_then(|response| check(&response, &pending.updates)) {
+            let outcome = match response.and_then(|response| check(&response, &raised)) {
                 Ok(()) => membership.update_features(context, pending),
                 Err(reason) => Some(Outcome::refused(
                     ErrorCode::INVALID_UPDATE_VERSION,
@@ -92,6 +93,10 @@ fn check(response: &ApiVersionsResponse, updates: &[FeatureUpdate]) -> Result<()
     }
     let max = |name: &str| response.supported_features.iter().find(|it| it.name == name).map(|it| it.max_version);
     for FeatureUpdate { name, level, .. } in updates {
+        // Every Vltava release lists `group.version`, with a maximum of 0 if it has no level.
+        if name == upgrade::FEATURE && max(name).is_none() && max("group.version") != Some(0) {
+            return Err("runs Apache Kafka".to_owned());
+        }
         let supported = if name == upgrade::FEATURE { upgrade::level_of(max) } else { max(name).unwrap_or(0) };
         if supported < *level {
             return Err(format!("supports only {name} {supported}"));
