@@ -29,10 +29,11 @@ pub use api_error::Refused;
 pub use delta::{Delta, TopicChange};
 pub use generated::{
     BrokerRegistrationChangeRecord, ConfigRecord, DelegationTokenRecord, FeatureLevelRecord, PartitionChangeRecord,
-    PartitionRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord, TopicRecord,
-    UserScramCredentialRecord, register_broker_record, register_controller_record,
+    PartitionRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord,
+    TopicRecord, UserScramCredentialRecord, register_broker_record, register_controller_record,
 };
 pub use group_protocol::GroupProtocol;
 pub use image::{Broker, Endpoint, Image, Inconsistent, LOST, Leadership, Partition, Topic};
 pub use metadata_version::MetadataVersion;
+pub use mixed_cluster::KafkaRelease;
 pub use record_version::wire_version;

@@ -9,8 +9,26 @@ use crate::upgrade::INITIAL_METADATA_VERSION;
 pub struct MetadataVersion(pub i16);
 
 impl MetadataVersion {
+    /// 3.5-IV2
+    pub const SCRAM: MetadataVersion = MetadataVersion(11);
+    /// 3.6-IV0: the leader epoch no longer rises when the ISR shrinks.
+    pub const STABLE_EPOCH_ON_ISR_SHRINK: MetadataVersion = MetadataVersion(12);
+    /// 3.6-IV2
+    pub const DELEGATION_TOKENS: MetadataVersion = MetadataVersion(14);
     /// 3.7-IV0
     pub const CONTROLLER_REGISTRATION: MetadataVersion = MetadataVersion(15);
+    /// 3.7-IV2: registrations and partitions name log directories.
+    pub const DIRECTORIES: MetadataVersion = MetadataVersion(17);
+    /// 4.0-IV1
+    pub const ELIGIBLE_LEADER_REPLICAS: MetadataVersion = MetadataVersion(23);
+    /// 4.3-IV0
+    pub const CORDONED_DIRECTORIES: MetadataVersion = MetadataVersion(30);
+
+    // A Kafka node's release shows in the highest level that it supports. These are the first levels of each release.
+    pub const KAFKA_4_0: MetadataVersion = MetadataVersion(22);
+    pub const KAFKA_4_1: MetadataVersion = MetadataVersion(26);
+    pub const KAFKA_4_2: MetadataVersion = MetadataVersion(28);
+    pub const KAFKA_4_4: MetadataVersion = MetadataVersion(31);
 }
 
 impl Image {

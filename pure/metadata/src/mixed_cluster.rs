@@ -1,9 +1,45 @@
-//! Identifies the nodes that run Apache Kafka, from their broker and controller registrations.
+//! Identifies the nodes that run Apache Kafka from their registrations, and the configs that are unsafe beside them.
 
+use crate::api_error::refuse;
+use crate::config::{METADATA_HOME, Overrides, Resource, ResourceKind};
 use crate::generated::RegisterControllerRecord;
-use crate::{Broker, Image, upgrade};
+use crate::snapshot::METADATA_VERSION;
+use crate::{Broker, Image, MetadataVersion, Refused, upgrade};
 use std::collections::BTreeSet;
 use types::NodeId;
+
+/// A release of Kafka, identified by the highest `metadata.version` that it supports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KafkaRelease(MetadataVersion);
+
+impl KafkaRelease {
+    #[must_use]
+    pub fn is_before(self, release: MetadataVersion) -> bool {
+        self.0 < release
+    }
+
+    /// Rejects new values that this release would drop from its snapshots, or that would stop its controller from changing
+    /// the resource. Kafka keeps and ignores unknown broker configs.
+    pub fn check_configs(self, resource: &Resource, current: &Overrides, next: &Overrides) -> Result<(), Refused> {
+        let is_unsafe = |name: &str| match resource.kind {
+            ResourceKind::Broker => name == METADATA_HOME,
+            ResourceKind::Group if self.is_before(MetadataVersion::KAFKA_4_0) => true,
+            ResourceKind::Topic | ResourceKind::Group => {
+                let is_newer = self.is_before(MetadataVersion::KAFKA_4_4) && upgrade::is_config_since_kafka_4_4(name);
+                is_newer || name.starts_with("vltava.")
+            }
+            ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => false,
+        };
+        match next.iter().find(|(name, value)| current.get(*name) != Some(value) && is_unsafe(name)) {
+            Some((name, _)) => refuse!(
+                INVALID_CONFIG,
+                "Cannot set {name}: a node of this cluster runs an Apache Kafka release that does not support it. Finish the \
+                 migration first; `vltava migrate status` lists the remaining nodes."
+            ),
+            None => Ok(()),
+        }
+    }
+}
 
 impl Image {
     /// The registered brokers, fenced or not, and those of `voters` that run Kafka.
@@ -11,6 +47,15 @@ impl Image {
     pub fn kafka_nodes(&self, voters: impl IntoIterator<Item = NodeId>) -> BTreeSet<NodeId> {
         let controllers = voters.into_iter().filter(|id| self.is_kafka_controller(*id));
         self.kafka_brokers().map(|broker| broker.id).chain(controllers).collect()
+    }
+
+    /// The oldest release among `kafka_nodes`, if there are any.
+    #[must_use]
+    pub fn oldest_kafka(&self, voters: impl IntoIterator<Item = NodeId>) -> Option<KafkaRelease> {
+        let controllers = voters.into_iter().filter(|id| self.is_kafka_controller(*id));
+        let controllers = controllers.map(|id| Some(self.controller(id)?.feature_range(METADATA_VERSION)?.1));
+        let levels = self.kafka_brokers().map(|broker| broker.feature_max(METADATA_VERSION)).chain(controllers);
+        levels.min().map(|level| KafkaRelease(MetadataVersion(level.unwrap_or(0))))
     }
 
     /// The brokers whose latest registration is Kafka's. A stopped one counts until it is replaced or unregistered.

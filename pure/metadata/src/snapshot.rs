@@ -121,7 +121,7 @@ pub(crate) fn partition_record(topic: types::TopicId, index: i32, partition: &Pa
         leader_recovery_state: i8::from(partition.recovering),
         leader_epoch: partition.leader_epoch.0,
         partition_epoch: partition.partition_epoch,
-        directories: partition.directories.clone(),
+        directories: if partition.names_directories() { partition.directories.clone() } else { Vec::new() },
         eligible_leader_replicas: present(&partition.eligible_leader_replicas),
         last_known_elr: present(&partition.last_known_elr),
         ..Default::default()

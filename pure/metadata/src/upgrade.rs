@@ -11,7 +11,7 @@ use crate::config::{LISTENER_PREFIX, METADATA_HOME, Resource, Settings};
 use crate::controller::{Command, SUPPORTED_FEATURES};
 use crate::names::{SHARE_GROUP_STATE, TRANSACTION_STATE};
 use crate::snapshot::METADATA_VERSION;
-use crate::{Broker, GroupProtocol, Image, Record, Refused, cluster_state};
+use crate::{Broker, GroupProtocol, Image, MetadataVersion, Record, Refused, cluster_state};
 use types::Text;
 
 /// The feature under which levels are registered, described and finalized.
@@ -56,6 +56,8 @@ const LISTENER_CONFIGS: Capability = Capability { name: "dynamic listener config
 pub const NODE_PRINCIPALS: Capability = Capability { name: "the restriction of APIs to nodes", level: 3 };
 /// Older releases would ignore the groups' records, and let classic members consume the same partitions.
 pub const GROUP_PROTOCOLS: Capability = Capability { name: "consumer, share and streams groups", level: 3 };
+/// Older releases mark a lost replica with the directory id that Kafka uses for an unassigned one.
+pub(crate) const KAFKA_DIRECTORY_IDS: Capability = Capability { name: "Kafka's reserved directory ids", level: 3 };
 const KAFKA_4_4_METADATA: Capability = Capability { name: "a metadata.version above 30", level: 3 };
 const KAFKA_RECORDS: Capability = Capability { name: "this metadata record", level: SECOND_RELEASE };
 
@@ -89,6 +91,15 @@ const CONFIGS: &[Capability] = &[
     Capability { name: "streams.task.offset.interval.ms", level: 3 },
 ];
 
+/// Capabilities whose records also need a `metadata.version`.
+const METADATA_VERSIONS: &[(Capability, MetadataVersion)] =
+    &[(SCRAM_USERS, MetadataVersion::SCRAM), (DELEGATION_TOKENS, MetadataVersion::DELEGATION_TOKENS)];
+
+/// Whether a dynamic config was added together with those of Kafka 4.4, so that earlier Kafka releases lack it.
+pub(crate) fn is_config_since_kafka_4_4(name: &str) -> bool {
+    CONFIGS.iter().any(|config| config.name == name && config.level == 3)
+}
+
 impl Capability {
     pub(crate) fn check(self, finalized: i16) -> Result<(), Refused> {
         let Capability { name, level } = self;
@@ -106,7 +117,14 @@ impl Capability {
 impl Image {
     /// The gate: fails with a message for the client unless the cluster may use the capability.
     pub fn require(&self, capability: Capability) -> Result<(), Refused> {
-        capability.check(self.finalized_level())
+        capability.check(self.finalized_level())?;
+        match METADATA_VERSIONS.iter().find(|(gated, since)| *gated == capability && self.metadata_version() < *since) {
+            Some((Capability { name, .. }, MetadataVersion(since))) => refuse!(
+                UNSUPPORTED_VERSION,
+                "The current {METADATA_VERSION} does not support {name}: level {since} is required."
+            ),
+            None => Ok(()),
+        }
     }
 
     /// The level that every node of the cluster must support.
@@ -195,7 +213,7 @@ impl Broker {
         self.is_vltava() && !self.declares_level()
     }
 
-    fn feature_max(&self, feature: &str) -> Option<i16> {
+    pub(crate) fn feature_max(&self, feature: &str) -> Option<i16> {
         self.features.iter().find(|(name, ..)| name == feature).map(|(_, _, max)| *max)
     }
 }

@@ -5,7 +5,7 @@ use super::authorization::Caller;
 use super::{Disk, Outcome, Request, Shard, ShardOp, Step, error_fields, loggers};
 use ::metadata::Refused;
 use ::metadata::acl;
-use ::metadata::config::{self, Operation, Resource, ResourceKind};
+use ::metadata::config::{self, Operation, Overrides, Resource, ResourceKind};
 use ::metadata::controller::{Command, ConfigChange, Reply};
 use types::codec::Reader;
 use types::{ErrorCode, Text};
@@ -43,7 +43,7 @@ macro_rules! responses {
     }};
 }
 
-/// Whether this broker responds itself instead of forwarding: to a change of its log levels, or to one that its listeners reject.
+/// Whether this broker responds itself instead of forwarding: to a change of its log levels, or to one that it rejects.
 pub(super) fn is_local<D: Disk>(shard: &Shard<D>, request: &Request, body: &Reader) -> bool {
     let is_incremental = request.key == ApiKey::IncrementalAlterConfigs;
     let changes = match request.key {
@@ -55,7 +55,7 @@ pub(super) fn is_local<D: Disk>(shard: &Shard<D>, request: &Request, body: &Read
         Some(ResourceKind::BrokerLogger) => is_incremental,
         Some(ResourceKind::Broker) => {
             Caller::of(shard, request).runs(shard, acl::Operation::AlterConfigs)
-                && check_listeners(
+                && check_locally(
                     shard,
                     request,
                     &Resource::new(ResourceKind::Broker, asked.name.clone()),
@@ -67,27 +67,43 @@ pub(super) fn is_local<D: Disk>(shard: &Shard<D>, request: &Request, body: &Read
     })
 }
 
-/// Only the broker itself can read its key and trust stores. Other faults of the change are left to the controller.
-fn check_listeners<D: Disk>(
+/// Validates what the active controller cannot or may not. Other faults of the change are left to it.
+fn check_locally<D: Disk>(
     shard: &Shard<D>,
     request: &Request,
     resource: &Resource,
     change: &ConfigChange,
 ) -> Result<(), Refused> {
-    let (node, settings) = (&shard.context.node, &shard.context.settings.values);
-    let is_broker = resource.kind == ResourceKind::Broker && !resource.name.is_empty();
-    let Some(validator) = node.security.validator.as_ref().filter(|_| is_broker) else { return Ok(()) };
-    let current = shard.context.image.overrides(resource).cloned().unwrap_or_default();
+    if resource.kind != ResourceKind::Broker {
+        return Ok(());
+    }
+    let (image, settings) = (&shard.context.image, &shard.context.settings.values);
+    let current = image.overrides(resource).cloned().unwrap_or_default();
     let next = match change {
-        ConfigChange::Replace(given) => config::replace(settings, resource, given).ok(),
-        ConfigChange::Incremental(operations) => config::alter(settings, resource, &current, operations).ok(),
-        ConfigChange::Refused(_) => None,
+        ConfigChange::Replace(given) => config::replace(settings, resource, given),
+        ConfigChange::Incremental(operations) => config::alter(settings, resource, &current, operations),
+        ConfigChange::Refused(refused) => Err(refused.clone()),
     };
-    let Some(next) = next else { return Ok(()) };
+    // Kafka's controller stores broker configs unchecked: it relies on the forwarding broker.
+    if let Some(kafka) = image.oldest_kafka(shard.membership.controller()) {
+        kafka.check_configs(resource, &current, next.as_ref().map_err(Refused::clone)?)?;
+    }
+    next.map_or(Ok(()), |next| check_listeners(shard, request, resource, (&current, &next)))
+}
+
+/// Only the broker itself can read its key and trust stores.
+fn check_listeners<D: Disk>(
+    shard: &Shard<D>,
+    request: &Request,
+    resource: &Resource,
+    (current, next): (&Overrides, &Overrides),
+) -> Result<(), Refused> {
+    let (node, settings) = (&shard.context.node, &shard.context.settings.values);
+    let Some(validator) = node.security.validator.as_ref().filter(|_| !resource.name.is_empty()) else { return Ok(()) };
     let is_set =
         |(name, value): (&Text, &Text)| name.starts_with(config::LISTENER_PREFIX) && current.get(name) != Some(value);
     let checked = if resource.name.parse() == Ok(node.id.0) {
-        validator.validate(&settings.with_overrides(resource, &next))
+        validator.validate(&settings.with_overrides(resource, next))
     } else if request.envelope.is_none() && next.iter().any(is_set) {
         Err(format!("Listener settings of broker {} must be sent to that broker, which validates them", resource.name))
     } else {
@@ -156,7 +172,7 @@ fn alter<D: Disk>(
     for Asked { kind, name, change } in asked {
         let resource = ResourceKind::from_code(kind).map(|kind| Resource::new(kind, name.clone()));
         if let Some(resource) = resource
-            && let Err(may_not) = may(&resource).and_then(|()| check_listeners(shard, &request, &resource, &change))
+            && let Err(may_not) = may(&resource).and_then(|()| check_locally(shard, &request, &resource, &change))
         {
             refused.push(answer(resource, Err(may_not)));
             continue;
@@ -195,7 +211,7 @@ fn alter<D: Disk>(
         return tell(shard, done);
     }
     if !shard.membership.is_active_controller(&shard.context) {
-        let message = "Not applied: send changes of a broker's log levels or listeners in a request of their own";
+        let message = "Not applied: send changes of a broker's log levels or configs in a request of their own";
         let refuse = |resource| answer(resource, Err(Refused::new(ErrorCode::INVALID_REQUEST, message)));
         done.extend(resources.into_iter().map(refuse));
         return tell(shard, done);

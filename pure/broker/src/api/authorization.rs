@@ -87,7 +87,7 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::AlterClientQuotas, Each(&[(AlterConfigs, TheCluster)])),
     (ApiKey::DescribeUserScramCredentials, Cluster(Describe)),
     (ApiKey::AlterUserScramCredentials, Each(&[(Alter, TheCluster)])),
-    (ApiKey::DescribeCluster, Each(&[(Describe, TheCluster)])),
+    (ApiKey::DescribeCluster, Each(&[(Describe, TheCluster), (Alter, TheCluster)])),
     (ApiKey::DescribeProducers, Each(&[(Read, Topic)])),
     (ApiKey::DescribeTransactions, Each(&[(Describe, TransactionalId), (Describe, Topic)])),
     (ApiKey::ListTransactions, Each(&[(Describe, TransactionalId)])),

@@ -1,29 +1,28 @@
 //! BrokerRegistration 0 to 4: registers a starting broker with the controller.
 //!
 //! 2 has log directories (KIP-858), 3 the previous broker epoch after a clean shutdown (KIP-966). Vltava also uses that
-//! field to distinguish a killed process, whose writes survive in the page cache, from a power loss.
+//! field to distinguish a killed process, whose writes survive in the page cache, from a power loss, and sends 0
+//! after a clean shutdown whose epoch it did not record.
 
 use super::{ControllerOp, Disk, Outcome, Request, Shard, ShardOp, Step};
-use crate::membership::broker_lifecycle::{AFTER_KILL, AFTER_POWER_LOSS};
+use crate::membership::broker_lifecycle::AFTER_KILL;
 use ::metadata::controller::{LastStop, Reply};
 use ::metadata::{Broker, Endpoint};
 use types::{ErrorCode, NodeId, Text};
 use wire::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 
 pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: BrokerRegistrationRequest) -> Step<D> {
+    let reject = |error_code| BrokerRegistrationResponse { error_code, broker_epoch: -1, ..Default::default() };
     if *asked.cluster_id != *shard.context.node.cluster_id {
-        return request.reply(&BrokerRegistrationResponse {
-            error_code: ErrorCode::INCONSISTENT_CLUSTER_ID,
-            broker_epoch: -1,
-            ..Default::default()
-        });
+        return request.reply(&reject(ErrorCode::INCONSISTENT_CLUSTER_ID));
     }
-    let last_stop = match asked.previous_broker_epoch {
-        AFTER_KILL => LastStop::Killed,
-        AFTER_POWER_LOSS => LastStop::PowerLost,
-        _ => LastStop::Clean,
-    };
-    let shard_op = ShardOp::Controller(Box::new(ControllerOp::Register { broker: broker(asked), last_stop }));
+    // A Kafka broker in ZooKeeper mode needs a controller that sends it LeaderAndIsr requests.
+    if asked.is_migrating_zk_broker {
+        return request.reply(&reject(ErrorCode::BROKER_ID_NOT_REGISTERED));
+    }
+    let broker = broker(asked);
+    let last_stop = last_stop(&broker);
+    let shard_op = ShardOp::Controller(Box::new(ControllerOp::Register { broker, last_stop }));
     Step::one(shard_op, move |shard, outcome| {
         let (error_code, broker_epoch) = match outcome {
             Outcome::Controller(Reply::RegisterBroker(Ok(epoch))) => (ErrorCode::NONE, epoch),
@@ -32,6 +31,16 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Brok
         shard.context.metrics.error(request.key, error_code);
         request.reply(&BrokerRegistrationResponse { error_code, broker_epoch, ..Default::default() })
     })
+}
+
+/// How the broker claims to have stopped. The controller compares a positive epoch with the registered one.
+fn last_stop(broker: &Broker) -> LastStop {
+    match broker.epoch {
+        1.. => LastStop::Clean,
+        0 if broker.is_vltava() => LastStop::Clean,
+        AFTER_KILL if broker.is_vltava() => LastStop::Killed,
+        _ => LastStop::PowerLost,
+    }
 }
 
 fn broker(asked: BrokerRegistrationRequest) -> Broker {
@@ -46,7 +55,7 @@ fn broker(asked: BrokerRegistrationRequest) -> Broker {
     };
     Broker {
         id: NodeId(asked.broker_id),
-        epoch: -1,
+        epoch: asked.previous_broker_epoch,
         incarnation: asked.incarnation_id,
         endpoints: asked.listeners.iter().map(endpoint).collect(),
         features: asked.features.iter().map(feature).collect(),

@@ -1,11 +1,13 @@
 //! DescribeCluster 0 to 2.
 //!
-//! 1 asks for brokers or controllers (KIP-919), 2 includes fenced brokers (KIP-1073).
+//! 1 asks for brokers or controllers (KIP-919), 2 includes fenced brokers (KIP-1073). Unlike Kafka's, a controller listener
+//! lists the brokers too: older releases read the cluster id from that response.
 
 use super::authorization::Caller;
 use super::{Disk, Request, Shard, Step, reached};
 use crate::api::endpoints::Reachable;
-use ::metadata::Broker;
+use ::metadata::acl::Operation;
+use ::metadata::{Broker, MetadataVersion, RegisterControllerRecord};
 use types::{ErrorCode, Text};
 use wire::describe_cluster_response::DescribeClusterBroker;
 use wire::{DescribeClusterRequest, DescribeClusterResponse};
@@ -14,6 +16,9 @@ const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
 pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeClusterRequest) -> Step<D> {
+    if asked.endpoint_type == CONTROLLERS && shard.is_controller_endpoint(request.slot.connection) {
+        return request.reply(&describe_controllers(shard, &request, &asked));
+    }
     if request.version >= 1 && asked.endpoint_type != BROKERS {
         let (error_code, message) = match asked.endpoint_type {
             CONTROLLERS => (
@@ -44,19 +49,64 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Desc
         let fenced: Vec<DescribeClusterBroker> = fenced.collect();
         brokers.extend(fenced);
     }
-    let caller = Caller::of(shard, &request);
     request.reply(&DescribeClusterResponse {
         endpoint_type: BROKERS,
         cluster_id: shard.context.node.cluster_id.clone(),
         controller_id: controller.0,
         brokers,
-        cluster_authorized_operations: if asked.include_cluster_authorized_operations {
-            caller.operations_on_cluster(shard)
-        } else {
-            i32::MIN
-        },
+        cluster_authorized_operations: authorized_operations(shard, &request, &asked),
         ..Default::default()
     })
+}
+
+/// The registered controllers, from which an admin client with `bootstrap.controllers` picks the nodes to send requests to.
+fn describe_controllers<D: Disk>(
+    shard: &Shard<D>,
+    request: &Request,
+    body: &DescribeClusterRequest,
+) -> DescribeClusterResponse {
+    let image = &shard.context.image;
+    let failure = |error_code, message| DescribeClusterResponse {
+        error_code,
+        error_message: Some(Text::from_static(message)),
+        ..Default::default()
+    };
+    if let Err(code) = Caller::of(shard, request).may_on_cluster(shard, Operation::Alter) {
+        return failure(code, "describing the controllers requires the Alter operation on the cluster");
+    }
+    if image.metadata_version() < MetadataVersion::CONTROLLER_REGISTRATION {
+        return failure(ErrorCode::UNSUPPORTED_VERSION, "describing the controllers requires metadata.version 3.7-IV0");
+    }
+    let listener = shard.context.settings.values.list("controller.listener.names").first();
+    let node = |controller: &RegisterControllerRecord| {
+        let mut endpoints = controller.end_points.iter();
+        let named = endpoints.find(|endpoint| listener.is_some_and(|name| name.eq_ignore_ascii_case(&endpoint.name)));
+        let endpoint = named.or(controller.end_points.first())?;
+        Some(DescribeClusterBroker {
+            broker_id: controller.controller_id,
+            host: endpoint.host.clone(),
+            port: i32::from(endpoint.port),
+            rack: None,
+            ..Default::default()
+        })
+    };
+    let controllers: Vec<DescribeClusterBroker> = image.controllers().filter_map(node).collect();
+    let active = shard.membership.controller().filter(|id| controllers.iter().any(|node| node.broker_id == id.0));
+    DescribeClusterResponse {
+        endpoint_type: CONTROLLERS,
+        cluster_id: shard.context.node.cluster_id.clone(),
+        controller_id: active.map_or(-1, |id| id.0),
+        brokers: controllers,
+        cluster_authorized_operations: authorized_operations(shard, request, body),
+        ..Default::default()
+    }
+}
+
+fn authorized_operations<D: Disk>(shard: &Shard<D>, request: &Request, body: &DescribeClusterRequest) -> i32 {
+    match body.include_cluster_authorized_operations {
+        true => Caller::of(shard, request).operations_on_cluster(shard),
+        false => i32::MIN,
+    }
 }
 
 /// One that does not serve, where it said it would be reached.

@@ -48,6 +48,14 @@ impl<D: Disk> Shard<D> {
         others.filter(|broker| self.endpoint_for(broker, through).is_none()).map(|broker| broker.id).collect()
     }
 
+    /// Whether the connection came through a controller listener.
+    pub(crate) fn is_controller_endpoint(&self, connection: ConnId) -> bool {
+        let controller_listeners = self.context.settings.values.list("controller.listener.names");
+        let is_named =
+            |listener: &Listener| controller_listeners.iter().any(|it| it.eq_ignore_ascii_case(&listener.name));
+        self.came_through(connection).is_none_or(is_named)
+    }
+
     /// The listener that a client came through; none where that is one for other nodes.
     fn came_through(&self, connection: ConnId) -> Option<&Listener> {
         let local = self.connections.peer(connection)?.local;

@@ -28,10 +28,9 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Reade
             let envelope = Envelope { requester, correlation_id: request.correlation_id, version: request.version };
             super::start(shard, Request { envelope: Some(envelope), ..inner }, body)
         }
-        // Neither a request that any broker answers nor one that nobody does belongs into an envelope.
-        Ok(_) | Err(Refused::Answer { .. } | Refused::Close(_)) => {
-            Ok(refuse(shard, &request, ErrorCode::INVALID_REQUEST))
-        }
+        Ok(_) | Err(Refused::Answer { .. }) => Ok(refuse(shard, &request, ErrorCode::INVALID_REQUEST)),
+        // The forwarding broker then closes the client's connection, which makes the client negotiate versions again.
+        Err(Refused::Close(_)) => Ok(refuse(shard, &request, ErrorCode::UNSUPPORTED_VERSION)),
     }
 }
 

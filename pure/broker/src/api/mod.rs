@@ -109,8 +109,6 @@ macro_rules! serve {
         ) -> Result<Step<D>, DecodeError> {
             match request.key {
                 $($(ApiKey::$key => $start(shard, request, body),)*)*
-                // `open` refuses every key that no table names.
-                other => Ok(Step::Close(format!("{other:?} is not supported"))),
             }
         }
     };

@@ -125,7 +125,7 @@ pub enum ShardOp {
 #[derive(Debug)]
 pub enum ControllerOp {
     Decide(controller::Command),
-    /// A broker starts.
+    /// A broker starts. After a clean shutdown, `broker.epoch` is that of its previous run, if it is known.
     Register {
         broker: Broker,
         last_stop: LastStop,

@@ -6,7 +6,8 @@ use crate::requests::SlotId;
 use bytes::Bytes;
 use log::Disk;
 use metadata::upgrade::{self, Capability};
-use types::Instant;
+use metadata::{Image, MetadataVersion};
+use types::{Instant, NodeId};
 use wire::ApiKey;
 
 /// How long a request waits for a controller before its client is told that there is none.
@@ -65,6 +66,22 @@ pub(crate) fn is_for_controller(key: ApiKey) -> bool {
             | ApiKey::AddRaftVoter
             | ApiKey::RemoveRaftVoter
     )
+}
+
+/// Forwarded APIs whose latest version is missing in older Kafka controllers: the first release that has it, and the
+/// highest version before that.
+const NEWER_VERSIONS: &[(ApiKey, MetadataVersion, i16)] = &[
+    (ApiKey::UpdateFeatures, MetadataVersion::KAFKA_4_0, 1),
+    (ApiKey::AlterPartitionReassignments, MetadataVersion::KAFKA_4_1, 0),
+    (ApiKey::AddRaftVoter, MetadataVersion::KAFKA_4_2, 0),
+];
+
+/// The highest version of an API to advertise to clients. Requests are forwarded unchanged, so the controller must support it.
+pub(crate) fn version_max(image: &Image, controller: Option<NodeId>, key: ApiKey, served_max: i16) -> i16 {
+    let Some((_, since, older_max)) = NEWER_VERSIONS.iter().find(|(newer, ..)| *newer == key) else {
+        return served_max;
+    };
+    if image.oldest_kafka(controller).is_some_and(|kafka| kafka.is_before(*since)) { *older_max } else { served_max }
 }
 
 /// What the cluster must have finalized before this request is forwarded.

@@ -1,14 +1,16 @@
 //! Broker registration, fencing and unregistration, and the allocation of producer id blocks.
 
 use super::partition_change::{Change, Rules, walk};
-use super::{LastStop, ProducerIds, Registration, after, features, finalize, internal_replication, min_isr, users};
+use super::{
+    LastStop, ProducerIds, Registration, after, features, finalize, internal_replication, min_isr, repeated, users,
+};
 use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::generated::{BrokerRegistrationChangeRecord, ProducerIdsRecord, Record, UnregisterBrokerRecord};
-use crate::image::{Broker, Image, LOST, Partition};
+use crate::image::{Broker, Image, Partition};
 use crate::snapshot::{METADATA_VERSION, broker_record, feature_record};
 use crate::upgrade;
-use crate::{GroupProtocol, Refused};
+use crate::{GroupProtocol, MetadataVersion, Refused};
 use types::{ErrorCode, NodeId, ProducerId, Text};
 
 /// How many producer ids a broker is given at once.
@@ -46,9 +48,14 @@ pub(super) fn register(
     settings: &Settings,
     registration: &Registration,
 ) -> Result<(Vec<Record>, i64), Refused> {
-    let broker = &registration.broker;
-    let previous = image.broker(broker.id);
+    let previous = image.broker(registration.broker.id);
     check(image, registration, previous)?;
+    let mut broker = registration.broker.clone();
+    if image.metadata_version() < MetadataVersion::DIRECTORIES {
+        // Kafka fails to write an image that holds more than its `metadata.version` allows.
+        broker.directories.clear();
+    }
+    let broker = &broker;
     if let Some(previous) = previous.filter(|previous| previous.incarnation == broker.incarnation) {
         // The same run says again who it is: it goes on as it was.
         let (fenced, in_controlled_shutdown) = (previous.fenced, previous.in_controlled_shutdown);
@@ -88,7 +95,8 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
         upgrade::check_node(&format!("Broker {}", broker.id), broker.supported_level(), image.finalized_level())?;
     }
     // An older release runs a cluster that Kafka created with these features, and rejects the groups' requests.
-    for (name, level) in image.features().filter(|(name, _)| GroupProtocol::of_feature(name).is_none()) {
+    let is_exempt = |name: &str| broker.is_early_release() && GroupProtocol::of_feature(name).is_some();
+    for (name, level) in image.features().filter(|(name, _)| !is_exempt(name)) {
         let range = broker.features.iter().find(|(supported, _, _)| supported == name);
         let (low, high) = range.map_or((0, 0), |(_, low, high)| (*low, *high));
         if !(low..=high).contains(&level) {
@@ -101,6 +109,12 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
     }
     if broker.endpoints.is_empty() {
         return refuse!(INVALID_REGISTRATION, "Broker {} has no listener.", broker.id);
+    }
+    for endpoint in &broker.endpoints {
+        check_listener(&endpoint.name, endpoint.security_protocol)?;
+    }
+    if !repeated(&broker.directories).is_empty() {
+        return refuse!(INVALID_REGISTRATION, "Broker {} lists a log directory id more than once.", broker.id);
     }
     for other in image.brokers().filter(|other| other.id != broker.id) {
         if let Some(shared) = broker.directories.iter().find(|directory| other.directories.contains(*directory)) {
@@ -115,9 +129,14 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
     Ok(())
 }
 
-/// PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.
-pub(super) fn is_security_protocol(id: i16) -> bool {
-    (0..=3).contains(&id)
+/// Rejects a listener that Kafka nodes would fail to replay.
+pub(super) fn check_listener(name: &str, security_protocol: i16) -> Result<(), Refused> {
+    /// PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL.
+    const SECURITY_PROTOCOLS: std::ops::RangeInclusive<i16> = 0..=3;
+    if name.is_empty() || !SECURITY_PROTOCOLS.contains(&security_protocol) {
+        return refuse!(INVALID_REGISTRATION, "Every listener needs a name and a known security protocol.");
+    }
+    Ok(())
 }
 
 fn first_features(image: &Image, settings: &Settings, level: i16) -> Vec<Record> {
@@ -137,7 +156,7 @@ fn restart(image: &Image, settings: &Settings, broker: &Broker, last_stop: LastS
         &rules,
         |partition| holds(partition, id) || partition.leader == Some(id) || partition.last_known_elr.contains(&id),
         |change| {
-            note_losses(change, broker, last_stop);
+            note_losses(image, change, broker, last_stop);
             if !was_fenced {
                 change.leave_isr(id);
             }
@@ -151,20 +170,20 @@ fn arrive(image: &Image, settings: &Settings, broker: &Broker, last_stop: LastSt
     let id = broker.id;
     let rules = Rules::new(image, settings).with(broker);
     let is_settled = |partition: &Partition| {
-        last_stop == LastStop::Clean && partition.leader == Some(id) && broker.has_directory(partition)
+        last_stop == LastStop::Clean && partition.leader == Some(id) && image.has_directory(broker, partition)
     };
     let concerns = |partition: &Partition| {
         let unled = partition.leader.is_none_or(|leader| !rules.is_alive(leader));
         (unled || partition.replicas.contains(&id)) && !is_settled(partition)
     };
     walk(&rules, concerns, |change| {
-        note_losses(change, broker, last_stop);
+        note_losses(image, change, broker, last_stop);
         change.new_epoch = last_stop != LastStop::Clean && change.before().leader == Some(id);
     })
 }
 
-fn note_losses(change: &mut Change<'_>, broker: &Broker, last_stop: LastStop) {
-    let is_lost = change.before().directory(broker.id) == Some(LOST);
+fn note_losses(image: &Image, change: &mut Change<'_>, broker: &Broker, last_stop: LastStop) {
+    let is_lost = change.before().directory(broker.id).is_some_and(|directory| image.is_lost(directory));
     if !is_lost && !broker.has_directory(change.before()) {
         change.lost_log(broker.id);
     } else if is_lost || last_stop == LastStop::PowerLost {

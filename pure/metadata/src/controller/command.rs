@@ -68,6 +68,8 @@ pub enum Command {
     },
     /// Adds replicas to internal topics that have fewer than configured, where brokers for them are running.
     RaiseInternalReplication,
+    /// Appends a `NoOpRecord` if there are Kafka nodes, which measure their metadata lag by the age of the last record.
+    AdvanceIdleLog,
     UpdateFeatures {
         updates: Vec<FeatureUpdate>,
         validate_only: bool,
@@ -167,6 +169,16 @@ pub enum LastStop {
     Killed,
     /// The machine died: the ends of its logs may be gone.
     PowerLost,
+}
+
+impl LastStop {
+    /// A clean shutdown counts only if it ended the registered run. Otherwise the disk may be an older copy, or a later run
+    /// may have lost writes. `previous_epoch` is not positive if the broker has no record of it.
+    #[must_use]
+    pub fn verified(self, previous_epoch: i64, registered: Option<&Broker>) -> LastStop {
+        let is_other_run = previous_epoch > 0 && registered.is_some_and(|broker| broker.epoch != previous_epoch);
+        if self == LastStop::Clean && is_other_run { LastStop::PowerLost } else { self }
+    }
 }
 
 /// A broker that starts.
@@ -306,6 +318,7 @@ pub enum Reply {
         more: bool,
     },
     RetryElections,
+    AdvanceIdleLog,
     AlterPartitionReassignments(Vec<(Text, PartitionIndex, Result<(), Refused>)>),
     UpdateFeatures(Result<(), Refused>),
     AssignReplicasToDirs(Result<Vec<(TopicPartition, Uuid, ErrorCode)>, Refused>),
@@ -328,7 +341,9 @@ impl Reply {
             Reply::Heartbeat(result) => result.err(),
             Reply::AlterPartition(result) => result.err(),
             Reply::AssignReplicasToDirs(result) => result.err(),
-            Reply::RegisterController(result) | Reply::UnregisterBroker(result) | Reply::UpdateFeatures(result) => result.err(),
+            Reply::RegisterController(result) | Reply::UnregisterBroker(result) | Reply::UpdateFeatures(result) => {
+                result.err()
+            }
             Reply::CreateTopics(_)
             | Reply::DeleteTopics(_)
             | Reply::CreatePartitions(_)
@@ -337,6 +352,7 @@ impl Reply {
             | Reply::ElectLeaders(_)
             | Reply::BalanceLeaders { .. }
             | Reply::RetryElections
+            | Reply::AdvanceIdleLog
             | Reply::AlterPartitionReassignments(_)
             | Reply::CreateAcls(_)
             | Reply::DeleteAcls(_)

@@ -2,13 +2,13 @@
 
 use super::elections::reconsider;
 use super::{ConfigChange, config_changes, min_isr, repeated};
-use crate::Refused;
 use crate::api_error::refuse;
 use crate::config::{self, Overrides, Resource, ResourceKind, Settings};
 use crate::generated::Record;
 use crate::image::Image;
 use crate::names;
 use crate::upgrade;
+use crate::{KafkaRelease, Refused};
 use types::{ErrorCode, NodeId};
 
 type Altered = Vec<(Resource, Result<(), Refused>)>;
@@ -17,6 +17,7 @@ type Altered = Vec<(Resource, Result<(), Refused>)>;
 pub(super) fn alter(
     image: &Image,
     settings: &Settings,
+    kafka: Option<KafkaRelease>,
     changes: &[(Resource, ConfigChange)],
 ) -> (Vec<Record>, Altered) {
     let repeated = repeated(changes.iter().map(|(resource, _)| resource));
@@ -26,7 +27,7 @@ pub(super) fn alter(
         let result = if repeated.contains(resource) {
             Err(Refused::new(ErrorCode::INVALID_REQUEST, "Each resource must appear at most once."))
         } else {
-            alter_one(image, settings, resource, change).map(|changed| records.extend(changed))
+            alter_one(image, settings, kafka, (resource, change)).map(|changed| records.extend(changed))
         };
         altered.push((resource.clone(), result));
     }
@@ -49,8 +50,8 @@ fn decides_leaders(record: &Record) -> bool {
 fn alter_one(
     image: &Image,
     settings: &Settings,
-    resource: &Resource,
-    change: &ConfigChange,
+    kafka: Option<KafkaRelease>,
+    (resource, change): (&Resource, &ConfigChange),
 ) -> Result<Vec<Record>, Refused> {
     check_name(image, resource)?;
     let nothing = Overrides::new();
@@ -70,6 +71,7 @@ fn alter_one(
     };
     // Last, as in Kafka: a wrong value for a topic that is not there is a wrong value.
     check_topic(image, resource)?;
+    kafka.map_or(Ok(()), |kafka| kafka.check_configs(resource, current, &next))?;
     let resource = Resource { kind: resource.kind, name: resource.name.detached() };
     let records = config_changes(&resource, current, &next);
     upgrade::check_records(image.finalized_level(), &records)?;
@@ -93,7 +95,7 @@ fn check_name(image: &Image, resource: &Resource) -> Result<(), Refused> {
             Err(_) => refuse!(INVALID_REQUEST, "Unable to parse broker name as a base 10 number."),
             Ok(id) if id < 0 => refuse!(INVALID_REQUEST, "Invalid negative broker ID."),
             // A broker of Kafka's knows only itself and calls any other id a wrong request.
-            Ok(id) if image.broker(NodeId(id)).is_none() => {
+            Ok(id) if image.broker(NodeId(id)).is_none() && image.controller(NodeId(id)).is_none() => {
                 refuse!(INVALID_REQUEST, "No broker with id {id} found.")
             }
             Ok(_) => Ok(()),

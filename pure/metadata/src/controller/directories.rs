@@ -2,10 +2,11 @@
 
 use super::brokers::registered;
 use super::partition_change::{Change, Rules};
-use crate::Refused;
+use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::generated::Record;
 use crate::image::{Broker, Image};
+use crate::{MetadataVersion, Refused};
 use std::collections::BTreeSet;
 use types::{ErrorCode, NodeId, TopicPartition, Uuid};
 
@@ -18,6 +19,9 @@ pub(super) fn assign(
     epoch: i64,
     assignments: &[(TopicPartition, Uuid)],
 ) -> Result<(Vec<Record>, Assigned), Refused> {
+    if image.metadata_version() < MetadataVersion::DIRECTORIES {
+        return refuse!(UNSUPPORTED_VERSION, "Directory assignment requires metadata.version 3.7-IV2 or higher.");
+    }
     let broker = registered(image, broker, epoch)?;
     let mut records = Vec::new();
     let mut named = BTreeSet::new();
@@ -46,7 +50,7 @@ fn assign_one(
     let position = partition.replicas.iter().position(|replica| *replica == broker.id);
     let position = position.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
     // In a directory that is not there any more the replica cannot be in sync.
-    let lost = !directory.is_zero() && !broker.directories.contains(&directory);
+    let lost = !image.is_online(broker, directory);
     let rules = Rules::new(image, settings);
     let rules = if lost { rules.without(broker.id) } else { rules };
     let topic_rules = rules.topic(topic);

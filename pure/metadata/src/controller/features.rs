@@ -9,7 +9,7 @@ use crate::generated::Record;
 use crate::image::Image;
 use crate::snapshot::{METADATA_VERSION, feature_record};
 use crate::upgrade;
-use crate::{GroupProtocol, Refused};
+use crate::{GroupProtocol, MetadataVersion, Refused};
 use std::collections::BTreeSet;
 
 /// The highest level of metadata.version, that of Kafka 4.4.
@@ -35,8 +35,6 @@ pub const SUPPORTED_FEATURES: &[(&str, i16, i16)] = &[
 
 /// The features that a new cluster enables, with their levels. They are those of Kafka 4.3, so that it can run the cluster.
 pub(super) fn initial(settings: &Settings) -> impl Iterator<Item = (&'static str, i16)> {
-    /// 4.0-IV1, whose partition records are the first to hold eligible leader replicas.
-    const ELIGIBLE_REPLICAS_SINCE: i16 = 23;
     let configured = |name: &str| {
         let mut entries = settings.list("vltava.initial.features").iter().rev();
         entries.find_map(|entry| entry.strip_prefix(name)?.strip_prefix('=')?.parse::<i16>().ok())
@@ -49,7 +47,7 @@ pub(super) fn initial(settings: &Settings) -> impl Iterator<Item = (&'static str
     };
     let levels = SUPPORTED_FEATURES.iter();
     let levels = levels.map(move |(name, _, highest)| (*name, configured(name).unwrap_or(default(name, *highest))));
-    let is_too_old = metadata_version < ELIGIBLE_REPLICAS_SINCE;
+    let is_too_old = MetadataVersion(metadata_version) < MetadataVersion::ELIGIBLE_LEADER_REPLICAS;
     levels.filter(move |(name, level)| {
         *level > 0 && *name != upgrade::FEATURE && !(is_too_old && *name == ELIGIBLE_REPLICAS)
     })
@@ -77,6 +75,14 @@ pub(super) fn update(image: &Image, settings: &Settings, updates: &[FeatureUpdat
     if level < before {
         records.extend(forget_eligible(&image, settings));
     } else if level > before {
+        let since = MetadataVersion::ELIGIBLE_LEADER_REPLICAS;
+        if image.metadata_version() < since {
+            return refuse!(
+                INVALID_UPDATE_VERSION,
+                "{ELIGIBLE_REPLICAS} could not be set to {level} because it depends on {METADATA_VERSION} level {}",
+                since.0
+            );
+        }
         let unified = min_isr::unify(&image, settings);
         let image = super::after(&image, &unified);
         records.extend(unified);

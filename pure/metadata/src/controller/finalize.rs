@@ -3,9 +3,7 @@
 use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::snapshot::{METADATA_VERSION, feature_record};
-use crate::upgrade::{
-    FEATURE, FIRST_RELEASE, GROUP_PROTOCOLS, TRANSACTION_VERSION, level_record, local_level,
-};
+use crate::upgrade::{FEATURE, FIRST_RELEASE, GROUP_PROTOCOLS, TRANSACTION_VERSION, level_record, local_level};
 use crate::{Broker, GroupProtocol, Image, Record, Refused};
 use types::Text;
 

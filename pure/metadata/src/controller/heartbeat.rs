@@ -5,11 +5,11 @@
 use super::brokers::{fence, hand_over, registered, registration_change, unfence};
 use super::partition_change::{Rules, walk};
 use super::{Heartbeat, HeartbeatReply};
-use crate::Refused;
 use crate::config::Settings;
 use crate::generated::{BrokerRegistrationChangeRecord, Record};
 use crate::image::{Broker, Image, Partition};
-use types::{NodeId, Uuid};
+use crate::{MetadataVersion, Refused};
+use types::Uuid;
 
 pub(super) fn heartbeat(
     image: &Image,
@@ -58,7 +58,9 @@ fn shut_down(image: &Image, settings: &Settings, broker: &Broker, beat: &Heartbe
 fn directories(image: &Image, settings: &Settings, broker: &Broker, beat: &Heartbeat) -> (Vec<Record>, Broker) {
     let mut next = broker.clone();
     next.directories.retain(|directory| !beat.offline_directories.contains(directory));
-    if let Some(cordoned) = &beat.cordoned_directories {
+    if let Some(cordoned) = &beat.cordoned_directories
+        && image.metadata_version() >= MetadataVersion::CORDONED_DIRECTORIES
+    {
         next.cordoned_directories.clone_from(cordoned);
     }
     let failed = next.directories != broker.directories;
@@ -88,12 +90,4 @@ pub(super) fn leave_directories(image: &Image, settings: &Settings, broker: &Bro
         holds && partition.directory(broker.id).is_some_and(|directory| failed.contains(&directory))
     };
     walk(&rules, is_lost, |change| change.leave_isr(broker.id))
-}
-
-impl Partition {
-    /// The directory of a node's replica.
-    pub(super) fn directory(&self, node: NodeId) -> Option<Uuid> {
-        let position = self.replicas.iter().position(|replica| *replica == node)?;
-        self.directories.get(position).copied()
-    }
 }

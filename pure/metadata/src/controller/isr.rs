@@ -92,7 +92,7 @@ fn check(image: &Image, leader: NodeId, partition: &Partition, asked: &IsrChange
         return Err(ErrorCode::INVALID_REQUEST);
     }
     // Its leader may not know yet that a replica's disk has failed.
-    let has_log = |node: NodeId| image.broker(node).is_none_or(|broker| broker.has_directory(partition));
+    let has_log = |node: NodeId| image.broker(node).is_none_or(|broker| image.has_directory(broker, partition));
     let is_eligible = |(node, epoch): &(NodeId, Option<i64>)| {
         may_be_in_sync(image.broker(*node), *epoch, *node == leader) && (*node == leader || has_log(*node))
     };

@@ -26,13 +26,14 @@ mod reassignments;
 mod topics;
 mod users;
 
+use crate::KafkaRelease;
 use crate::api_error::Refused;
 use crate::config::{Overrides, Resource, ResourceKind, Settings};
 use crate::delta::Delta;
-use crate::generated::{AbortTransactionRecord, Record, UserScramCredentialRecord};
+use crate::generated::{AbortTransactionRecord, NoOpRecord, Record, UserScramCredentialRecord};
 use crate::image::Image;
 use std::collections::BTreeSet;
-use types::{Rng, Text};
+use types::{NodeId, Rng, Text};
 
 pub use brokers::PRODUCER_IDS_PER_BLOCK;
 pub use command::{
@@ -65,6 +66,7 @@ pub struct Controller {
     settings: Settings,
     /// Parsed once, because every heartbeat checks it.
     initial_admin: Vec<UserScramCredentialRecord>,
+    voters: Vec<NodeId>,
 }
 
 impl Controller {
@@ -73,7 +75,17 @@ impl Controller {
         let settings = given.with_dynamic(&image);
         let aborts = image.open_transaction().is_some();
         let initial_admin = users::admin_credentials(&given);
-        Controller { image: image.decided(), aborts, given, settings, initial_admin }
+        Controller { image: image.decided(), aborts, given, settings, initial_admin, voters: Vec::new() }
+    }
+
+    /// The quorum's current voters, which tell the controller registrations that count from stale ones.
+    pub fn set_voters(&mut self, voters: impl IntoIterator<Item = NodeId>) {
+        self.voters.clear();
+        self.voters.extend(voters);
+    }
+
+    fn oldest_kafka(&self) -> Option<KafkaRelease> {
+        self.image.oldest_kafka(self.voters.iter().copied())
     }
 
     /// The image under everything decided so far, committed or not.
@@ -101,7 +113,7 @@ impl Controller {
         let (image, settings) = (&self.image, &self.settings);
         match command {
             Command::CreateTopics { topics, validate_only } => {
-                let (records, created) = topics::create(image, settings, topics, rng);
+                let (records, created) = topics::create(image, settings, self.oldest_kafka(), topics, rng);
                 (kept(records, *validate_only), Reply::CreateTopics(created))
             }
             Command::DeleteTopics { topics } => {
@@ -113,7 +125,7 @@ impl Controller {
                 (kept(records, *validate_only), Reply::CreatePartitions(created))
             }
             Command::AlterConfigs { changes, validate_only } => {
-                let (records, altered) = configs::alter(image, settings, changes);
+                let (records, altered) = configs::alter(image, settings, self.oldest_kafka(), changes);
                 (kept(records, *validate_only), Reply::AlterConfigs(altered))
             }
             Command::AllocateProducerIds { broker, epoch } => {
@@ -122,9 +134,10 @@ impl Controller {
             Command::RegisterBroker(registration) => {
                 split(brokers::register(image, settings, registration), Reply::RegisterBroker)
             }
-            Command::RegisterController(registration) => {
-                split(controllers::register(image, registration).map(|records| (records, ())), Reply::RegisterController)
-            }
+            Command::RegisterController(registration) => split(
+                controllers::register(image, registration).map(|records| (records, ())),
+                Reply::RegisterController,
+            ),
             Command::Heartbeat(beat) => {
                 let (mut records, reply) = split(heartbeat::heartbeat(image, settings, beat), Reply::Heartbeat);
                 // No broker registers if the controllers are restarted last.
@@ -164,6 +177,15 @@ impl Controller {
                 let (mut records, reassigned) = reassignments::alter(image, settings, partitions, allowed);
                 records.extend(internal_replication::on_reassign(image, &after(image, &records)));
                 (records, Reply::AlterPartitionReassignments(reassigned))
+            }
+            Command::AdvanceIdleLog => {
+                // Any record also aborts a transaction that the last controller left open, which holds back snapshots.
+                let is_needed = self.aborts || self.oldest_kafka().is_some();
+                (Vec::from_iter(is_needed.then(|| Record::NoOp(NoOpRecord::default()))), Reply::AdvanceIdleLog)
+            }
+            // Kafka's controller would not record a replication factor that the operator chooses.
+            Command::RaiseInternalReplication if self.oldest_kafka().is_some() => {
+                (Vec::new(), Reply::AlterPartitionReassignments(Vec::new()))
             }
             Command::RaiseInternalReplication => {
                 let planned = internal_replication::plan(image, settings);

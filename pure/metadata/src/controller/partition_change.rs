@@ -4,6 +4,7 @@
 //! subset of the replicas; a replica stays eligible if the ISR falls below `min.insync.replicas` when it leaves,
 //! because nothing more is committed; and any other replica needs an unclean election.
 
+use crate::MetadataVersion;
 use crate::config::{Overrides, Resource, Settings, TopicConfig};
 use crate::generated::{PartitionChangeRecord, Record};
 use crate::image::{Broker, Image, LEADER_STAYS, Partition, Topic};
@@ -73,7 +74,7 @@ impl<'a> Rules<'a> {
 
     /// Whether it is alive, and the directory of its replica is not known to be lost.
     pub fn may_lead(&self, partition: &Partition, node: NodeId) -> bool {
-        self.broker(node).is_some_and(|broker| broker.is_alive() && broker.has_directory(partition))
+        self.broker(node).is_some_and(|broker| broker.is_alive() && self.image.has_directory(broker, partition))
     }
 }
 
@@ -152,7 +153,10 @@ impl<'a> Change<'a> {
         }
         // A replica that was taken away must not go on under the epoch that it followed in.
         let dropped = self.before.replicas.iter().any(|replica| !self.after.replicas.contains(replica));
-        self.new_epoch |= dropped;
+        // Leaders of that time keep a removed follower out of the ISR only by a new epoch.
+        let bumps_on_shrink = self.rules.image.metadata_version() < MetadataVersion::STABLE_EPOCH_ON_ISR_SHRINK;
+        let shrinks = || self.before.isr.iter().any(|member| !self.after.isr.contains(member));
+        self.new_epoch |= dropped || bumps_on_shrink && shrinks();
         self.difference(index)
     }
 
@@ -262,7 +266,8 @@ impl<'a> Change<'a> {
             (before != after).then(|| after.iter().map(|node| node.0).collect::<Vec<i32>>())
         };
         let replicas = changed(&before.replicas, &after.replicas);
-        let moved = replicas.is_some() || before.directories != after.directories;
+        let moved = (replicas.is_some() || before.directories != after.directories)
+            && (before.names_directories() || after.names_directories());
         let recovery_changes = before.recovering != after.recovering;
         let leader_changes = self.new_epoch || before.leader != after.leader;
         Some(Record::PartitionChange(PartitionChangeRecord {

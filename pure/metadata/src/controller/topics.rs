@@ -1,7 +1,6 @@
 //! CreateTopics and automatic topic creation.
 
 use super::{CreatedTopic, NewTopic, config_changes, internal_replication, repeated};
-use crate::Refused;
 use crate::api_error::refuse;
 use crate::config::{Overrides, Resource, Settings, replace, topic_entries};
 use crate::generated::{Record, TopicRecord};
@@ -10,16 +9,24 @@ use crate::names::{self, collision_key};
 use crate::placement::{new_partition, place};
 use crate::snapshot::partition_record;
 use crate::upgrade;
+use crate::{KafkaRelease, Refused};
 use std::collections::{BTreeMap, BTreeSet};
 use types::limits::{PARTITIONS_PER_TOPIC_MAX, TOPICS_PER_REQUEST_MAX};
 use types::{ErrorCode, NodeId, PartitionIndex, Rng, Text, TopicId};
 
 type Created = Vec<(Text, Result<CreatedTopic, Refused>)>;
 
-pub(super) fn create(image: &Image, settings: &Settings, topics: &[NewTopic], rng: &mut Rng) -> (Vec<Record>, Created) {
+pub(super) fn create(
+    image: &Image,
+    settings: &Settings,
+    kafka: Option<KafkaRelease>,
+    topics: &[NewTopic],
+    rng: &mut Rng,
+) -> (Vec<Record>, Created) {
     let mut batch = Batch {
         image,
         settings,
+        kafka,
         repeated: repeated(topics.iter().map(|topic| &topic.name)),
         taken: BTreeMap::new(),
         budget: PartitionBudget::default(),
@@ -142,6 +149,7 @@ fn given_configs(topic: &NewTopic) -> Result<Vec<(Text, Option<Text>)>, Refused>
 struct Batch<'a> {
     image: &'a Image,
     settings: &'a Settings,
+    kafka: Option<KafkaRelease>,
     repeated: BTreeSet<&'a Text>,
     /// The topics that this request creates, by their collision keys.
     taken: BTreeMap<Text, Text>,
@@ -158,6 +166,7 @@ impl Batch<'_> {
         let resource = Resource::topic(topic.name.detached());
         let set = replace(self.settings, &resource, &given_configs(topic)?)?;
         let configs = config_changes(&resource, &Overrides::new(), &set);
+        self.kafka.map_or(Ok(()), |kafka| kafka.check_configs(&resource, &Overrides::new(), &set))?;
         upgrade::check_topic(self.image, &topic.name)?;
         upgrade::check_records(self.image.finalized_level(), &configs)?;
         let partitions = if topic.assignments.is_empty() { self.automatic(topic, rng)? } else { self.manual(topic)? };

@@ -1,6 +1,6 @@
 //! Broker registrations in the image.
 
-use super::topic::Partition;
+use super::topic::{LOST, Partition, UNASSIGNED};
 use types::{NodeId, Text, Uuid};
 
 /// A registered broker.
@@ -37,10 +37,13 @@ impl Broker {
     /// Whether it has the directory that its replica was put in. One that was not assigned yet is anywhere.
     #[must_use]
     pub fn has_directory(&self, partition: &Partition) -> bool {
-        let placed = partition.replicas.iter().zip(&partition.directories).find(|(replica, _)| **replica == self.id);
-        placed.is_none_or(|(_, directory)| {
-            directory.is_zero() || self.directories.is_empty() || self.directories.contains(directory)
-        })
+        partition.directory(self.id).is_none_or(|directory| self.is_online(directory))
+    }
+
+    /// A broker that registered no directories, as before 3.7-IV2, has any.
+    pub(crate) fn is_online(&self, directory: Uuid) -> bool {
+        let is_registered = self.directories.is_empty() || self.directories.contains(&directory);
+        directory.is_zero() || directory == UNASSIGNED || directory != LOST && is_registered
     }
 }
 

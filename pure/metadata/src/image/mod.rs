@@ -4,6 +4,7 @@
 //! changes only by replaying records.
 
 mod broker;
+mod directories;
 mod replay;
 mod topic;
 
@@ -160,7 +161,7 @@ impl Image {
     /// Those of a partition's replicas that nobody can reach now: their broker is fenced or gone, or their disk failed.
     #[must_use]
     pub fn offline_replicas(&self, partition: &Partition) -> Vec<NodeId> {
-        let is_online = |broker: &Broker| !broker.fenced && broker.has_directory(partition);
+        let is_online = |broker: &Broker| !broker.fenced && self.has_directory(broker, partition);
         let replicas = partition.replicas.iter().copied();
         replicas.filter(|replica| !self.broker(*replica).is_some_and(is_online)).collect()
     }
@@ -184,6 +185,12 @@ impl Image {
     /// The records of a transaction that was not ended by who began it.
     pub(crate) fn open_transaction(&self) -> Option<&[Record]> {
         self.open_transaction.as_ref().map(|records| records.as_slice())
+    }
+
+    /// Kafka cannot load a snapshot that was taken inside a metadata transaction.
+    #[must_use]
+    pub fn has_open_transaction(&self) -> bool {
+        self.open_transaction.is_some()
     }
 
     /// The image without them.

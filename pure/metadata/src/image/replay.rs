@@ -262,6 +262,11 @@ impl Image {
     }
 
     fn set_config(&mut self, record: &ConfigRecord, delta: &mut Delta) -> Result<(), Inconsistent> {
+        // Kafka 3.9 has no group configs. Its snapshots hold them under this type, without their meaning.
+        const UNKNOWN_TO_KAFKA: i8 = 0;
+        if record.resource_type == UNKNOWN_TO_KAFKA {
+            return Ok(());
+        }
         let Some(kind) = ResourceKind::from_code(record.resource_type) else {
             return inconsistent(format!("unknown config resource type {}", record.resource_type));
         };

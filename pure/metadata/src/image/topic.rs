@@ -4,8 +4,10 @@ use crate::generated::{PartitionChangeRecord, PartitionRecord};
 use std::sync::Arc;
 use types::{LeaderEpoch, NodeId, PartitionIndex, Text, TopicId, Uuid};
 
-/// The directory of a replica that serves nothing though its directory is well, as KIP-858 names one that no broker has.
-pub const LOST: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+/// The directory that Kafka's controller gives a new replica until its broker reports one (KIP-858).
+pub(crate) const UNASSIGNED: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+/// The directory of an offline replica. Brokers report `Image::lost_directory`, which older releases understand too.
+pub const LOST: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]);
 /// What a PartitionChangeRecord carries for "the leader stays".
 pub(crate) const LEADER_STAYS: i32 = -2;
 
@@ -58,6 +60,17 @@ impl Partition {
     #[must_use]
     pub fn is_reassigning(&self) -> bool {
         !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()
+    }
+
+    /// The directory of a node's replica.
+    pub(crate) fn directory(&self, node: NodeId) -> Option<Uuid> {
+        let position = self.replicas.iter().position(|replica| *replica == node)?;
+        self.directories.get(position).copied()
+    }
+
+    /// Whether its records need the `directories` field, which an old `metadata.version` lacks.
+    pub(crate) fn names_directories(&self) -> bool {
+        self.directories.iter().any(|directory| !directory.is_zero())
     }
 
     pub(crate) fn merge(&mut self, record: &PartitionChangeRecord) {

@@ -14,6 +14,8 @@ use std::collections::BTreeSet;
 use types::{ErrorCode, LeaderEpoch};
 
 const REFUSAL_LOG_INTERVAL_MS: u64 = 10_000;
+/// A heartbeat that finds the log idle for this long advances it. Kafka's default `metadata.max.idle.interval.ms`.
+const IDLE_MAX_MS: u64 = 500;
 
 impl<D: Disk> Membership<D> {
     pub(crate) fn perform_controller(
@@ -34,6 +36,7 @@ impl<D: Disk> Membership<D> {
         let Some(active) = &mut controller_host.active else {
             return self.ask_controller(context, shard_op, to);
         };
+        let is_idle = now.at.ms_since(active.appended_at) >= IDLE_MAX_MS;
         let command = match shard_op {
             ControllerOp::Decide(Command::Heartbeat(mut heartbeat)) => {
                 active.heard.insert(heartbeat.broker, now.at);
@@ -58,6 +61,7 @@ impl<D: Disk> Membership<D> {
                 // A process that is gone leaves its session behind, but not its connection.
                 let connected = active.heard.contains_key(&broker.id) && !active.lost.contains(&broker.id);
                 let replaces_living = connected && active.liveness.is_alive(broker.id, now.at);
+                let last_stop = last_stop.verified(broker.epoch, active.machine.image().broker(broker.id));
                 let broker = Broker { epoch: controller_host.store.log_end_offset().0, ..broker };
                 Command::RegisterBroker(Box::new(Registration { broker, last_stop, replaces_living }))
             }
@@ -74,6 +78,9 @@ impl<D: Disk> Membership<D> {
         let outcome = self.decide(context, &command, Some(to));
         if matches!(command, Command::Heartbeat(_)) {
             self.decide(context, &Command::RaiseInternalReplication, None);
+            if is_idle {
+                self.decide(context, &Command::AdvanceIdleLog, None);
+            }
         }
         self.drive_quorum(context);
         outcome

@@ -64,6 +64,7 @@ pub(crate) struct Active {
     pub lost: BTreeSet<NodeId>,
     /// When a registration was last logged as too old. Such a broker retries twice a second.
     refusal_logged_at: Option<Instant>,
+    appended_at: Instant,
 }
 
 /// What was decided and is not committed yet.
@@ -146,7 +147,8 @@ impl<D: Disk> ControllerHost<D> {
 
     /// Writes down the whole image once the log behind it has grown long, so that it may be let go.
     pub fn snapshot_if_long(&mut self, now: Now, bytes_max: u64) -> Option<String> {
-        if self.unsnapshotted_bytes < bytes_max && !self.store.wants_snapshot() {
+        let is_due = self.unsnapshotted_bytes >= bytes_max || self.store.wants_snapshot();
+        if !is_due || self.image.has_open_transaction() {
             return None;
         }
         self.unsnapshotted_bytes = 0;
@@ -174,6 +176,7 @@ impl<D: Disk> ControllerHost<D> {
             heard: BTreeMap::new(),
             lost: BTreeSet::new(),
             refusal_logged_at: None,
+            appended_at: now.at,
         }));
     }
 
@@ -199,6 +202,8 @@ impl<D: Disk> ControllerHost<D> {
         rng: &mut Rng,
     ) -> (Decision, Result<bool, (ErrorCode, String)>) {
         let active = self.active.as_mut().expect("the caller is the active controller");
+        let voters = self.store.quorum().into_iter().flat_map(|quorum| quorum.voters().iter());
+        active.machine.set_voters(voters.map(|voter| voter.id));
         let level = active.machine.image().finalized_level();
         let decision = active.machine.decide(command, rng);
         if let Err(refused) = upgrade::check_records(level, &decision.records) {
@@ -221,6 +226,7 @@ impl<D: Disk> ControllerHost<D> {
                 };
                 return (decision, Err(refused));
             }
+            active.appended_at = now.at;
         }
         if moves_to == Some(store_migration::ZOOKEEPER) && !self.store.is_zookeeper() {
             self.store.close();
