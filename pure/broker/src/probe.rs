@@ -1,13 +1,16 @@
-//! Requests that a node sends to its peers before it starts, and what it concludes from the responses.
+//! Requests that identify a peer: its cluster id, and whether it runs Kafka.
 
 use crate::interface::rpc::decode_response;
 use bytes::Bytes;
+use metadata::upgrade;
 use types::{ErrorCode, Text};
-use wire::{ApiKey, ApiVersionsRequest, Call, DescribeClusterRequest};
+use wire::{ApiKey, ApiVersionsRequest, ApiVersionsResponse, Call, DescribeClusterRequest};
 
 const API_VERSIONS_VERSION: i16 = 0;
 /// The first with an endpoint type.
 const DESCRIBE_CLUSTER_VERSION: i16 = 1;
+/// The first version of ApiVersions that lists features whose minimum is 0.
+pub(crate) const FEATURES_VERSION: i16 = 4;
 const CLIENT_ID: Text = Text::from_static("vltava-join");
 
 /// A DescribeCluster request, with its length prefix. Kafka rejects it unless `of_controllers` matches the kind of listener.
@@ -39,6 +42,21 @@ pub fn refuse_outdated_controller(address: &str, response: Bytes) -> Result<(), 
         true => Err(outdated_kafka(&format!("{address} supports only version 0 of Vote"))),
         false => Ok(()),
     }
+}
+
+/// An ApiVersions request for `FEATURES_VERSION`.
+pub(crate) fn features_request() -> ApiVersionsRequest {
+    ApiVersionsRequest {
+        client_software_name: Text::from_static("vltava"),
+        client_software_version: Text::from_static(env!("CARGO_PKG_VERSION")),
+        ..Default::default()
+    }
+}
+
+/// Older Vltava releases lack the feature too, but do not advertise the controller's APIs.
+pub(crate) fn is_kafka_controller(response: &ApiVersionsResponse) -> bool {
+    response.api_keys.iter().any(|api| api.api_key == ApiKey::BrokerRegistration.number())
+        && response.supported_features.iter().all(|feature| feature.name != upgrade::FEATURE)
 }
 
 pub(crate) fn outdated_kafka(evidence: &str) -> String {

@@ -207,6 +207,12 @@ impl<D: Disk> Quorum<D> {
         self.storage.is_static() && !self.storage.is_new()
     }
 
+    /// Whether the log has a committed voter set (`kraft.version` 1).
+    #[must_use]
+    pub fn has_recorded_voters(&self) -> bool {
+        !self.storage.is_static() && !self.has_uncommitted_voters()
+    }
+
     /// As the leader of a static quorum, raises it to `kraft.version` 1 by writing the voters to the log.
     pub fn make_dynamic(&mut self, now: Now) {
         if self.is_static() && self.leading_epoch().is_some() {

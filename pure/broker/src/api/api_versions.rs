@@ -6,7 +6,7 @@
 
 use super::{BETWEEN_NODES, Disk, Request, SERVED, Shard, Step};
 use crate::interface::ConnId;
-use crate::interface::node::Listener;
+use crate::requests::forwarding::version_max;
 use ::metadata::upgrade;
 use bytes::Bytes;
 use types::{ErrorCode, Text};
@@ -25,10 +25,12 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ApiV
     let (image, gate) = (&shard.context.image, Text::from_static(upgrade::FEATURE));
     // A node that has not loaded the metadata knows no finalized level.
     let level = image.features().next().map(|_| (&gate, image.finalized_level()));
-    let features = image.features().chain(level);
-    let is_controller_listener = is_controller_listener(shard, request.slot.connection);
+    // Kafka records this feature in the quorum's control records, which the image lacks.
+    let kraft = Text::from_static("kraft.version");
+    let is_implied = level.is_some() && shard.membership.has_dynamic_quorum && image.feature(&kraft).is_none();
+    let features = image.features().chain(is_implied.then_some((&kraft, 1))).chain(level);
     let response = ApiVersionsResponse {
-        api_keys: listed(SERVED.iter().chain(if is_controller_listener { BETWEEN_NODES } else { &[] })),
+        api_keys: advertised(shard, request.slot.connection),
         supported_features: upgrade::local_features(&shard.context.given)
             // A minimum of 0 confuses clients below version 4.
             .filter(|(_, min, _)| request.version >= 4 || *min > 0)
@@ -58,28 +60,23 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ApiV
 pub(crate) fn unsupported(correlation_id: i32) -> Bytes {
     let response = ApiVersionsResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION,
-        api_keys: listed(SERVED.iter()),
+        api_keys: SERVED.iter().copied().map(entry).collect(),
         ..Default::default()
     };
     wire::encode_response(correlation_id, 0, &response).buffer.freeze()
 }
 
-/// Kafka's nodes send only the requests that a listener advertises.
-fn is_controller_listener<D: Disk>(shard: &Shard<D>, connection: ConnId) -> bool {
-    let names = shard.context.given.list("controller.listener.names");
-    let is_named = |listener: &Listener| names.iter().any(|name| name.eq_ignore_ascii_case(&listener.name));
-    let local = shard.connections.peer(connection).map(|peer| peer.local);
-    !names.is_empty() && local.is_some_and(|local| shard.context.node.listener_at(local).is_none_or(is_named))
+fn advertised<D: Disk>(shard: &Shard<D>, connection: ConnId) -> Vec<ApiVersion> {
+    // Kafka's nodes send only the requests that a listener advertises.
+    if shard.is_controller_endpoint(connection) {
+        return SERVED.iter().chain(BETWEEN_NODES).copied().map(entry).collect();
+    }
+    let (image, controller) = (&shard.context.image, shard.membership.controller());
+    SERVED.iter().map(|&(key, min, max)| entry((key, min, version_max(image, controller, key, max)))).collect()
 }
 
-fn listed<'a>(apis: impl Iterator<Item = &'a (ApiKey, i16, i16)>) -> Vec<ApiVersion> {
-    let entry = |(key, min, max): &(ApiKey, i16, i16)| ApiVersion {
-        api_key: *key as i16,
-        min_version: *min,
-        max_version: *max,
-        ..Default::default()
-    };
-    apis.map(entry).collect()
+fn entry((key, min_version, max_version): (ApiKey, i16, i16)) -> ApiVersion {
+    ApiVersion { api_key: key.number(), min_version, max_version, ..Default::default() }
 }
 
 /// Letters, digits, dots and dashes, beginning and ending with a letter or digit (KIP-511).

@@ -26,6 +26,13 @@ pub(super) fn peer_endpoint<D: Disk>(start: &Start<D>, inter_broker: &Text) -> q
     }
 }
 
+pub(super) fn controller_endpoint<D: Disk>(start: &Start<D>, inter_broker: &Text) -> Option<metadata::Endpoint> {
+    let name = controller_listener(&start.settings)?;
+    let listener = start.peer.iter().chain(&start.listeners).find(|listener| listener.name == name)?;
+    let quorum::Endpoint { host, port } = peer_endpoint(start, inter_broker);
+    Some(metadata::Endpoint { name, host, port, security_protocol: listener.protocol.code() })
+}
+
 /// The entry of `advertised.listeners` for this listener, if it is the controller listener.
 fn advertised_controller(settings: &Settings, listener: &Text) -> Option<quorum::Endpoint> {
     controller_listener(settings).filter(|name| name == listener)?;

@@ -13,7 +13,7 @@ pub use listeners::{between_brokers, controller_listener};
 
 use crate::api::api;
 use crate::boot::directories::{Opened, open_directories};
-use crate::boot::listeners::{advertised, inter_broker, peer_endpoint};
+use crate::boot::listeners::{advertised, controller_endpoint, inter_broker, peer_endpoint};
 use crate::interface::loggers::Loggers;
 use crate::interface::node::{Listener, Node};
 use crate::interface::security::Security;
@@ -107,6 +107,7 @@ pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
         directory_id: identity.directory_id,
         shards: start.shards.max(1),
         advertised: if start.is_controller_alone { BTreeMap::new() } else { advertised(&settings, &start.listeners)? },
+        controller_endpoint: controller_endpoint(&start, &inter_broker),
         inter_broker,
         rack: settings.text("broker.rack").filter(|rack| !rack.is_empty()).cloned(),
         peer_name: Text::from(format!("vltava-node-{}", identity.node_id)),

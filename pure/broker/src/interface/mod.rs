@@ -326,6 +326,8 @@ pub enum Message<D: Disk> {
     },
     /// Who is the active controller now.
     ActiveController(Option<ActiveController>),
+    /// The quorum has `kraft.version` 1.
+    DynamicQuorum,
     /// The connection that carried a broker's heartbeats is closed.
     Suspect {
         broker: NodeId,

@@ -47,6 +47,8 @@ pub struct Node {
     pub advertised: BTreeMap<Text, (Text, u16)>,
     /// The listener that nodes reach each other through.
     pub inter_broker: Text,
+    /// The advertised endpoint of the listener in `controller.listener.names`, if this node has one.
+    pub controller_endpoint: Option<metadata::Endpoint>,
     pub rack: Option<Text>,
     /// What it calls itself where it asks other nodes.
     pub peer_name: Text,

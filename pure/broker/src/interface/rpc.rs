@@ -39,6 +39,8 @@ pub(crate) enum RpcChannel {
     Heartbeat,
     /// What this broker asks of the controller.
     Controller,
+    /// Registration as a controller, on which older releases close the connection.
+    ControllerRegistration,
     /// Clients' requests that only the controller answers.
     Forward,
     /// Fetches of partitions.

@@ -3,6 +3,7 @@
 //! New nodes add themselves until three vote, two at a time because two voters are worse than one. A voter that was removed stays
 //! removed. A voter that returns on an empty disk is another replica (KIP-853): once it has caught up, it removes its former
 //! directory from the voter set and adds the new one. Swapping them in one step would be unsafe if the old disk came back.
+//! Beside Kafka nodes, all this needs `controller.quorum.auto.join.enable=true`, as in Kafka.
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
@@ -47,6 +48,11 @@ fn may_join<D: Disk>(context: &Context<D>) -> bool {
     !is_broker_only(context) && (!context.given.is_set(AUTO_JOIN) || context.given.boolean(AUTO_JOIN))
 }
 
+fn may_change_voters<D: Disk>(context: &Context<D>, quorum: &Quorum<D>) -> bool {
+    context.given.is_set(AUTO_JOIN)
+        || context.image.kafka_nodes(quorum.voters().iter().map(|voter| voter.id)).is_empty()
+}
+
 impl<D: Disk> Membership<D> {
     pub(super) fn quorum(&mut self) -> Option<&mut Quorum<D>> {
         self.controller_host.as_mut()?.store.quorum()
@@ -71,6 +77,7 @@ impl<D: Disk> Membership<D> {
 
     pub(crate) fn consider_voting(&mut self, context: &mut Context<D>) {
         context.reset_timer(&mut self.auto_join.wake_at, context.now.at.plus_ms(INTERVAL_MS), Deadline::AutoJoin);
+        self.register_controller(context);
         // Until then its voter set may be an old one, and another running node may own its id.
         if !self.is_serving() {
             return;
@@ -81,6 +88,9 @@ impl<D: Disk> Membership<D> {
             if is_pending && !quorum.has_uncommitted_voters() {
                 self.stop_asking_to_vote(context);
             }
+            return;
+        }
+        if !may_change_voters(context, quorum) {
             return;
         }
         let is_replaced = quorum.voters().get(context.node.id).is_some() && may_join(context);
@@ -190,7 +200,11 @@ impl<D: Disk> Membership<D> {
         let quorum = self.quorum()?;
         let (voters, silent) = (quorum.voters().len(), quorum.silent_voters(context.now));
         let is_replaced = is_replacing || quorum.voters().get(me).is_some();
-        let is_needed = is_newcomer && voters < VOTERS && (voters == 2 || context.image.brokers().count() >= VOTERS);
+        let joins_itself = may_join(context) && may_change_voters(context, quorum);
+        let is_needed = is_newcomer
+            && joins_itself
+            && voters < VOTERS
+            && (voters == 2 || context.image.brokers().count() >= VOTERS);
         let cause = if let Some((_, reason)) = outdated {
             reason
         } else if !silent.is_empty() {
@@ -203,7 +217,7 @@ impl<D: Disk> Membership<D> {
                 .to_owned()
         } else if quorum.is_static() && is_needed {
             "this node cannot become a voter of a static quorum; run `vltava kafka-features upgrade --feature kraft.version=1`".to_owned()
-        } else if is_replaced && !may_join(context) {
+        } else if is_replaced && !joins_itself {
             format!(
                 "this node's vote belongs to its former disk; run `vltava cluster remove-voter {me}`, then `add-voter {me}`"
             )

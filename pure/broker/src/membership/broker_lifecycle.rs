@@ -78,16 +78,13 @@ impl Lifecycle {
         self.fenced = false;
         self.was_unfenced = true;
     }
-
-    /// The value of `previous_broker_epoch`. Kafka takes anything but the registered epoch for an unclean shutdown.
-    pub fn previous_epoch(&self) -> i64 {
-        previous_epoch(self.last_stop, self.last_epoch)
-    }
 }
 
-pub(crate) fn previous_epoch(last_stop: LastStop, last_epoch: Option<i64>) -> i64 {
+/// The value of `previous_broker_epoch`. Kafka takes anything but the registered epoch for an unclean shutdown; Vltava also
+/// accepts 0.
+pub(crate) fn previous_epoch(last_stop: LastStop, last_epoch: i64) -> i64 {
     match last_stop {
-        LastStop::Clean => last_epoch.unwrap_or(0),
+        LastStop::Clean => last_epoch.max(0),
         LastStop::Killed => AFTER_KILL,
         LastStop::PowerLost => AFTER_POWER_LOSS,
     }
@@ -113,8 +110,8 @@ impl<D: Disk> Membership<D> {
         lifecycle.failures_told = lifecycle.failures.len();
         let shard_op = match lifecycle.epoch {
             None => {
-                let broker =
-                    Broker { features: upgrade::local_features(&context.given).collect(), ..lifecycle.broker.clone() };
+                let features = upgrade::local_features(&context.given).collect();
+                let broker = Broker { epoch: lifecycle.last_epoch.unwrap_or(-1), features, ..lifecycle.broker.clone() };
                 ControllerOp::Register { broker, last_stop: lifecycle.last_stop }
             }
             Some(epoch) => ControllerOp::Decide(Command::Heartbeat(self.heartbeat(context, epoch))),

@@ -6,6 +6,7 @@ use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
 use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
 use crate::membership::Membership;
 use crate::membership::broker_lifecycle::previous_epoch;
+use crate::probe;
 use log::Disk;
 use metadata::controller::{
     Command, CreatedTopic, Heartbeat, HeartbeatReply, IsrChange, LastStop, NewTopic, PartitionState, ProducerIds,
@@ -41,7 +42,22 @@ impl<D: Disk> Membership<D> {
         if self.controller_address().is_none() {
             return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, "there is no active controller"));
         }
+        let is_kafka = |id| context.image.broker(id).is_some_and(|broker| !broker.is_vltava());
         match shard_op {
+            // Kafka's brokers look for the active controller only after this error.
+            ControllerOp::Register { broker, .. } if !broker.is_vltava() => {
+                return Some(refusal(ErrorCode::NOT_CONTROLLER));
+            }
+            ControllerOp::Decide(
+                Command::Heartbeat(Heartbeat { broker, .. })
+                | Command::AllocateProducerIds { broker, .. }
+                | Command::AssignReplicasToDirs { broker, .. },
+            ) if broker != context.node.id && is_kafka(broker) => {
+                return Some(refusal(ErrorCode::NOT_CONTROLLER));
+            }
+            ControllerOp::Register { broker, last_stop } if context.given.is_set("controller.listener.names") => {
+                self.identify_and_register(context, broker, last_stop, to);
+            }
             ControllerOp::Register { broker, last_stop } => self.ask_to_register(context, &broker, last_stop, to),
             ControllerOp::Decide(Command::Heartbeat(heartbeat)) => self.send_heartbeat(context, heartbeat, to),
             ControllerOp::Decide(Command::AllocateProducerIds { broker, epoch }) => {
@@ -92,11 +108,41 @@ impl<D: Disk> Membership<D> {
     }
 }
 
+fn failed<D: Disk>(error: &RpcError) -> Outcome<D> {
+    Outcome::refused(ErrorCode::NOT_CONTROLLER, format!("request to the controller failed: {error}"))
+}
+
 fn refusal<D: Disk>(code: ErrorCode) -> Outcome<D> {
     Outcome::refused(code, "")
 }
 
 impl<D: Disk> Membership<D> {
+    /// A Kafka controller stores no upgrade level, so the registration records that it was made with one.
+    fn identify_and_register(
+        &mut self,
+        context: &mut Context<D>,
+        mut broker: Broker,
+        last_stop: LastStop,
+        to: ReplyTo,
+    ) {
+        let Some(address) = &self.controller_address() else {
+            return context.done.push((to, refusal(ErrorCode::NOT_CONTROLLER)));
+        };
+        let (version, request) = (probe::FEATURES_VERSION, &probe::features_request());
+        let rpc = Rpc { to: address, channel: RpcChannel::Controller, version, request, timeout_ms: TIMEOUT_MS };
+        self.send_rpc(context, &rpc, move |membership, context, response| {
+            let response = match response {
+                Ok(response) => response,
+                Err(error) => return context.done.push((to, failed(&error))),
+            };
+            let (name, min, max) = upgrade::KAFKA_CONTROLLER_MARKER;
+            if probe::is_kafka_controller(&response) && broker.features.iter().all(|(known, ..)| known != name) {
+                broker.features.push((Text::from_static(name), min, max));
+            }
+            membership.ask_to_register(context, &broker, last_stop, to);
+        });
+    }
+
     fn ask_to_register(&mut self, context: &mut Context<D>, broker: &Broker, last_stop: LastStop, to: ReplyTo) {
         let listener = |endpoint: &metadata::Endpoint| Listener {
             name: endpoint.name.clone(),
@@ -111,8 +157,6 @@ impl<D: Disk> Membership<D> {
             max_supported_version: *max,
             ..Default::default()
         };
-        // It may be another broker's, which took this node for the controller.
-        let own = self.lifecycle.as_ref().filter(|_| broker.id == context.node.id);
         let request = BrokerRegistrationRequest {
             broker_id: broker.id.0,
             cluster_id: context.node.cluster_id.clone(),
@@ -121,7 +165,7 @@ impl<D: Disk> Membership<D> {
             features: broker.features.iter().map(feature).collect(),
             rack: broker.rack.clone(),
             log_dirs: broker.directories.clone(),
-            previous_broker_epoch: own.map_or(previous_epoch(last_stop, None), |own| own.previous_epoch()),
+            previous_broker_epoch: previous_epoch(last_stop, broker.epoch),
             ..Default::default()
         };
         self.ask_active(context, RpcChannel::Controller, 4, &request, to, |answer| match answer.error_code {
@@ -255,9 +299,7 @@ impl<D: Disk> Membership<D> {
         self.send_rpc(context, &rpc, move |_, context, answer: Result<C::Response, RpcError>| {
             let outcome = match answer {
                 Ok(response) => read(response),
-                Err(why) => {
-                    Outcome::refused(ErrorCode::NOT_CONTROLLER, format!("request to the controller failed: {why}"))
-                }
+                Err(error) => failed(&error),
             };
             context.done.push((to, outcome));
         });

@@ -3,6 +3,9 @@
 //! A killed process closes its connections long before its session expires, so the controller probes the broker and
 //! fences it if it is unreachable. A false positive costs only leader changes: a fenced leader cannot commit, because
 //! its ISR follows a newer leader epoch, and its next heartbeat unfences it.
+//!
+//! Kafka's brokers are left to their sessions. A JVM can pause for longer than a probe takes, and a controller that was
+//! configured for Kafka may have no access to the brokers' listeners.
 
 use crate::context::Context;
 use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
@@ -86,7 +89,10 @@ impl<D: Disk> Membership<D> {
         let Some(controller_host) = &self.controller_host else {
             return;
         };
-        let known = controller_host.image().broker(broker).filter(|known| known.epoch == epoch && !known.fenced);
+        let known = controller_host
+            .image()
+            .broker(broker)
+            .filter(|known| known.epoch == epoch && !known.fenced && known.is_vltava());
         let Some(endpoint) = known.and_then(|known| context.node.endpoint_of(known)) else {
             return;
         };

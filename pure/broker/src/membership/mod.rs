@@ -8,6 +8,7 @@ pub(crate) mod auto_join;
 pub(crate) mod broker_lifecycle;
 pub(crate) mod controller;
 mod controller_client;
+mod controller_registration;
 mod failure_detector;
 mod health;
 pub(crate) mod metadata_store;
@@ -50,6 +51,9 @@ pub(crate) struct Membership<D: Disk> {
     /// When the controller first refused this broker's id as a duplicate.
     duplicate_since: Option<Instant>,
     auto_join: auto_join::AutoJoin,
+    controller_registration: controller_registration::ControllerRegistration,
+    /// The metadata log has a voter set, which is how Kafka records `kraft.version` 1.
+    pub has_dynamic_quorum: bool,
     /// Describes a voter whose Kafka release is too old, until it responds again.
     outdated_voter: Option<(Address, String)>,
     events: VecDeque<Event<D>>,
@@ -97,6 +101,8 @@ impl<D: Disk> Membership<D> {
             producer_ids: producer_ids::ProducerIdPool::default(),
             duplicate_since: None,
             auto_join: auto_join::AutoJoin::default(),
+            controller_registration: controller_registration::ControllerRegistration::default(),
+            has_dynamic_quorum: false,
             outdated_voter: None,
             events: VecDeque::new(),
             leaves_at: None,

@@ -7,7 +7,7 @@ use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::Outcome;
 use crate::interface::operation::ReplyTo;
 use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError, decode_result};
-use crate::interface::{Level, Output};
+use crate::interface::{Level, Message, Output};
 use crate::membership::controller::ControllerHost;
 use crate::membership::metadata_store::StoreOutput;
 use crate::membership::{Event, Membership, RpcCallback};
@@ -132,7 +132,11 @@ impl<D: Disk> Membership<D> {
     }
 
     /// A static quorum becomes dynamic only once the operator has raised the feature.
-    fn apply_kraft_version(&mut self, context: &Context<D>) {
+    fn apply_kraft_version(&mut self, context: &mut Context<D>) {
+        if !self.has_dynamic_quorum && self.quorum().is_some_and(|quorum| quorum.has_recorded_voters()) {
+            self.has_dynamic_quorum = true;
+            context.broadcast(|| Message::DynamicQuorum);
+        }
         if let Some(controller_host) = &mut self.controller_host
             && controller_host.image().feature("kraft.version").is_some_and(|level| level > 0)
             && let Some(quorum) = controller_host.store.quorum()

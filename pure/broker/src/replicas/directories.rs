@@ -61,7 +61,7 @@ impl<D: Disk> Replicas<D> {
             let at = known.replicas.iter().position(|id| *id == context.node.id)?;
             known.directories.get(at).copied()
         });
-        place.unwrap_or(Uuid::ZERO)
+        place.filter(|directory| !context.image.is_unassigned(*directory)).unwrap_or(Uuid::ZERO)
     }
 
     fn directory_by_id(&self, id: Uuid) -> Option<usize> {

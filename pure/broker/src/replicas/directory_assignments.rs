@@ -6,7 +6,7 @@ use crate::interface::operation::Outcome;
 use crate::replicas::Replicas;
 use crate::replicas::partitions::{Hosted, State};
 use log::Disk;
-use metadata::LOST;
+use metadata::MetadataVersion;
 use metadata::controller::{Command, Reply};
 use std::collections::BTreeSet;
 use types::{TopicPartition, Uuid};
@@ -33,11 +33,12 @@ impl<D: Disk> Replicas<D> {
 
     fn wanted_assignment(&self, context: &Context<D>, partition: TopicPartition) -> Option<Uuid> {
         let (directory, assigned) = (self.target_directory(partition)?, self.assigned(context, partition));
-        let id = if self.is_lost(partition) { LOST } else { self.directories[directory].id };
+        let lost = context.image.lost_directory();
+        let id = if self.is_lost(partition) { lost } else { self.directories[directory].id };
         // Where there is no choice, nobody has to be told.
-        let is_known = id == assigned || (assigned.is_zero() && self.directories.len() == 1 && id != LOST);
+        let is_known = id == assigned || (assigned.is_zero() && self.directories.len() == 1 && id != lost);
         let is_ours = context.image.partition(partition)?.replicas.contains(&context.node.id);
-        (!is_known && is_ours && !id.is_zero()).then_some(id)
+        (!is_known && is_ours && !id.is_zero() && tracks_directories(context)).then_some(id)
     }
 
     /// Whether a replica serves nothing until the next start though its directory is well.
@@ -51,7 +52,7 @@ impl<D: Disk> Replicas<D> {
     /// Whether the cluster knows that a replica is or comes there.
     pub(crate) fn is_assigned_to(&self, context: &Context<D>, partition: TopicPartition, directory: usize) -> bool {
         let id = self.directories[directory].id;
-        id.is_zero() || self.assigned(context, partition) == id
+        id.is_zero() || !tracks_directories(context) || self.assigned(context, partition) == id
     }
 
     /// What the controller is to be told now, if anything.
@@ -97,4 +98,8 @@ impl<D: Disk> Replicas<D> {
     pub(crate) fn retry_assignments(&mut self) {
         self.assignments.asking = false;
     }
+}
+
+fn tracks_directories<D: Disk>(context: &Context<D>) -> bool {
+    context.image.metadata_version() >= MetadataVersion::DIRECTORIES
 }

@@ -12,7 +12,7 @@ use log::Disk;
 use metadata::controller::{PartitionState, Reply};
 use replica::{IsrProposal, IsrState};
 use std::collections::BTreeMap;
-use types::{BrokerEpoch, ErrorCode, NodeId, PartitionEpoch, TopicPartition};
+use types::{BrokerEpoch, ErrorCode, Instant, NodeId, PartitionEpoch, TopicPartition};
 
 /// How soon a proposal that could not be brought before a controller is brought again.
 const RETRY_MS: u64 = 100;
@@ -21,6 +21,8 @@ const RETRY_MS: u64 = 100;
 pub(crate) struct Proposals {
     standing: BTreeMap<TopicPartition, IsrProposal>,
     asking: bool,
+    /// When all ISRs are checked next.
+    check_at: Option<Instant>,
 }
 
 impl Replication {
@@ -60,7 +62,7 @@ impl Replication {
             self.consider_isr(context, replicas, partition);
         }
         let after_ms = (context.settings.unsigned("replica.lag.time.max.ms") / 4).clamp(100, 1_000);
-        context.set_timer(context.now.at.plus_ms(after_ms), Deadline::Isr);
+        context.reset_timer(&mut self.proposals.check_at, context.now.at.plus_ms(after_ms), Deadline::Isr);
     }
 
     /// What is to be brought before the controller now.
@@ -96,8 +98,9 @@ impl Replication {
             again |= answer.is_err();
             self.take_isr(context, replicas, partition, &proposal, answer);
         }
-        if again {
-            context.set_timer(context.now.at.plus_ms(RETRY_MS), Deadline::Isr);
+        let retry_at = context.now.at.plus_ms(RETRY_MS);
+        if again && self.proposals.check_at.is_none_or(|at| at > retry_at) {
+            context.reset_timer(&mut self.proposals.check_at, retry_at, Deadline::Isr);
         }
     }
 

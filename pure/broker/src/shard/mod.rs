@@ -281,6 +281,7 @@ impl<D: Disk> Shard<D> {
             Message::CheckpointSoon => self.replicas.checkpoint_soon(&mut self.context),
             Message::Recovered => self.replicas.shard_recovered(&mut self.context),
             Message::Closed { rows, recovered } => self.replicas.shard_closed(&mut self.context, rows, recovered),
+            Message::DynamicQuorum => self.membership.has_dynamic_quorum = true,
             Message::ActiveController(active_controller) => self.membership.set_active_controller(active_controller),
             Message::Suspect { broker, epoch } => self.heartbeats_lost(broker, epoch),
             Message::Doubt { broker } => self.replication.mark_suspected(&mut self.context, broker),

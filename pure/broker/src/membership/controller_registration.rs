@@ -1,0 +1,112 @@
+//! Registers this node as a controller (KIP-919). Kafka checks feature updates against these registrations, and both brokers
+//! tell from them which controllers run Kafka.
+
+use crate::context::Context;
+use crate::interface::Level;
+use crate::interface::rpc::{Rpc, RpcChannel};
+use crate::membership::Membership;
+use crate::membership::auto_join::is_broker_only;
+use log::Disk;
+use metadata::controller::Command;
+use metadata::register_controller_record::{ControllerEndpoint, ControllerFeature};
+use metadata::{Broker, Endpoint, Image, RegisterControllerRecord, upgrade};
+use types::{ErrorCode, Instant, NodeId, Uuid};
+use wire::ControllerRegistrationRequest;
+use wire::controller_registration_request::{Feature, Listener};
+
+const TIMEOUT_MS: u64 = 5_000;
+/// An older Vltava release closes the connection, and logs each attempt.
+const BACKOFF_MS: u64 = 10_000;
+
+#[derive(Default)]
+pub(super) struct ControllerRegistration {
+    incarnation: Option<Uuid>,
+    not_before: Option<Instant>,
+}
+
+impl<D: Disk> Membership<D> {
+    /// Registers unless the metadata shows this process's registration. Called periodically.
+    pub(super) fn register_controller(&mut self, context: &mut Context<D>) {
+        let (id, now) = (context.node.id, context.now.at);
+        let is_due = self.controller_registration.not_before.is_none_or(|at| at <= now);
+        let is_controller = !is_broker_only(context) && self.quorum().is_some();
+        let endpoint = context.node.controller_endpoint.clone();
+        let Some(endpoint) = endpoint.filter(|_| is_due && is_controller && may_register(&context.image, id)) else {
+            return;
+        };
+        let incarnation =
+            *self.controller_registration.incarnation.get_or_insert_with(|| Uuid::random(&mut context.rng));
+        if context.image.controller(id).is_some_and(|registered| registered.incarnation_id == incarnation) {
+            return;
+        }
+        let record = record(context, incarnation, endpoint);
+        if self.is_active_controller(context) {
+            self.decide(context, &Command::RegisterController(Box::new(record)), None);
+            return self.drive_quorum(context);
+        }
+        let Some(to) = &self.controller_address() else { return };
+        self.controller_registration.not_before = Some(now.plus_ms(BACKOFF_MS));
+        let (channel, request) = (RpcChannel::ControllerRegistration, &request(record));
+        self.send_rpc(
+            context,
+            &Rpc { to, channel, version: 0, request, timeout_ms: TIMEOUT_MS },
+            |membership, context, response| match response
+                .map(|response| (response.error_code, response.error_message.unwrap_or_default()))
+            {
+                Ok((ErrorCode::NONE | ErrorCode::NOT_CONTROLLER, _)) => {
+                    membership.controller_registration.not_before = None
+                }
+                Ok((code, message)) => {
+                    context.log(Level::Warn, format!("controller registration failed, retrying: {code}: {message}"))
+                }
+                Err(error) => context.log(Level::Debug, format!("controller registration failed, retrying: {error}")),
+            },
+        );
+    }
+}
+
+/// Older releases do not serve the request. Before the upgrade is finalized, a node only replaces Kafka's registration.
+fn may_register(image: &Image, id: NodeId) -> bool {
+    let replaces_kafka = || image.is_kafka_controller(id) && !image.brokers().any(Broker::is_early_release);
+    image.supports_controller_registration() && (image.finalized_level() > upgrade::SECOND_RELEASE || replaces_kafka())
+}
+
+fn record<D: Disk>(context: &Context<D>, incarnation_id: Uuid, endpoint: Endpoint) -> RegisterControllerRecord {
+    let Endpoint { name, host, port, security_protocol } = endpoint;
+    let feature = |(name, min_supported_version, max_supported_version)| ControllerFeature {
+        name,
+        min_supported_version,
+        max_supported_version,
+        ..Default::default()
+    };
+    RegisterControllerRecord {
+        controller_id: context.node.id.0,
+        incarnation_id,
+        end_points: vec![ControllerEndpoint { name, host, port, security_protocol, ..Default::default() }],
+        features: upgrade::local_features(&context.given).map(feature).collect(),
+        ..Default::default()
+    }
+}
+
+fn request(record: RegisterControllerRecord) -> ControllerRegistrationRequest {
+    let listener = |ControllerEndpoint { name, host, port, security_protocol, .. }| Listener {
+        name,
+        host,
+        port,
+        security_protocol,
+        ..Default::default()
+    };
+    let feature = |ControllerFeature { name, min_supported_version, max_supported_version, .. }| Feature {
+        name,
+        min_supported_version,
+        max_supported_version,
+        ..Default::default()
+    };
+    ControllerRegistrationRequest {
+        controller_id: record.controller_id,
+        incarnation_id: record.incarnation_id,
+        listeners: record.end_points.into_iter().map(listener).collect(),
+        features: record.features.into_iter().map(feature).collect(),
+        ..Default::default()
+    }
+}
