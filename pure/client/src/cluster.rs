@@ -1,8 +1,10 @@
 //! Routes a client's requests to brokers, and manages its connections, backoff, timeouts and metadata.
 //!
-//! Interprets only Metadata responses. Callers decide whether to retry a failed request.
+//! Interprets only the responses that list the nodes. Callers decide whether to retry a failed request.
 
+use crate::admin::Refused;
 use crate::connection::{ANY_VERSION, Answer, Broken, Connection, Range, Waiting};
+use crate::discovery::{self, Discovery};
 use crate::metadata::{Broker, Metadata, Topic};
 use crate::protocol::versions_of;
 use crate::{Event, LinkId, Transmit};
@@ -106,6 +108,9 @@ struct Attempts {
 pub struct Cluster {
     pub options: Options,
     pub rng: Rng,
+    discovery: Discovery,
+    /// Why the controllers could not be listed the last time.
+    discovery_error: Option<Refused>,
     metadata: Metadata,
     links: BTreeMap<LinkId, (Peer, Connection)>,
     attempts: BTreeMap<Peer, Attempts>,
@@ -133,9 +138,16 @@ pub struct Cluster {
 impl Cluster {
     #[must_use]
     pub fn new(options: Options) -> Cluster {
+        Cluster::with_discovery(options, Discovery::Brokers)
+    }
+
+    #[must_use]
+    pub fn with_discovery(options: Options, discovery: Discovery) -> Cluster {
         Cluster {
             rng: Rng::new(options.seed),
             options,
+            discovery,
+            discovery_error: None,
             metadata: Metadata::default(),
             links: BTreeMap::new(),
             attempts: BTreeMap::new(),
@@ -373,20 +385,39 @@ impl Cluster {
         self.epoch
     }
 
+    #[must_use]
+    pub fn discovery(&self) -> Discovery {
+        self.discovery
+    }
+
+    /// The error with which a controller rejected the last request for the list of controllers.
+    #[must_use]
+    pub fn discovery_error(&self) -> Option<&Refused> {
+        self.discovery_error.as_ref()
+    }
+
     fn refresh(&mut self, now: Instant) {
         if self.refresh.is_some() || now < self.refresh_at {
             return;
         }
+        self.refresh_at = Instant(u64::MAX);
+        let request = match self.discovery {
+            Discovery::Brokers => self.metadata_request().into(),
+            Discovery::Controllers => discovery::controllers_request(),
+            Discovery::Direct => return,
+        };
+        let call = self.call(now, Target::Any, request);
+        self.refresh = Some((call, self.wants_all));
+    }
+
+    fn metadata_request(&self) -> MetadataRequest {
         let topic = |name: &Text| MetadataRequestTopic { name: Some(name.clone()), ..Default::default() };
         let topics = if self.wants_all { None } else { Some(self.wanted.iter().map(topic).collect()) };
-        let request = MetadataRequest {
+        MetadataRequest {
             topics,
             allow_auto_topic_creation: self.options.allow_auto_create_topics,
             ..Default::default()
-        };
-        self.refresh_at = Instant(u64::MAX);
-        let call = self.call(now, Target::Any, request);
-        self.refresh = Some((call, self.wants_all));
+        }
     }
 
     fn metadata_answered(&mut self, now: Instant) {
@@ -394,13 +425,24 @@ impl Cluster {
         let Some(at) = self.answers.iter().position(|(answered, _)| *answered == call) else { return };
         let (_, result) = self.answers.remove(at);
         self.refresh = None;
-        let complete = if let Ok(Response::Metadata(response)) = result {
+        let response = match (self.discovery, result) {
+            (_, Ok(Response::Metadata(response))) => Some(response),
+            (Discovery::Controllers, Ok(Response::DescribeCluster(response))) => {
+                let listed = discovery::controllers(&response);
+                self.discovery_error = listed.as_ref().err().cloned();
+                if matches!(listed, Ok(None)) {
+                    return self.discover_brokers(now);
+                }
+                listed.ok().flatten()
+            }
+            (Discovery::Controllers, Err(Failure::Unsupported)) => return self.discover_brokers(now),
+            _ => None,
+        };
+        let complete = response.is_some_and(|response| {
             self.metadata.update(now, &response, all);
             self.epoch += 1;
             self.is_complete()
-        } else {
-            false
-        };
+        });
         let wait_ms = if complete {
             self.refresh_failed = 0;
             self.options.metadata_max_age_ms
@@ -411,8 +453,17 @@ impl Cluster {
         self.refresh_at = self.refresh_at.min(now.plus_ms(wait_ms));
     }
 
+    /// Falls back to Metadata, for a bootstrap server that lists no controllers.
+    fn discover_brokers(&mut self, now: Instant) {
+        self.discovery = Discovery::Brokers;
+        self.refresh_at = now;
+    }
+
     /// Whether every topic that is wanted is there with a leader for each partition.
     fn is_complete(&self) -> bool {
+        if self.discovery == Discovery::Controllers {
+            return self.metadata.controller.is_some();
+        }
         self.wanted.iter().all(|name| {
             self.metadata.topic(name).is_some_and(|topic| {
                 topic.error.is_ok() && topic.partitions.iter().all(|partition| partition.leader.is_some())
@@ -467,6 +518,7 @@ impl Cluster {
 
     fn find(&mut self, now: Instant, target: Target) -> Option<LinkId> {
         match target {
+            _ if self.discovery == Discovery::Direct => self.link_to(now, Peer::Bootstrap(0)),
             Target::Any => self.find_any(now),
             Target::Controller => match self.metadata.controller {
                 Some(node) if self.metadata.brokers.contains_key(&node) => self.link_to(now, Peer::Node(node)),
@@ -580,7 +632,7 @@ impl Cluster {
         for (target, held) in std::mem::take(&mut self.held) {
             // A node that the cluster no longer names is not there under its old address; it may be known anew.
             let gone = matches!(target, Target::Node(node) | Target::Coordinator(node)
-                if !self.metadata.brokers.contains_key(&node));
+                if self.discovery != Discovery::Direct && !self.metadata.brokers.contains_key(&node));
             if gone {
                 self.refresh_soon(now);
             }

@@ -8,6 +8,7 @@ pub mod admin;
 mod cluster;
 mod connection;
 mod consumer;
+mod discovery;
 mod metadata;
 mod producer;
 mod protocol;
@@ -23,6 +24,7 @@ pub use consumer::{
     ConsumerOptions, GroupMetadata, GroupOptions, GroupProtocol, Member, Members, OffsetAndMetadata, PartitionAssignor,
     Position, Reset, TopicPartition,
 };
+pub use discovery::Discovery;
 pub use metadata::{Broker, Partition, Topic};
 pub use producer::{
     Acks, Delivery, Ending, EnqueueError, Enqueued, ErrorGroup, Partitioner, Partitioning, Producer, ProducerMetrics,

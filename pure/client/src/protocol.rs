@@ -1,6 +1,7 @@
 //! Selects the versions in which a request can be sent, and decodes response frames.
 
 use crate::connection::Range;
+use crate::discovery::CONTROLLER_ENDPOINTS;
 use bytes::Bytes;
 use types::codec::Reader;
 use types::{ErrorCode, TopicId};
@@ -35,6 +36,7 @@ pub fn versions_of(request: &Request) -> Range {
         }
         // Static members (KIP-345).
         Request::JoinGroup(asked) if asked.group_instance_id.is_some() => 5,
+        Request::DescribeCluster(request) if request.endpoint_type == CONTROLLER_ENDPOINTS => 1,
         _ => 0,
     };
     (least, if has_nameless_topics(request) { last_with_names(request.key()) } else { i16::MAX })

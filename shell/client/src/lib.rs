@@ -53,6 +53,8 @@ mod share_consumer;
 pub use admin::*;
 pub use aliases::*;
 pub use bytes::Bytes;
+#[doc(hidden)]
+pub use client::admin::NodeVersions;
 pub use client::admin::{
     Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, ActiveProducer, Config, ConfigChange,
     ConfigSource, Eligible, Feature, FeatureChange, Features, Group, GroupMember, ListedGroup, ListedTransaction,

@@ -1,6 +1,6 @@
 //! The API versions that a broker supports, beside those of this client.
 
-use super::brokers::DescribeFeatures;
+use super::brokers::{DescribeFeatures, Features};
 use super::request::{AdminRequest, Refused};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -38,5 +38,38 @@ impl AdminRequest for DescribeApiVersions {
         let mut apis: Self::Answer = expected.map(|number| support(number, None)).collect();
         apis.extend(response.api_keys.iter().map(|api| support(api.api_key, Some(api.min_version..=api.max_version))));
         Ok(apis)
+    }
+}
+
+/// Everything that a broker or controller reports about itself in ApiVersions.
+#[derive(Clone, Copy, Debug)]
+pub struct DescribeNode;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NodeVersions {
+    pub features: Features,
+    /// The node is a Kafka broker that takes its metadata from ZooKeeper.
+    pub is_zookeeper_broker: bool,
+    /// The node is a Kafka controller that is configured for a migration from ZooKeeper (KIP-866).
+    pub is_migrating_from_zookeeper: bool,
+}
+
+impl AdminRequest for DescribeNode {
+    type Answer = NodeVersions;
+
+    fn request(&self) -> Request {
+        DescribeFeatures.request()
+    }
+
+    fn read(&self, response: Response) -> Result<NodeVersions, Refused> {
+        /// Only a ZooKeeper controller sends this request.
+        const LEADER_AND_ISR: i16 = 4;
+        let Response::ApiVersions(versions) = &response else { return Err(Refused::foreign()) };
+        Ok(NodeVersions {
+            is_zookeeper_broker: versions.api_keys.iter().any(|api| api.api_key == LEADER_AND_ISR),
+            is_migrating_from_zookeeper: versions.zk_migration_ready,
+            features: DescribeFeatures.read(response)?,
+        })
     }
 }

@@ -127,24 +127,52 @@ impl AdminRequest for DescribeConfigs {
 
     fn read(&self, response: Response) -> Result<Vec<Config>, Refused> {
         let Response::DescribeConfigs(response) = response else { return Err(Refused::foreign()) };
-        let result = response.results.first().ok_or_else(Refused::foreign)?;
-        Refused::check(result.error_code, result.error_message.as_ref())?;
-        let synonym = |known: &wire::describe_configs_response::DescribeConfigsSynonym| {
-            (known.name.to_string(), known.value.as_ref().map(Text::to_string), source(known.source))
-        };
-        let config = |known: &wire::describe_configs_response::DescribeConfigsResourceResult| Config {
-            name: known.name.to_string(),
-            value: known.value.as_ref().map(Text::to_string),
-            source: source(known.config_source),
-            read_only: known.read_only,
-            sensitive: known.is_sensitive,
-            synonyms: known.synonyms.iter().map(synonym).collect(),
-            documentation: known.documentation.as_ref().map(Text::to_string),
-        };
-        let mut configs: Vec<Config> = result.configs.iter().map(config).collect();
-        configs.sort_by(|one, other| one.name.cmp(&other.name));
-        Ok(configs)
+        configs(response.results.first().ok_or_else(Refused::foreign)?)
     }
+}
+
+/// Some settings of many topics.
+#[derive(Clone, Debug)]
+pub struct DescribeTopicConfigs {
+    pub topics: Vec<Text>,
+    pub names: Vec<Text>,
+}
+
+impl AdminRequest for DescribeTopicConfigs {
+    type Answer = Vec<(Text, Result<Vec<Config>, Refused>)>;
+
+    fn request(&self) -> Request {
+        let resource = |topic: &Text| {
+            let (resource_type, resource_name) = Resource::Topic(topic.clone()).on_wire();
+            let configuration_keys = Some(self.names.clone());
+            DescribeConfigsResource { resource_type, resource_name, configuration_keys, ..Default::default() }
+        };
+        DescribeConfigsRequest { resources: self.topics.iter().map(resource).collect(), ..Default::default() }.into()
+    }
+
+    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
+        let Response::DescribeConfigs(response) = response else { return Err(Refused::foreign()) };
+        Ok(response.results.iter().map(|result| (result.resource_name.detached(), configs(result))).collect())
+    }
+}
+
+fn configs(result: &wire::describe_configs_response::DescribeConfigsResult) -> Result<Vec<Config>, Refused> {
+    Refused::check(result.error_code, result.error_message.as_ref())?;
+    let synonym = |known: &wire::describe_configs_response::DescribeConfigsSynonym| {
+        (known.name.to_string(), known.value.as_ref().map(Text::to_string), source(known.source))
+    };
+    let config = |known: &wire::describe_configs_response::DescribeConfigsResourceResult| Config {
+        name: known.name.to_string(),
+        value: known.value.as_ref().map(Text::to_string),
+        source: source(known.config_source),
+        read_only: known.read_only,
+        sensitive: known.is_sensitive,
+        synonyms: known.synonyms.iter().map(synonym).collect(),
+        documentation: known.documentation.as_ref().map(Text::to_string),
+    };
+    let mut configs: Vec<Config> = result.configs.iter().map(config).collect();
+    configs.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(configs)
 }
 
 fn source(number: i8) -> ConfigSource {

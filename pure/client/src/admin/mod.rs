@@ -20,12 +20,15 @@ pub use acls::{
     Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, CreateAcls, DeleteAcls, DescribeAcls,
     PatternFilter,
 };
-pub use api_versions::{ApiSupport, DescribeApiVersions};
+pub use api_versions::{ApiSupport, DescribeApiVersions, DescribeNode, NodeVersions};
 pub use brokers::{
     DescribeCluster, DescribeFeatures, DescribeLogDirs, Feature, FeatureChange, Features, LogDir, Registered,
     ReplicaSize, Roster, UnregisterBroker, UpdateFeatures,
 };
-pub use configs::{AlterConfigs, Config, ConfigChange, ConfigSource, DescribeConfigs, ListConfigResources, Resource};
+pub use configs::{
+    AlterConfigs, Config, ConfigChange, ConfigSource, DescribeConfigs, DescribeTopicConfigs, ListConfigResources,
+    Resource,
+};
 pub use descriptions::{
     DescribeGroupOfType, GroupDescription, GroupType, MemberDescription, Subtopology, Tasks, Topology,
 };
@@ -54,7 +57,7 @@ pub use variants::{CommittedEpochs, Variant};
 pub use {AdminRequest as Question, PartitionResults as Each};
 
 use crate::cluster::{Call, Cluster, Failure, Options, Target};
-use crate::{Event, Transmit};
+use crate::{Discovery, Event, Transmit};
 use std::collections::BTreeMap;
 use std::collections::VecDeque;
 use types::Instant;
@@ -90,8 +93,13 @@ pub struct Admin {
 impl Admin {
     #[must_use]
     pub fn new(options: Options) -> Admin {
+        Admin::with_discovery(options, Discovery::Brokers)
+    }
+
+    #[must_use]
+    pub fn with_discovery(options: Options, discovery: Discovery) -> Admin {
         Admin {
-            cluster: Cluster::new(options),
+            cluster: Cluster::with_discovery(options, discovery),
             open: BTreeMap::new(),
             again: Vec::new(),
             done: VecDeque::new(),
@@ -122,7 +130,10 @@ impl Admin {
         // The broker may use all of the request's own time.
         let patience_ms = self.cluster.options.request_timeout_ms.saturating_add(ANSWER_MS);
         let left_ms = open.deadline.ms_since(now).clamp(1, patience_ms.max(1));
-        let call = self.cluster.call_for(now, open.target, open.request.clone(), left_ms);
+        // Controllers do not forward requests.
+        let is_for_active = open.target == Target::Any && self.cluster.discovery() == Discovery::Controllers;
+        let target = if is_for_active { Target::Controller } else { open.target };
+        let call = self.cluster.call_for(now, target, open.request.clone(), left_ms);
         self.open.insert(call, open);
     }
 

@@ -1,8 +1,8 @@
 //! Variants of other admin requests that set or read one more field.
 
 use super::request::{AdminRequest, Refused};
-use super::{CommittedOffsets, CreatePartitions, DescribeEligible, ListOffsets};
-use crate::{TopicPartition, consumer};
+use super::{CommittedOffsets, CreatePartitions, DescribeCluster, DescribeEligible, ListOffsets};
+use crate::{TopicPartition, consumer, discovery};
 use std::collections::BTreeMap;
 use types::{LeaderEpoch, NodeId};
 use wire::create_partitions_request::CreatePartitionsAssignment;
@@ -42,6 +42,14 @@ impl CreatePartitions {
             }
         }
         Variant { original: self, request }
+    }
+}
+
+impl DescribeCluster {
+    /// For a controller listener, which lists the controllers instead of the brokers (KIP-919).
+    #[must_use]
+    pub fn of_controllers(self) -> Variant<Self> {
+        Variant { original: self, request: discovery::controllers_request() }
     }
 }
 

@@ -14,6 +14,9 @@ const PAGE_PARTITIONS: i32 = 2000;
 impl Client {
     /// Returns the cluster id and the registered brokers, including fenced ones if the cluster reports them (KIP-1073).
     pub async fn describe_cluster(&self) -> Result<Roster, Error> {
+        if self.uses_controllers() {
+            return self.call(Target::Any, DescribeCluster.of_controllers()).await;
+        }
         match self.call(Target::Any, DescribeCluster).await {
             Err(Error::Unsupported) => {}
             done => return done,

@@ -22,7 +22,10 @@ impl Client {
         changes: Vec<(Text, ConfigChange)>,
         validate_only: bool,
     ) -> Result<(), Error> {
-        self.call(owner(&resource), AlterConfigs { resource, changes, validate_only }).await
+        // A controller changes its own log levels, but only the active one changes configurations.
+        let is_for_active = self.uses_controllers() && !matches!(resource, Resource::BrokerLogger(_));
+        let target = if is_for_active { Target::Controller } else { owner(&resource) };
+        self.call(target, AlterConfigs { resource, changes, validate_only }).await
     }
 
     /// Lists the configurable resources. Brokers before Kafka 4.1 list only client metrics subscriptions.

@@ -6,6 +6,7 @@ mod calls;
 mod cluster;
 mod configs;
 mod groups;
+mod nodes;
 mod records;
 mod share_groups;
 mod tools;
@@ -22,7 +23,7 @@ use crate::error::Error;
 use crate::options::AdminConfig;
 use crate::producer::Producer;
 use client::admin::Response;
-use client::{Admin, ConsumerOptions, Failure, Now, Options, ProducerOptions};
+use client::{Admin, ConsumerOptions, Discovery, Failure, Now, Options, ProducerOptions};
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -65,10 +66,14 @@ impl Client {
     /// [`Error::Unreachable`] if no bootstrap broker responds, [`Error::Authentication`] if TLS or SASL authentication
     /// fails, or [`Error::BadOption`] if `bootstrap.servers` is empty.
     pub async fn new(config: AdminConfig) -> Result<Client, Error> {
+        Client::bootstrap(config, Discovery::Brokers).await
+    }
+
+    async fn bootstrap(config: AdminConfig, discovery: Discovery) -> Result<Client, Error> {
         let (options, dialer) = config.ready(|options| options)?;
         let (reply, answer) = oneshot::channel();
         let left = options.bootstrap.iter().map(|(host, port)| address(host, *port)).collect();
-        let client = Client::start(options, dialer, Some(Bootstrap { left, reply }));
+        let client = Client::start_with(options, dialer, discovery, Some(Bootstrap { left, reply }));
         let timeout = Duration::from_millis(client.options.connect_timeout_ms);
         match tokio::time::timeout(timeout, answer).await {
             Ok(answered) => answered.map_err(|_| Error::Closed)??,
@@ -81,10 +86,14 @@ impl Client {
         Ok(client)
     }
 
-    /// Starts the driver. Connects lazily, unless a caller waits for the bootstrap.
-    pub(crate) fn start(options: Options, dialer: Dialer, bootstrap: Option<Bootstrap>) -> Client {
+    /// Starts the driver, which connects lazily.
+    pub(crate) fn start(options: Options, dialer: Dialer) -> Client {
+        Client::start_with(options, dialer, Discovery::Brokers, None)
+    }
+
+    fn start_with(options: Options, dialer: Dialer, discovery: Discovery, bootstrap: Option<Bootstrap>) -> Client {
         let clock = Clock::start();
-        let mut engine = Admin::new(options.clone());
+        let mut engine = Admin::with_discovery(options.clone(), discovery);
         if bootstrap.is_some() {
             engine.cluster.learn(clock.now().at);
         }
@@ -172,6 +181,10 @@ impl Engine for AdminState {
         let is_known = self.engine.cluster.metadata_epoch() > 0;
         if is_known && let Some(bootstrap) = self.bootstrap.take() {
             let _ = bootstrap.reply.send(Ok(()));
+        } else if let Some(refused) = self.engine.cluster.discovery_error().filter(|refused| !refused.is_retriable())
+            && let Some(bootstrap) = self.bootstrap.take()
+        {
+            let _ = bootstrap.reply.send(Err(refused.clone().into()));
         } else if let Some(bootstrap) = self.bootstrap.take_if(|bootstrap| bootstrap.left.is_empty()) {
             let _ = bootstrap.reply.send(Err(Error::Unreachable { problems: self.problems.clone() }));
         }

@@ -58,7 +58,7 @@ impl Consumer {
     /// [`Error::BadOption`] if `bootstrap.servers` is empty or options conflict.
     pub fn new(config: ConsumerConfig) -> Result<Consumer, Error> {
         let (options, dialer) = config.ready(|options| &mut options.cluster)?;
-        let client = Client::start(options.cluster.clone(), dialer, None);
+        let client = Client::start(options.cluster.clone(), dialer);
         Ok(Consumer::start(options, client))
     }
 

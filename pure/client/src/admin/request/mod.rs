@@ -89,7 +89,7 @@ impl Refused {
         }
     }
 
-    pub(super) fn check(code: ErrorCode, message: Option<&Text>) -> Result<(), Refused> {
+    pub(crate) fn check(code: ErrorCode, message: Option<&Text>) -> Result<(), Refused> {
         if code.is_ok() { Ok(()) } else { Err(Refused { code, message: message.map(Text::to_string) }) }
     }
 
