@@ -32,7 +32,7 @@ pub fn is_new<D: Disk>(disks: &[Result<D, Missing>]) -> bool {
 }
 
 pub(super) fn open_directories<D: Disk>(start: &Start<D>, rng: &mut Rng) -> Result<Opened<D>, BootError> {
-    takeover::tiered::check(&start.disks, &start.settings).map_err(BootError)?;
+    takeover::compatibility::check(&start.disks, &start.settings).map_err(BootError)?;
     let metadata_dir = metadata_dir(&start.disks)?;
     let disks = refuse_old_formats(&start.disks)?;
     let disk = disks[metadata_dir].clone().map_err(|missing| BootError(missing.reason))?;

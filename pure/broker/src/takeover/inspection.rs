@@ -3,11 +3,11 @@
 use crate::replicas::{META_PROPERTIES, has_metadata_log};
 use crate::takeover::log_scan::{note_groups, partitions, segments};
 use crate::takeover::rollback::{older_properties, oldest_kafka};
-use crate::takeover::{LastUser, last_user, read_image, read_properties, tiered};
+use crate::takeover::{LastUser, dead_letters, last_user, read_image, read_properties, tiered};
 use log::Disk;
 use metadata::Image;
 use metadata::config::ResourceKind;
-use metadata::names::CONSUMER_OFFSETS;
+use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE};
 use metadata::zookeeper::{self, Cluster, is_encrypted, is_password};
 use std::collections::{BTreeMap, BTreeSet};
 use types::Text;
@@ -26,6 +26,8 @@ pub struct Found {
     pub begun_here: Vec<String>,
     /// Of the cluster.
     pub topics: usize,
+    /// The registered brokers.
+    pub brokers: usize,
     pub metadata_version: i16,
     /// The oldest release line of Kafka that supports the finalized features.
     pub oldest_kafka: &'static str,
@@ -40,6 +42,10 @@ pub struct Found {
     pub tokens: usize,
     /// Consumer, share and streams groups, by protocol.
     pub newer_groups: BTreeMap<&'static str, BTreeSet<Text>>,
+    /// Share groups whose dead letters Kafka would not write.
+    pub dead_letter_groups: BTreeSet<Text>,
+    /// The records of each share group that wait for such a dead letter, in this node's replicas of the share state.
+    pub archiving: BTreeMap<Text, i64>,
     /// Topics with records in a format of before Kafka 0.11.
     pub old_formats: BTreeSet<String>,
     /// Topics that may have records in Kafka's remote tier.
@@ -87,6 +93,7 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
         line.map(|value| value.trim().to_owned()).unwrap_or_default()
     };
     let node_id = [property("node.id"), property("broker.id")].into_iter().find(|id| !id.is_empty());
+    let loses_dead_letters = !dead_letters::are_written_by_kafka(image);
     let mut found = Found {
         cluster_id: property("cluster.id"),
         node_id: node_id.unwrap_or_default(),
@@ -95,6 +102,7 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
         behind: 0,
         begun_here: Vec::new(),
         topics: image.topic_count(),
+        brokers: image.brokers().count(),
         metadata_version: image.feature("metadata.version").unwrap_or(0),
         oldest_kafka: oldest_kafka(image),
         replicas: 0,
@@ -103,6 +111,8 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
         passwords: image.users().credentials().count(),
         tokens: image.users().tokens().count(),
         newer_groups: BTreeMap::new(),
+        dead_letter_groups: if loses_dead_letters { dead_letters::groups(image) } else { BTreeSet::new() },
+        archiving: BTreeMap::new(),
         old_formats: BTreeSet::new(),
         tiered: tiered::topics(image),
         encrypted_passwords: passwords(image, true),
@@ -117,6 +127,8 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
                 found.old_formats.insert(topic.clone());
             } else if topic == CONSUMER_OFFSETS {
                 note_groups(disk, &segments, &mut found.newer_groups)?;
+            } else if topic == SHARE_GROUP_STATE && loses_dead_letters {
+                dead_letters::count_archiving(disk, &segments, &mut found.archiving)?;
             }
         }
     }

@@ -1,5 +1,6 @@
 //! Scans a stopped node's segments for unsupported message formats, and for consumer, share and streams groups.
 
+use bytes::Bytes;
 use log::{Disk, DiskFile, Open};
 use metadata::names::CLUSTER_METADATA;
 use record::Batches;
@@ -48,7 +49,8 @@ pub(super) struct Segment {
 }
 
 pub(super) fn segments<D: Disk>(disk: &D, folder: &str) -> Result<Vec<Segment>, String> {
-    let names = disk.list(folder).map_err(|error| error.to_string())?;
+    let mut names = disk.list(folder).map_err(|error| error.to_string())?;
+    names.sort();
     let mut segments = Vec::new();
     for name in names.iter().filter(|name| name.ends_with(".log")) {
         let path = format!("{folder}/{name}");
@@ -71,25 +73,36 @@ pub(super) fn note_groups<D: Disk>(
     segments: &[Segment],
     groups: &mut BTreeMap<&'static str, BTreeSet<Text>>,
 ) -> Result<(), String> {
+    for_each_record(disk, segments, &mut |key, value| {
+        let mut key = Reader::new(Bytes::copy_from_slice(key));
+        let (Ok(kind), Ok(group)) = (key.i16(), key.text(false)) else { return };
+        let Some((_, name)) = NEWER_GROUPS.iter().find(|(known, _)| *known == kind) else { return };
+        let known = groups.entry(name).or_default();
+        if value.is_some() {
+            known.insert(group.detached());
+        } else {
+            known.remove(&group);
+        }
+    })?;
+    groups.retain(|_, known| !known.is_empty());
+    Ok(())
+}
+
+/// Takes the key and the value of a record.
+type Visitor<'a> = &'a mut dyn FnMut(&[u8], Option<&[u8]>);
+
+/// Visits the data records of an internal topic's partition, in offset order.
+pub(super) fn for_each_record<D: Disk>(disk: &D, segments: &[Segment], visit: Visitor<'_>) -> Result<(), String> {
     for segment in segments {
         let bytes = disk.read_small(&segment.path, SEGMENT_BYTES_MAX).map_err(|error| error.to_string())?;
         let data = Batches::new(&bytes).map_while(Result::ok).filter(|(header, _)| !header.attributes.is_control());
         for (_, batch) in data {
-            // What cannot be read is for the coordinator to tell of.
+            // The coordinator reports a batch that cannot be read.
             let Ok(mut records) = record::records(batch, DECOMPRESSED_BATCH_BYTES_MAX) else { continue };
             while let Ok(Some(record)) = records.next_record() {
-                let mut key = Reader::new(bytes::Bytes::copy_from_slice(record.key.unwrap_or_default()));
-                let (Ok(kind), Ok(group)) = (key.i16(), key.text(false)) else { continue };
-                let Some((_, name)) = NEWER_GROUPS.iter().find(|(known, _)| *known == kind) else { continue };
-                let known = groups.entry(name).or_default();
-                if record.value.is_some() {
-                    known.insert(group.detached())
-                } else {
-                    known.remove(&group)
-                };
+                visit(record.key.unwrap_or_default(), record.value);
             }
         }
     }
-    groups.retain(|_, known| !known.is_empty());
     Ok(())
 }

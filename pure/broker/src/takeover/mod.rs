@@ -1,15 +1,18 @@
-//! Offline migration between Kafka and Vltava: inspects a stopped node and its ZooKeeper metadata, imports them, or
+//! Migration between Kafka and Vltava: inspects a stopped node and its ZooKeeper metadata, imports them, or
 //! prepares a rollback.
 
 pub mod bootstrap_checkpoint;
+pub mod compatibility;
+mod dead_letters;
 mod import;
 mod inspection;
 mod log_scan;
 pub mod reimport;
 pub mod repair;
 mod rollback;
-pub(crate) mod tiered;
+mod tiered;
 
+pub use compatibility::refuse_features;
 pub use import::{begin_from, begin_in_zookeeper, check_import, read_zookeeper};
 pub use inspection::{Found, inspect, inspect_with};
 pub(crate) use log_scan::old_formats;
@@ -47,7 +50,9 @@ pub fn last_user<D: Disk>(disks: &[D]) -> Result<LastUser, String> {
 }
 
 fn read_image<D: Disk>(metadata_dir: &D) -> Result<Image, String> {
-    image_of(quorum::read_at_rest(metadata_dir)?)
+    let records = quorum::read_at_rest(metadata_dir)?;
+    compatibility::check_records(&records)?;
+    image_of(records)
 }
 
 pub(crate) fn image_of(encoded: Vec<Bytes>) -> Result<Image, String> {

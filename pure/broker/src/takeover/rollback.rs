@@ -4,6 +4,7 @@
 use crate::membership::metadata_store::local_copy;
 use crate::membership::zookeeper_mirror;
 use crate::replicas::META_PROPERTIES;
+use crate::takeover::compatibility::kafka_releases;
 use crate::takeover::inspection::passwords;
 use crate::takeover::{image_of, read_properties};
 use log::Disk;
@@ -13,21 +14,9 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use zookeeper_log::Change;
 
-/// Release lines of Kafka, newest first, each with the feature levels that it was the first to support.
-const INTRODUCED: [(&str, &[(&str, i16)]); 5] = [
-    ("4.4", &[("metadata.version", 31), ("share.version", 2)]),
-    ("4.3", &[("metadata.version", 30)]),
-    ("4.2", &[("metadata.version", 28), ("streams.version", 1)]),
-    ("4.1", &[("metadata.version", 26), ("share.version", 1)]),
-    ("4.0", &[("metadata.version", 22), ("group.version", 1), ("transaction.version", 1)]),
-];
-/// Older releases cannot read the voter set in the metadata log.
-const OLDEST: &str = "3.9";
-
 /// Kafka does not start on a finalized feature level that it does not support.
 pub(super) fn oldest_kafka(image: &Image) -> &'static str {
-    let is_reached = |(name, level): &(&str, i16)| image.feature(name).is_some_and(|finalized| finalized >= *level);
-    INTRODUCED.iter().find(|(_, levels)| levels.iter().any(is_reached)).map_or(OLDEST, |(release, _)| release)
+    kafka_releases(|name| image.feature(name))[0]
 }
 
 /// Has Kafka with ZooKeeper know these directories of a node as its own.

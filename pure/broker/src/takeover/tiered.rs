@@ -2,9 +2,7 @@
 //! would delete the remote segments below that offset after a rollback.
 
 use super::image_of;
-use crate::replicas::has_metadata_log;
 use bytes::Bytes;
-use log::Disk;
 use metadata::Image;
 use metadata::config::{Resource, Settings};
 use metadata::zookeeper::{REMOTE_STORAGE, refuse_tiered};
@@ -22,10 +20,9 @@ pub(super) fn topics(image: &Image) -> BTreeSet<String> {
     image.topics().map(|topic| &topic.name).filter(is_tiered).map(ToString::to_string).collect()
 }
 
-/// Checks the metadata log of a starting node, without writing anything.
-pub(crate) fn check<D: Disk, E>(disks: &[Result<D, E>], settings: &Settings) -> Result<(), String> {
-    let Some(disk) = disks.iter().flatten().find(|disk| has_metadata_log(*disk)) else { return Ok(()) };
-    match read(disk) {
+/// Checks the records of a starting node's metadata log, or the reason why they cannot be read.
+pub(super) fn check(records: Result<Vec<Bytes>, String>, settings: &Settings) -> Result<(), String> {
+    match records.and_then(read) {
         Ok(topics) => refuse_tiered(&topics),
         Err(why) if settings.boolean(SYSTEM_ENABLE) => Err(format!(
             "cannot check for tiered topics: {why}. Start and stop Kafka once, or remove {SYSTEM_ENABLE} if no topic has \
@@ -36,8 +33,7 @@ pub(crate) fn check<D: Disk, E>(disks: &[Result<D, E>], settings: &Settings) -> 
     }
 }
 
-fn read<D: Disk>(disk: &D) -> Result<BTreeSet<String>, String> {
-    let records = quorum::read_at_rest(disk)?;
+fn read(records: Vec<Bytes>) -> Result<BTreeSet<String>, String> {
     // Most clusters never had the setting, and need not build their image twice.
     let name = REMOTE_STORAGE.as_bytes();
     let mentions = |record: &Bytes| record.windows(name.len()).any(|bytes| bytes == name);

@@ -3,6 +3,8 @@
 pub mod reimport;
 pub mod repair;
 
+pub use broker::takeover::compatibility;
+
 use crate::config::Config;
 use crate::storage::disk::{LocalDisk, Unclaimed};
 use crate::zookeeper::{import, metadata_store};
