@@ -11,6 +11,7 @@ mod host_name;
 mod image;
 mod listeners;
 mod quorum;
+pub mod review;
 mod security;
 mod sources;
 mod zookeeper;

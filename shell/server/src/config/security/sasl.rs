@@ -63,20 +63,28 @@ impl<'a> ListenerSettings<'a> {
         self.section(mechanism).map(drop)
     }
 
+    /// The listener's mechanisms. Fails if one is unsupported or needs a Java plugin.
+    pub fn enabled_mechanisms(&self) -> Result<Vec<SaslMechanism>, String> {
+        let listener = self.listener;
+        let enabled = self.text(ENABLED).unwrap_or_default();
+        let mechanism = |name: &str| {
+            let mechanism = SaslMechanism::named(name).ok_or_else(|| {
+                let known = SaslMechanism::ALL.map(SaslMechanism::name).join(", ");
+                format!("{ENABLED} of listener {listener} has the unsupported mechanism {name}: choose from {known}")
+            })?;
+            enforcement::check_sasl_classes(self, mechanism).map(|()| mechanism)
+        };
+        enabled.split(',').map(str::trim).filter(|name| !name.is_empty()).map(mechanism).collect()
+    }
+
     /// The listener's SASL configuration. `judge` creates the OAUTHBEARER token validator.
     pub fn gate(
         &self,
         judge: impl Fn(&ListenerSettings<'_>) -> Result<Arc<dyn TokenValidator>, String>,
     ) -> Result<ListenerSecurity, String> {
         let listener = self.listener;
-        let enabled = self.text(ENABLED).unwrap_or_default();
         let mut gate = ListenerSecurity::default();
-        for name in enabled.split(',').map(str::trim).filter(|name| !name.is_empty()) {
-            let mechanism = SaslMechanism::named(name).ok_or_else(|| {
-                let known = SaslMechanism::ALL.map(SaslMechanism::name).join(", ");
-                format!("{ENABLED} of listener {listener} has the unsupported mechanism {name}: choose from {known}")
-            })?;
-            enforcement::check_sasl_classes(self, mechanism)?;
+        for mechanism in self.enabled_mechanisms()? {
             self.check_login_module(mechanism)?;
             let session = self.of_mechanism(mechanism, "connections.max.reauth.ms");
             let session = session.and_then(|ms| ms.parse().ok()).filter(|ms| *ms > 0);
@@ -110,8 +118,8 @@ impl<'a> ListenerSettings<'a> {
         Ok(gate)
     }
 
-    /// This node's credentials for other nodes, which are assumed to have the same settings.
-    pub fn credentials(&self, side: PeerListener, gate: Option<&ListenerSecurity>) -> Result<NodeCredentials, String> {
+    /// The mechanism with which this node authenticates to other nodes.
+    pub fn node_mechanism(&self, side: PeerListener, gate: Option<&ListenerSecurity>) -> Result<SaslMechanism, String> {
         let setting = match side {
             PeerListener::Brokers => "sasl.mechanism.inter.broker.protocol",
             PeerListener::Controllers => "sasl.mechanism.controller.protocol",
@@ -126,7 +134,12 @@ impl<'a> ListenerSettings<'a> {
         if gate.is_some_and(|gate| !gate.mechanisms.iter().any(|(known, _)| *known == mechanism)) {
             return Err(format!("{setting}={name} is not among the {ENABLED} of listener {}", self.listener));
         }
-        enforcement::check_login_class(self, mechanism)?;
+        enforcement::check_login_class(self, mechanism).map(|()| mechanism)
+    }
+
+    /// This node's credentials for other nodes, which are assumed to have the same settings.
+    pub fn credentials(&self, side: PeerListener, gate: Option<&ListenerSecurity>) -> Result<NodeCredentials, String> {
+        let mechanism = self.node_mechanism(side, gate)?;
         if mechanism == SaslMechanism::Gssapi {
             return self.kerberos_credentials();
         }
