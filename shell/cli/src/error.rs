@@ -11,6 +11,8 @@ pub enum Kind {
     Usage,
     Unreachable,
     Missing,
+    /// A check is inconclusive.
+    Unknown,
 }
 
 #[derive(Clone, Debug)]
@@ -32,12 +34,17 @@ impl CliError {
         CliError { kind: Kind::Missing, message: printable(&message.into()) }
     }
 
+    pub fn unknown(message: impl Into<String>) -> CliError {
+        CliError { kind: Kind::Unknown, message: printable(&message.into()) }
+    }
+
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(match self.kind {
             Kind::Failed => 1,
             Kind::Usage => 2,
             Kind::Unreachable => 3,
             Kind::Missing => 4,
+            Kind::Unknown => 5,
         })
     }
 

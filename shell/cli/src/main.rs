@@ -7,6 +7,7 @@ mod health;
 mod java_options;
 mod kafka;
 mod latency;
+mod migration;
 mod offsets_csv;
 mod output;
 mod plan;
@@ -39,6 +40,7 @@ struct Arguments {
 enum Command {
     Serve(commands::serve::Serve),
     Takeover(commands::takeover::Takeover),
+    Migrate(commands::migrate::Migrate),
     Topic(commands::topic::Topic),
     Produce(Box<commands::produce::Produce>),
     Consume(Box<commands::consume::Consume>),
@@ -65,7 +67,8 @@ Exit codes:
   1  The operation failed, or succeeded only in part
   2  Invalid arguments or input
   3  No broker is reachable, or a request timed out
-  4  The topic, partition, group, broker or setting does not exist",
+  4  The topic, partition, group, broker or setting does not exist
+  5  `migrate` could not inspect everything",
         kafka::tool_list()
     )
 }
@@ -87,6 +90,7 @@ fn run(command: Command) -> Result<(), error::CliError> {
     match command {
         Command::Serve(serve) => serve.run(),
         Command::Takeover(takeover) => takeover.run(),
+        Command::Migrate(migrate) => migrate.run(),
         Command::Topic(topic) => topic.run(),
         Command::Produce(produce) => produce.run(),
         Command::Consume(consume) => consume.run(),

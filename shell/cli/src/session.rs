@@ -49,6 +49,9 @@ pub struct Connection {
     /// Print machine-readable JSON
     #[arg(long, global = true)]
     pub json: bool,
+    /// The bootstrap servers are controller listeners.
+    #[arg(skip)]
+    pub to_controllers: bool,
 }
 
 /// The `--dry-run` option.
@@ -100,10 +103,12 @@ impl Connection {
         let failed = |error: Error| CliError::of("connecting", &bootstrap, &error);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
-            let config = self
-                .config("vltava-cli", self.timeout.unwrap_or(REQUEST_TIMEOUT_SECONDS) * 1000, own)
-                .map_err(failed)?;
-            let client = Client::new(config).await.map_err(failed)?;
+            let config = self.cli_config(own).map_err(failed)?;
+            let client = match self.to_controllers {
+                true => Client::to_controllers(config).await,
+                false => Client::new(config).await,
+            };
+            let client = client.map_err(failed)?;
             let session = Rc::new(Session { client, connection: self });
             match command(session.clone()).await {
                 Err(problem) if problem.kind == Kind::Unreachable => Err(session.diagnosed(problem).await),
@@ -125,6 +130,15 @@ impl Connection {
             self.bootstrap = servers.map_or("127.0.0.1:9092".to_owned(), |(_, servers)| servers);
         }
         Ok(())
+    }
+
+    /// The configuration of further admin clients. Call `gather` first.
+    pub fn admin_config(&self) -> Result<AdminConfig, CliError> {
+        self.cli_config(self.options.clone()).map_err(|error| CliError::of("connecting", &self.bootstrap, &error))
+    }
+
+    fn cli_config(&self, options: Vec<(String, String)>) -> Result<AdminConfig, Error> {
+        self.config("vltava-cli", self.timeout.unwrap_or(REQUEST_TIMEOUT_SECONDS) * 1000, options)
     }
 
     /// How to connect as these options say, with a client's name and patience where they are silent.

@@ -40,6 +40,7 @@ pub mod config;
 pub mod consume;
 pub mod doctor;
 pub mod group;
+pub mod migrate;
 pub mod perf;
 pub mod produce;
 pub mod quota;

@@ -3,7 +3,8 @@
 
 use crate::error::CliError;
 use crate::kafka::cluster::metadata_version;
-use crate::output::{shell_words, write_out};
+use crate::migration::rollback::missing_for_kafka;
+use crate::output::{shell_words, some, write_out};
 use crate::table::size;
 use clap::Args;
 use serde_json::json;
@@ -15,10 +16,13 @@ use std::path::PathBuf;
 /// An empty file, so that only the environment configures the node.
 const NO_FILE: &str = "/dev/null";
 const IMAGE: &str = "VLTAVA_KAFKA_ENV";
+const ROLLING: &str = "\nThe other nodes can keep running Vltava, or Kafka 3.9 or newer. Before you stop the next one, run:\n  \
+    vltava migrate status --wait 300\n";
 
 /// Check a stopped node for migration from Kafka, or for rollback.
 #[derive(Debug, Args)]
 #[command(after_help = "Reads the configured log directories. Nothing is changed without --apply.
+With KRaft, the other nodes can keep running: see `vltava migrate`.
 
 Examples:
   vltava takeover /opt/kafka/config/server.properties
@@ -52,6 +56,8 @@ pub struct Takeover {
 struct Report {
     /// The metadata is still to be brought from there.
     in_zookeeper: bool,
+    /// The node belongs to a KRaft cluster that can keep running without it.
+    is_rolling: bool,
     /// What stays as it is, or is good to know.
     notes: Vec<String>,
     /// What has to be changed first.
@@ -76,6 +82,9 @@ impl Takeover {
             server::give_back(&config).map_err(CliError::failed)?;
         }
         let (found, mut report) = self.inspect(&config).map_err(CliError::failed)?;
+        let has_peers = found.brokers > 1 || config.is_controller_alone || config.voters.len() > 1;
+        // All nodes stop for an import from ZooKeeper, and for a correction of their metadata logs.
+        report.is_rolling = has_peers && config.zookeeper.is_none() && !self.apply;
         if self.back {
             report.check_rollback(&config, &found, &self.command("takeover --back --apply"))
         } else {
@@ -128,7 +137,7 @@ impl Takeover {
         {
             report.blockers.push(format!(
                 "the metadata log calls the controller listener {name}, which is not the first of controller.listener.names, so Kafka \
-                 would not start. `{}` corrects that",
+                 would not start. Run this release on all voters, which corrects it, or stop all nodes and run `{}` on each",
                 self.command("takeover --back --apply")
             ));
         }
@@ -158,6 +167,9 @@ impl Takeover {
         report.notes.iter().for_each(|note| text.push_str(&format!("note  {note}\n")));
         if report.blockers.is_empty() {
             text.push_str(&format!("\n{}\n", self.next_steps(report, found)));
+            if report.is_rolling {
+                text.push_str(ROLLING);
+            }
         }
         text
     }
@@ -177,7 +189,7 @@ impl Takeover {
         }
         if report.in_zookeeper {
             return format!(
-                "the metadata is in ZooKeeper. Import it on every node, then start all nodes:\n  \
+                "the metadata is in ZooKeeper, so all brokers must be stopped. Import it on every node, then start all nodes:\n  \
                  {}\n  {serve} --voters 1@HOST1:PORT,2@HOST2:PORT,...\n\
                  A single node needs no --voters. ZooKeeper keeps its copy.\n\n\
                  To keep using ZooKeeper instead: {}",
@@ -185,13 +197,10 @@ impl Takeover {
                 self.command("takeover --apply --in-zookeeper"),
             );
         }
-        let rollback = match self.apply {
-            true => format!("run `{}`, which lists what Kafka needs", self.command("takeover --back")),
-            false => "start Kafka with the same configuration".to_owned(),
-        };
+        let back = self.command("takeover --back");
         format!(
             "topics, records, offsets, transactions and settings are preserved. To start Vltava:\n  {serve}\n\
-             To roll back, stop Vltava and {rollback}."
+             To roll back, stop Vltava and run `{back}`, which lists what Kafka needs."
         )
     }
 
@@ -208,6 +217,8 @@ impl Report {
         match found.last_user {
             LastUser::Kafka => {}
             LastUser::Vltava => self.notes.push("Vltava has already run on these log directories".to_owned()),
+            // Kafka's dedicated controllers leave no clean-shutdown file.
+            LastUser::Crashed if config.is_controller_alone => {}
             LastUser::Crashed => self.notes.push(
                 "the last shutdown was unclean, so logs will be recovered at startup. Stop Kafka cleanly to \
                  avoid this"
@@ -248,7 +259,7 @@ impl Report {
     }
 
     fn check_rollback(&mut self, config: &Config, found: &Found, fix_command: &str) {
-        if found.last_user == LastUser::Crashed {
+        if found.last_user == LastUser::Crashed && !config.is_controller_alone {
             self.notes.push("the last shutdown was unclean, so Kafka will recover its logs at startup".to_owned());
         }
         if !found.tiered.is_empty() && found.last_user != LastUser::Kafka {
@@ -277,14 +288,27 @@ impl Report {
                  `vltava config delete`, and set it in the configuration file"
             )
         }));
+        self.check_dead_letters(found);
         self.notes.push(format!("Apache Kafka {} or newer can read this metadata", found.oldest_kafka));
-        let is_set = |name: &str| config.settings.is_set(name);
-        for name in ["process.roles", "controller.listener.names", "controller.quorum.voters"] {
-            let is_there =
-                is_set(name) || name == "controller.quorum.voters" && is_set("controller.quorum.bootstrap.servers");
-            if !is_there {
-                self.blockers.push(format!("Kafka requires {name}: add it to the configuration"));
-            }
+        let missing = missing_for_kafka(|name| config.settings.is_set(name));
+        self.blockers.extend(missing.iter().map(|name| format!("Kafka requires {name}: add it to the configuration")));
+    }
+
+    fn check_dead_letters(&mut self, found: &Found) {
+        if !found.archiving.is_empty() {
+            self.notes.push(format!(
+                "records of the share groups {} are in the state \"archiving\", and KAFKA 4.3 AND OLDER WOULD STALL on them. Start \
+                 Vltava and wait until vltava_share_group_archiving_records is 0 on every broker; `vltava doctor` says why their \
+                 dead letters are not written",
+                some(found.archiving.iter().map(|(group, records)| format!("{group} ({records})")))
+            ));
+        }
+        if !found.dead_letter_groups.is_empty() {
+            self.notes.push(format!(
+                "Kafka writes NO DEAD LETTERS at share.version=1, but the share groups {} have a dead-letter topic. This check \
+                 finds their \"archiving\" records only in this node's replicas of __share_group_state",
+                some(found.dead_letter_groups.iter().map(ToString::to_string))
+            ));
         }
     }
 
@@ -299,6 +323,7 @@ impl Report {
             "size_bytes": found.bytes,
             "newer_groups": groups,
             "tiered_topics": found.tiered,
+            "archiving_records": found.archiving.values().copied().fold(0, i64::saturating_add),
             "notes": self.notes,
             "to_change": self.blockers,
         });

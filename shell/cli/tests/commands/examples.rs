@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Output, Stdio};
 
 /// They speak of other machines or disks, or of more brokers than there are here: their words are understood, no more.
-const ELSEWHERE: [&str; 10] = [
+const ELSEWHERE: [&str; 11] = [
     "/mnt/first",
     "/opt/kafka",
     "broker drain 3",
@@ -14,6 +14,7 @@ const ELSEWHERE: [&str; 10] = [
     "cluster add-voter",
     "cluster move-metadata",
     "elect-leaders rivers:3",
+    "migrate status",
     "set-replication-factor rivers 3",
     "example.com",
     "10.0.0.",

@@ -1,0 +1,58 @@
+//! `vltava migrate check`: prints what blocks a live migration.
+
+use super::{NODE_COLUMNS, Target, node_cells};
+use crate::error::CliError;
+use crate::migration::findings::{Finding, Severity, findings};
+use crate::output::write_out;
+use crate::table::{Table, count, printable};
+use clap::Args;
+use serde_json::{Value, json};
+
+const NOT_VISIBLE: &str = "Segments, key stores and JAAS files were not inspected: `vltava takeover` checks them on each \
+    stopped node.";
+
+/// List what blocks a live migration, and what to do about it.
+#[derive(Debug, Args)]
+#[command(after_help = "Exit codes:
+  0  Ready; there may be warnings
+  1  Blocked
+  3  No bootstrap server is reachable
+  5  No blocker was found, but something could not be inspected
+
+Examples:
+  vltava migrate check
+  vltava migrate check --json")]
+pub struct Check {}
+
+impl Check {
+    pub(super) fn run(&self, target: &Target) -> Result<(), CliError> {
+        let inventory = target.inspect()?;
+        let findings = findings(&inventory);
+        let mut nodes = Table::new(NODE_COLUMNS);
+        inventory.nodes.iter().for_each(|(id, node)| nodes.row(node_cells(*id, node).into()));
+        let of = |severity| findings.iter().filter(|finding| finding.severity == severity).count();
+        let (result, outcome) = match (of(Severity::Blocker), of(Severity::Unknown)) {
+            (0, 0) => ("ready", Ok(())),
+            (0, _) => ("unknown", Err(CliError::unknown("no blocker was found, but the inspection is incomplete"))),
+            (blockers, _) => {
+                ("blocked", Err(CliError::failed(format!("{} must be fixed first", count(blockers, "blocker")))))
+            }
+        };
+        write_out(if target.connection.json {
+            let findings: Value = findings.iter().map(to_json).collect();
+            format!("{}\n", json!({ "result": result, "nodes": nodes.json(), "findings": findings }))
+        } else {
+            let findings: String = findings.iter().map(to_text).collect();
+            format!("{nodes}\n{findings}{NOT_VISIBLE}\nresult: {result}\n")
+        })?;
+        outcome
+    }
+}
+
+fn to_json(Finding { severity, code, message, fix }: &Finding) -> Value {
+    json!({ "severity": severity.name(), "code": code, "message": message, "fix": fix })
+}
+
+fn to_text(Finding { severity, message, fix, .. }: &Finding) -> String {
+    format!("{}  {}\n   fix:  {}\n\n", severity.name().to_uppercase(), printable(message), printable(fix))
+}

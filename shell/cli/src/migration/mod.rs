@@ -1,0 +1,157 @@
+//! The state of a running cluster of Kafka and Vltava nodes, and what follows from it for a live migration.
+//!
+//! Only `inspection` sends requests. Whatever it could not read is an `Err` with the reason, which no rule takes as fine.
+
+pub mod findings;
+pub mod inspection;
+pub mod rollback;
+pub mod safety;
+
+use server::inspect::compatibility::{KafkaRelease, METADATA_VERSION};
+use std::collections::{BTreeMap, BTreeSet};
+use vltava_client::{Features, NodeId, Partition};
+
+const MIN_ISR: &str = "min.insync.replicas";
+const VLTAVA_VERSION: &str = "vltava.version";
+
+#[derive(Clone, Debug)]
+pub struct Inventory {
+    pub nodes: BTreeMap<NodeId, Node>,
+    pub quorum: Quorum,
+    pub topics: Vec<Topic>,
+    /// Why `topics` may be incomplete.
+    pub hidden_topics: Option<String>,
+    /// The names of the partitions that are being reassigned.
+    pub reassigning: Result<Vec<String>, String>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Node {
+    pub broker: Option<BrokerState>,
+    pub is_controller: bool,
+    pub report: Result<Report, String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BrokerState {
+    Unfenced,
+    Fenced,
+}
+
+/// What a node reports about itself.
+#[derive(Clone, Debug)]
+pub struct Report {
+    pub features: Features,
+    pub zookeeper: Option<ZooKeeperUse>,
+    pub settings: Result<Settings, String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ZooKeeperUse {
+    Broker,
+    MigratingController,
+}
+
+/// The settings that are not at their defaults. Secrets have no value.
+pub type Settings = BTreeMap<String, Option<String>>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Software {
+    Kafka(KafkaRelease),
+    Vltava,
+}
+
+#[derive(Clone, Debug)]
+pub enum Quorum {
+    Kraft { leader: Option<NodeId>, voters: BTreeSet<NodeId>, caught_up: BTreeSet<NodeId> },
+    ZooKeeper,
+    Unknown(String),
+}
+
+#[derive(Clone, Debug)]
+pub struct Topic {
+    pub name: String,
+    pub partitions: Vec<Partition>,
+    /// Of those in `inspection::TOPIC_SETTINGS`, the ones that the topic overrides.
+    pub settings: Result<Settings, String>,
+}
+
+impl Inventory {
+    /// The nodes that responded.
+    pub fn reports(&self) -> impl Iterator<Item = (NodeId, &Report)> {
+        self.nodes.iter().filter_map(|(id, node)| Some((*id, node.report.as_ref().ok()?)))
+    }
+
+    /// The finalized feature levels, from the node with the latest metadata.
+    pub fn finalized(&self) -> Option<BTreeMap<&str, i16>> {
+        let features = self.reports().map(|(_, report)| &report.features).max_by_key(|features| features.epoch)?;
+        let levels = features.features.iter().map(|(name, feature)| (name.as_str(), feature.level));
+        let levels: BTreeMap<_, _> = levels.filter(|(_, level)| *level > 0).collect();
+        levels.contains_key(METADATA_VERSION).then_some(levels)
+    }
+
+    pub fn uses_zookeeper(&self) -> bool {
+        matches!(self.quorum, Quorum::ZooKeeper)
+            || self.reports().any(|(_, report)| report.zookeeper == Some(ZooKeeperUse::Broker))
+    }
+
+    /// The default `min.insync.replicas` of each broker whose settings are known.
+    fn broker_min_isr(&self) -> impl Iterator<Item = (NodeId, usize)> {
+        let brokers = self.reports().filter(|(id, _)| self.nodes[id].broker.is_some());
+        brokers.filter_map(|(id, report)| Some((id, number(report.settings.as_ref().ok()?, MIN_ISR).unwrap_or(1))))
+    }
+
+    /// Each partition with its name and the replicas that must stay in sync, on whichever broker leads it.
+    fn partitions(&self) -> impl Iterator<Item = (PartitionName<'_>, &Partition, usize)> {
+        let default = self.broker_min_isr().map(|(_, min_isr)| min_isr).max().unwrap_or(1);
+        self.topics.iter().flat_map(move |topic| {
+            // An unreadable override may be lower than the default.
+            let min_isr = topic.settings.as_ref().map_or(1, |settings| number(settings, MIN_ISR).unwrap_or(default));
+            topic
+                .partitions
+                .iter()
+                .map(move |partition| (PartitionName(&topic.name, partition.index.0), partition, min_isr.max(1)))
+        })
+    }
+
+    /// Why the settings of some topics are unknown.
+    fn unreadable_topics(&self) -> Option<String> {
+        let failed = || self.topics.iter().filter_map(|topic| Some((&topic.name, topic.settings.as_ref().err()?)));
+        let (_, why) = failed().next()?;
+        Some(format!("cannot read the settings of topics {}: {why}", listed(failed().map(|(name, _)| name))?))
+    }
+}
+
+impl Report {
+    pub fn software(&self) -> Software {
+        let supported = |name: &str| self.features.features.get(name).map(|feature| feature.supported);
+        // Earlier releases advertise `group.version` with only level 0, which Kafka never does.
+        if supported(VLTAVA_VERSION).is_some() || supported("group.version") == Some((0, 0)) {
+            return Software::Vltava;
+        }
+        Software::Kafka(KafkaRelease::supporting(supported(METADATA_VERSION).map_or(0, |(_, max)| max)))
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct PartitionName<'a>(&'a str, i32);
+
+impl std::fmt::Display for PartitionName<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}-{}", self.0, self.1)
+    }
+}
+
+fn value<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
+    settings.get(name)?.as_deref().map(str::trim)
+}
+
+fn number(settings: &Settings, name: &str) -> Option<usize> {
+    value(settings, name)?.parse().ok()
+}
+
+/// The first few items for a message, or `None` if there is none.
+fn listed(items: impl IntoIterator<Item = impl ToString>) -> Option<String> {
+    let items: Vec<_> = items.into_iter().collect();
+    (!items.is_empty()).then(|| crate::output::some(items.iter().map(ToString::to_string)))
+}

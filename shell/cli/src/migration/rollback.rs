@@ -1,0 +1,59 @@
+//! Decides whether the Vltava nodes of a running cluster can be rolled back, and to which Kafka releases.
+
+use super::{Inventory, Quorum, Software};
+use server::inspect::compatibility::{kafka_releases, unsupported_feature};
+
+#[derive(Clone, Debug, Default)]
+pub struct Rollback {
+    /// `None` if it is unknown.
+    pub is_possible: Option<bool>,
+    /// The releases that support the finalized feature levels.
+    pub kafka_releases: Vec<&'static str>,
+    /// Why it is not possible, or unknown.
+    pub notes: Vec<String>,
+}
+
+pub fn rollback(inventory: &Inventory) -> Rollback {
+    let without_releases =
+        |is_possible, note: &str| Rollback { is_possible, kafka_releases: Vec::new(), notes: vec![note.to_owned()] };
+    if inventory.uses_zookeeper() {
+        return without_releases(Some(false), "the metadata is in ZooKeeper, so only an offline rollback is possible");
+    }
+    let Some(levels) = inventory.finalized() else {
+        return without_releases(None, "no node reported the finalized feature levels");
+    };
+    if let Some(unsupported) = levels.iter().find_map(|(name, level)| unsupported_feature(name, *level)) {
+        return without_releases(None, &unsupported.problem);
+    }
+    let (mut blockers, mut unknown) = (Vec::new(), Vec::new());
+    if matches!(inventory.quorum, Quorum::Unknown(_)) {
+        unknown.push("the quorum could not be described".to_owned());
+    }
+    for (id, node) in &inventory.nodes {
+        match node.report.as_ref().map(|report| (report.software(), &report.settings)) {
+            Ok((Software::Kafka(_), _)) => {}
+            Ok((Software::Vltava, Ok(settings))) => {
+                let missing = missing_for_kafka(|name| settings.contains_key(name)).join(", ");
+                blockers
+                    .extend((!missing.is_empty()).then(|| format!("node {id} lacks {missing}, which Kafka requires")));
+            }
+            Ok((Software::Vltava, Err(_))) | Err(_) => unknown.push(format!("node {id} could not be inspected")),
+        }
+    }
+    Rollback {
+        is_possible: if blockers.is_empty() { unknown.is_empty().then_some(true) } else { Some(false) },
+        kafka_releases: kafka_releases(|name| levels.get(name).copied()),
+        notes: [blockers, unknown].concat(),
+    }
+}
+
+/// The settings that are optional in Vltava, and without which Kafka does not start in KRaft mode.
+pub fn missing_for_kafka(is_set: impl Fn(&str) -> bool) -> Vec<&'static str> {
+    let has = |name: &&str| {
+        is_set(name) || *name == "controller.quorum.voters" && is_set("controller.quorum.bootstrap.servers")
+    };
+    ["process.roles", "controller.listener.names", "controller.quorum.voters"]
+        .into_iter()
+        .filter(|name| !has(name))
+        .collect()
+}
