@@ -53,6 +53,10 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
     if given.has("cluster-id") {
         return say(format!("Cluster ID: {}", roster.cluster_id));
     }
+    if session.client.uses_controllers() {
+        let controllers = roster.brokers.into_iter().map(|known| (known.broker, "controller"));
+        return print_endpoints("ENDPOINT_TYPE", controllers.collect());
+    }
     if given.has("bootstrap-controller") {
         let quorum = session.request("describing the quorum", session.client.quorum()).await?;
         let controllers = quorum.listeners.iter().filter_map(|(node, listeners)| {

@@ -105,8 +105,8 @@ async fn existing(session: &Session, many: &str) -> Result<Vec<String>, Error> {
         return Ok(session.client.overview().await?.topics.iter().map(|topic| topic.name.to_string()).collect());
     }
     if many.starts_with("broker") {
-        let brokers = session.client.overview().await?.brokers;
-        return Ok(brokers.iter().map(|broker| broker.node.to_string()).chain([String::new()]).collect());
+        let brokers = session.client.roster().await?.brokers.into_iter().filter(|known| !known.is_fenced);
+        return Ok(brokers.map(|known| known.broker.node.to_string()).chain([String::new()]).collect());
     }
     let mut names = BTreeSet::new();
     let mut configured = session.client.config_resources().await;

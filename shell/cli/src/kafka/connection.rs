@@ -26,6 +26,8 @@ const OF_BROKERS: [&str; 9] = [
 
 pub struct Connector {
     bootstrap: String,
+    /// Whether to find the controllers behind the bootstrap servers, instead of the brokers.
+    pub to_controllers: bool,
     clients: u8,
     pub properties: Properties,
     /// How long to wait for a first broker, if not `default.api.timeout.ms`.
@@ -60,7 +62,7 @@ impl Connector {
         properties.retain(|name, _| !name.ends_with("serializer"));
         let named = given.one("bootstrap-server").or(given.one("bootstrap-controller")).map(ToOwned::to_owned);
         let bootstrap = named.or_else(|| std::env::var("VLTAVA_BOOTSTRAP").ok()).unwrap_or_default();
-        Ok(Connector { bootstrap, clients, properties, wait: None })
+        Ok(Connector { bootstrap, to_controllers: given.has("bootstrap-controller"), clients, properties, wait: None })
     }
 
     /// Sets each property whose option was given.
@@ -94,7 +96,8 @@ impl Connector {
         self.set_default("request.timeout.ms", &REQUEST_TIMEOUT_MS.to_string());
         let wait = self.wait.or(self.duration("default.api.timeout.ms")).unwrap_or_default();
         let options = self.properties.into_iter().collect();
-        let mut connection = Connection { bootstrap: self.bootstrap, options, ..Connection::default() };
+        let (bootstrap, to_controllers) = (self.bootstrap, self.to_controllers);
+        let mut connection = Connection { bootstrap, to_controllers, options, ..Connection::default() };
         connection.gather()?;
         connection.bootstrap = without_listener_names(&connection.bootstrap);
         let (started, mut command, mut has_warned) = (Instant::now(), Some(command), false);

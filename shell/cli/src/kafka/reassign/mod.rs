@@ -6,7 +6,7 @@ mod throttles;
 
 use super::arguments::Rule::*;
 use super::arguments::{Arguments, Syntax, Tool};
-use super::connection::admin;
+use super::connection::Connector;
 use super::json_input::{field, partitions};
 use super::output::{joined, say};
 use super::topics::ids;
@@ -18,7 +18,7 @@ use directories::{Directories, Placement};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use vltava_client::{NodeId, Spot};
+use vltava_client::{ADMIN, NodeId, Reassignment, Spot};
 
 pub const TOOL: Tool = Tool {
     name: "kafka-reassign-partitions",
@@ -35,10 +35,16 @@ pub const TOOL: Tool = Tool {
         Needs("timeout", "execute cancel"),
         Needs("preserve-throttles", "verify cancel"),
     ],
-    run: |given| admin(given, run),
+    run: |given| {
+        let mut connector = Connector::new(given, ADMIN)?;
+        // Everything else needs the brokers, which a Vltava controller lists in its Metadata response.
+        connector.to_controllers &= given.has("list") || given.has("cancel") && given.has("preserve-throttles");
+        connector.run(async |session| run(given, session).await)
+    },
 };
 
 type Assignment = BTreeMap<Spot, Vec<NodeId>>;
+type Ongoing = BTreeMap<Spot, Reassignment>;
 
 /// The content of a reassignment file.
 #[derive(Default)]
@@ -93,11 +99,15 @@ impl Plan {
 }
 
 async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
+    if session.client.uses_controllers() {
+        let moving = session.request("listing reassignments", session.client.reassignments()).await?;
+        return if given.has("list") { list(&moving) } else { cancel_on_controller(given, session, &moving).await };
+    }
     let snapshot = ClusterSnapshot::take_with_controller(session).await?;
     let timeout = Duration::from_millis(given.number("timeout")?.unwrap_or(10_000));
     let plan = match given.action() {
         "generate" => return generate::run(given, session, &snapshot).await,
-        "list" => return list(&snapshot),
+        "list" => return list(&snapshot.moving),
         _ => Plan::read(given)?,
     };
     if given.has("execute") {
@@ -109,7 +119,7 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
     // Broker throttles also protect the reassignments of other files.
     let is_finished = given.has("cancel") || snapshot.moving.is_empty() && undo.is_empty();
     if given.has("cancel") {
-        cancel(session, &snapshot, &plan).await?;
+        cancel(session, &snapshot.moving, &plan).await?;
         if undo.is_empty() {
             say("None of the specified partition moves are active.")?;
         }
@@ -129,13 +139,9 @@ fn plural(count: usize) -> &'static str {
     if count == 1 { "" } else { "s" }
 }
 
-fn list(snapshot: &ClusterSnapshot) -> Result<(), CliError> {
-    say(if snapshot.moving.is_empty() {
-        "No partition reassignments found."
-    } else {
-        "Current partition reassignments:"
-    })?;
-    for (spot, moving) in &snapshot.moving {
+fn list(ongoing: &Ongoing) -> Result<(), CliError> {
+    say(if ongoing.is_empty() { "No partition reassignments found." } else { "Current partition reassignments:" })?;
+    for (spot, moving) in ongoing {
         let parts = [("replicas", &moving.replicas), ("adding", &moving.adding), ("removing", &moving.removing)];
         let parts =
             parts.iter().filter(|(_, nodes)| !nodes.is_empty()).map(|(part, nodes)| format!("{part}: {}.", ids(nodes)));
@@ -198,8 +204,17 @@ async fn alter(
     if errors.is_empty() { Ok(()) } else { Err(CliError::failed(format!("Error {doing}:\n{}", errors.join("\n")))) }
 }
 
-async fn cancel(session: &Session, snapshot: &ClusterSnapshot, plan: &Plan) -> Result<(), CliError> {
-    let active = plan.replicas.keys().filter(|spot| snapshot.moving.contains_key(spot));
+async fn cancel_on_controller(given: &Arguments, session: &Session, ongoing: &Ongoing) -> Result<(), CliError> {
+    let plan = Plan::read(given)?;
+    if !plan.directories.is_empty() {
+        return Err(given.usage("only brokers can cancel moves between log directories: use --bootstrap-server"));
+    }
+    cancel(session, ongoing, &plan).await?;
+    say("None of the specified partition moves are active.")
+}
+
+async fn cancel(session: &Session, ongoing: &Ongoing, plan: &Plan) -> Result<(), CliError> {
+    let active = plan.replicas.keys().filter(|spot| ongoing.contains_key(spot));
     let targets: BTreeMap<_, _> = active.map(|spot| (spot.clone(), None)).collect();
     if targets.is_empty() {
         return say("None of the specified partition reassignments are active.");
