@@ -205,14 +205,15 @@ impl Shares {
     }
 
     pub fn image_changed<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, delta: &Delta) {
-        if delta.topics.is_empty() && delta.configs.is_empty() {
+        let affects_configs = !delta.configs.is_empty() || !delta.brokers.is_empty() || delta.features;
+        if delta.topics.is_empty() && !affects_configs {
             return;
         }
         self.lock_durations_ms.clear();
         let mut config = None;
         for (key, id) in self.ids.clone() {
             let Some(hosted) = self.hosted.get_mut(&id) else { continue };
-            if let Some(state) = hosted.state.as_mut().filter(|_| !delta.configs.is_empty()) {
+            if let Some(state) = hosted.state.as_mut().filter(|_| affects_configs) {
                 config = config.filter(|(group, _)| *group == key.group);
                 let read = || (key.group.clone(), context.group_config(&key.group).delivery);
                 state.configure(config.get_or_insert_with(read).1.clone());

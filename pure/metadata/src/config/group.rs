@@ -1,6 +1,7 @@
 //! The effective configuration of one consumer, share or streams group: its own configs over the broker's settings.
 
 use super::{Overrides, Resource, ResourceKind, Settings, Value, find};
+use crate::GroupProtocol;
 use crate::image::Image;
 use types::Text;
 
@@ -40,6 +41,9 @@ pub struct ShareDelivery {
     pub dead_letter_topic: Option<Text>,
     /// Whether a dead letter has the key, value and headers of its record.
     pub dead_letter_copies_record: bool,
+    /// Whether a record that waits for its dead letter is stored as archiving. A Kafka broker would never complete it
+    /// below `share.version` 2.
+    pub stores_archiving: bool,
 }
 
 /// `share.auto.offset.reset`
@@ -69,7 +73,7 @@ impl GroupConfig {
             consumer: membership!("consumer"),
             share: membership!("share"),
             streams: membership!("streams"),
-            delivery: values.delivery(),
+            delivery: values.delivery(image),
             standby_replicas: values.number("group.streams.num.standby.replicas"),
             initial_rebalance_delay_ms: values.number("group.streams.initial.rebalance.delay.ms"),
         }
@@ -82,7 +86,7 @@ struct Values<'a> {
 }
 
 impl Values<'_> {
-    fn delivery(&self) -> ShareDelivery {
+    fn delivery(&self, image: &Image) -> ShareDelivery {
         let text = |name| self.own(name).map(|value| value.text(name).clone());
         let flag = |name| self.own(name).map(|value| *value.boolean(name));
         let millis = |name| self.own(name).and_then(|value| u32::try_from(*value.integer(name)).ok());
@@ -98,6 +102,8 @@ impl Values<'_> {
             retry_backoff_max_ms: millis("vltava.share.retry.backoff.max.ms").unwrap_or(RETRY_BACKOFF_MAX_MS),
             dead_letter_topic: text("errors.deadletterqueue.topic.name").filter(|name| !name.is_empty()),
             dead_letter_copies_record: flag("errors.deadletterqueue.copy.record.enable").unwrap_or(false),
+            stores_archiving: image.feature(GroupProtocol::Share.feature()) >= Some(2)
+                || image.kafka_brokers().next().is_none(),
         }
     }
 
@@ -238,7 +244,7 @@ mod tests {
         assert_eq!(values.number("group.consumer.session.timeout.ms"), 45_000);
         assert_eq!(values.number("group.streams.num.standby.replicas"), 2);
         let default = find(ResourceKind::Group, "vltava.share.retry.backoff.max.ms").unwrap().default();
-        assert_eq!(default, Some(&*values.delivery().retry_backoff_max_ms.to_string()));
+        assert_eq!(default, Some(&*values.delivery(&Image::default()).retry_backoff_max_ms.to_string()));
     }
 
     #[test]

@@ -66,7 +66,7 @@ impl SharePartition {
         if !has_changes && self.is_start_stored && start_offset == self.ranges.start() {
             return None;
         }
-        let (mut batches, mut complete) = (Vec::new(), 0);
+        let (mut batches, mut complete, stores_archiving) = (Vec::new(), 0, self.config.stores_archiving);
         self.ranges.update_all(|first, range| {
             if first >= start_offset && range.state.is_complete() {
                 complete += range.end.minus(first);
@@ -74,7 +74,7 @@ impl SharePartition {
             if range.storage == Storage::Unwritten {
                 range.storage = Storage::Writing;
                 if first >= start_offset {
-                    push(&mut batches, state_batch(first, range));
+                    push(&mut batches, state_batch(first, range, stores_archiving));
                 }
             }
         });
@@ -101,13 +101,15 @@ impl SharePartition {
     }
 }
 
-fn state_batch(first_offset: Offset, range: &Range) -> StateBatch {
+fn state_batch(first_offset: Offset, range: &Range, stores_archiving: bool) -> StateBatch {
     let (delivery_state, delivery_count) = match range.state {
         State::Available { .. } => (StateBatch::AVAILABLE, range.deliveries),
         // Released, and acquired again before the release was written.
         State::Acquired { .. } => (StateBatch::AVAILABLE, range.deliveries - 1),
         State::Acknowledged => (StateBatch::ACKNOWLEDGED, range.deliveries),
-        State::Archiving(_) => (StateBatch::ARCHIVING, range.deliveries),
+        State::Archiving(_) if stores_archiving => (StateBatch::ARCHIVING, range.deliveries),
+        // If the leader changes before the dead letter is committed, the record is delivered again rather than lost.
+        State::Archiving(_) => (StateBatch::AVAILABLE, range.deliveries),
         State::Archived => (StateBatch::ARCHIVED, range.deliveries),
     };
     StateBatch { first_offset, last_offset: range.end.plus(-1), delivery_state, delivery_count }

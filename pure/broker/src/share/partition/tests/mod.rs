@@ -19,6 +19,7 @@ fn config() -> ShareDelivery {
         retry_backoff_max_ms: 60_000,
         dead_letter_topic: None,
         dead_letter_copies_record: false,
+        stores_archiving: true,
     }
 }
 
@@ -298,4 +299,18 @@ fn one_fetch_locks_a_bounded_part_of_a_huge_batch() {
     let mut acquisition = partition.begin_acquisition(Instant(0), &limits, true);
     partition.offer(&mut acquisition, span("0-999999"));
     assert_eq!(partition.acquire(acquisition, &"a".into())[0].records(), 100 + 16_384);
+}
+
+#[test]
+fn beside_kafka_a_record_is_stored_as_available_until_its_dead_letter_is_committed() {
+    check(
+        ShareDelivery { dead_letter_topic: Some("dlq.t".into()), stores_archiving: false, ..config() },
+        "a fetch 10 -> 0-9x1
+         a reject=3
+         write -> start=0 complete=0 available=3x1
+         letters -> 3
+         b strict 1 -> 10x1
+         sent 3
+         write -> start=0 complete=1 archived=3x1",
+    );
 }
