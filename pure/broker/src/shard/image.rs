@@ -37,6 +37,8 @@ impl<D: Disk> Shard<D> {
         }
         if delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker) {
             self.take_settings();
+        } else if delta.features {
+            self.transactions.configure(&self.context);
         }
         self.replicas.count_isr_changes(&mut self.context, &last, delta);
         let deleted = self.replicas.apply(&mut self.context, delta);
