@@ -70,6 +70,13 @@ impl<D: Disk> Shard<D> {
                 frame.extend_from_slice(&data);
                 self.answer(forwarding.slot, Some(Frame::of(frame.freeze())));
             }
+            // A client negotiates versions once per connection, and the controller may have changed since.
+            Ok(EnvelopeResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, .. }) => {
+                if self.connections.is_open(forwarding.slot.connection) {
+                    let reason = "the active controller does not support the version of a forwarded request";
+                    self.drop_connection(forwarding.slot.connection, Some(reason.to_owned()));
+                }
+            }
             // It was not carried out, or nobody knows: asking again is what the client would do.
             Ok(_) | Err(RpcError::Closed(_)) => self.forwardings.try_later(&mut self.context, forwarding),
             Err(RpcError::TimedOut | RpcError::Malformed(_) | RpcError::Unsupported(_)) => self.answer_here(forwarding),
