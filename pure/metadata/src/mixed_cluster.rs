@@ -66,10 +66,15 @@ impl Image {
     /// Whether the node's latest controller registration is Kafka's.
     ///
     /// Registrations outlive their nodes, so pass only current voters. Build 9a06232 never registers as a controller and
-    /// cannot run beside Kafka, so where it runs, Kafka's registrations are left over from an offline migration.
+    /// cannot run beside Kafka, so where it runs, Kafka's registrations are left over from an offline migration. So is that
+    /// of a combined node whose unfenced broker runs Vltava.
     #[must_use]
     pub fn is_kafka_controller(&self, id: NodeId) -> bool {
-        let supersedes = |broker: &Broker| broker.is_early_release() && (broker.id == id || !broker.fenced);
+        let supersedes = |broker: &Broker| match (broker.id == id, broker.fenced) {
+            (true, false) => broker.is_vltava(),
+            (true, true) | (false, false) => broker.is_early_release(),
+            (false, true) => false,
+        };
         self.controller(id).is_some_and(|controller| !controller.is_vltava()) && !self.brokers().any(supersedes)
     }
 }

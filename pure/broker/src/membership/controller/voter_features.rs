@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::interface::rpc::{Address, Rpc, RpcChannel};
 use crate::membership::Membership;
+use crate::membership::controller::ControllerHost;
 use log::Disk;
 use metadata::controller::{Command, FeatureUpdate};
 use metadata::upgrade;
@@ -34,10 +35,13 @@ impl<D: Disk> Membership<D> {
         mut pending: PendingUpdate,
     ) -> Option<Outcome<D>> {
         let Some(controller_host) =
-            self.controller_host.as_ref().filter(|controller_host| controller_host.active.is_some())
+            self.controller_host.as_mut().filter(|controller_host| controller_host.active.is_some())
         else {
             return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
         };
+        if let Err(reason) = controller_host.check_kraft_version(&pending.updates) {
+            return Some(Outcome::refused(ErrorCode::INVALID_UPDATE_VERSION, reason));
+        }
         let image = controller_host.image();
         let is_raise = |update: &&FeatureUpdate| match update.name.as_str() {
             upgrade::FEATURE => update.level > image.finalized_level(),
@@ -84,6 +88,21 @@ impl<D: Disk> Membership<D> {
             context.done.extend(outcome.map(|outcome| (to, outcome)));
         });
         None
+    }
+}
+
+impl<D: Disk> ControllerHost<D> {
+    /// The upgrade of a static quorum lists voters without their directory ids, which Kafka's voters do not expect.
+    fn check_kraft_version(&mut self, updates: &[FeatureUpdate]) -> Result<(), String> {
+        let is_raised = updates.iter().any(|update| update.name == "kraft.version" && update.level > 0);
+        let Some(quorum) = self.store.quorum().filter(|quorum| is_raised && quorum.is_static()) else { return Ok(()) };
+        match quorum.voters().iter().find(|voter| self.image.is_kafka_controller(voter.id)) {
+            Some(voter) => Err(format!(
+                "Cannot raise kraft.version: controller {} runs Apache Kafka. Finish the migration first.",
+                voter.id
+            )),
+            None => Ok(()),
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod invariants;
+mod mixed;
 mod random;
 mod upgrades;
 
@@ -77,6 +78,7 @@ impl Cluster {
         self.decided = read.len();
         self.committed.apply_all(&read).expect("consistent");
         assert_eq!(self.committed, *self.controller.image());
+        mixed::check_versions(&self.committed, &read);
         decision.reply
     }
 

@@ -1,0 +1,256 @@
+//! Clusters that Kafka created, and in which some nodes may still run it.
+
+use super::cluster::Scene;
+use super::*;
+use crate::generated::register_controller_record::{ControllerEndpoint, ControllerFeature};
+use crate::generated::{BeginTransactionRecord, ConfigRecord, RegisterControllerRecord};
+use crate::image::LOST;
+use crate::snapshot::{broker_record, feature_record};
+use crate::upgrade::{self, KAFKA_CONTROLLER_MARKER, LATEST};
+use types::TopicPartition;
+
+type Features = &'static [(&'static str, i16, i16)];
+
+const KAFKA_3_9: Features = &[("metadata.version", 1, 21), ("kraft.version", 0, 1)];
+const KAFKA_4_3: Features = &[("metadata.version", 7, 30), ("group.version", 0, 1)];
+const KAFKA_4_4: Features = &[("metadata.version", 7, 33), ("group.version", 0, 1)];
+const BUILD_9A06232: Features = &[("metadata.version", 7, 30), ("group.version", 0, 0), ("transaction.version", 0, 2)];
+const VLTAVA: Features = SUPPORTED_FEATURES;
+const VLTAVA_UNDER_KAFKA: Features =
+    &[("metadata.version", 7, 33), (upgrade::FEATURE, 0, LATEST), KAFKA_CONTROLLER_MARKER];
+
+/// Kafka's `DirectoryId.UNASSIGNED`.
+const UNASSIGNED: Uuid = Uuid(1_u128.to_be_bytes());
+
+/// Asserts that no record has a higher version than Kafka writes at the image's `metadata.version`.
+pub(super) fn check_versions(image: &Image, records: &[Record]) {
+    let reached =
+        |levels: &[i16]| levels.iter().map(|level| i16::from(image.metadata_version().0 >= *level)).sum::<i16>();
+    for record in records {
+        let highest = match record {
+            Record::Partition(_) | Record::PartitionChange(_) => reached(&[17, 23]),
+            Record::RegisterBroker(_) => reached(&[7, 8, 17, 30]),
+            Record::BrokerRegistrationChange(_) => reached(&[7, 17, 30]),
+            _ => 0,
+        };
+        assert!(wire_version(record) <= highest, "{record:?} at {:?}", image.metadata_version());
+    }
+}
+
+fn running(id: i32, features: Features) -> Broker {
+    let features = features.iter().map(|(name, min, max)| (Text::from(*name), *min, *max)).collect();
+    Broker { features, ..broker(id, None) }
+}
+
+fn controller(id: i32, features: Features) -> RegisterControllerRecord {
+    let feature = |(name, min, max): &(&str, i16, i16)| ControllerFeature {
+        name: Text::from(*name),
+        min_supported_version: *min,
+        max_supported_version: *max,
+        ..Default::default()
+    };
+    RegisterControllerRecord {
+        controller_id: id,
+        end_points: vec![ControllerEndpoint { name: Text::from("CONTROLLER"), ..Default::default() }],
+        features: features.iter().map(feature).collect(),
+        ..Default::default()
+    }
+}
+
+/// The image that a Kafka controller left. Brokers are numbered from 1, and controllers from 101.
+fn image(metadata_version: i16, brokers: &[Features], controllers: &[Features]) -> Image {
+    let mut records = vec![feature_record(&Text::from("metadata.version"), metadata_version)];
+    records.extend((1..).zip(brokers).map(|(id, features)| broker_record(&running(id, features))));
+    records.extend((101..).zip(controllers).map(|(id, it)| Record::RegisterController(controller(id, it))));
+    after(&Image::default(), &records)
+}
+
+impl Cluster {
+    /// A Vltava controller takes over. Node 101 is a voter.
+    fn continuing(committed: Image) -> Cluster {
+        let mut controller = Controller::new(committed.clone(), Settings::default());
+        controller.set_voters([NodeId(101)]);
+        Cluster { controller, committed, rng: Rng::new(5), decided: 0 }
+    }
+
+    fn error(&mut self, command: Command) -> Option<ErrorCode> {
+        self.decide(command).into_refused().map(|refused| refused.code)
+    }
+
+    fn replace(&mut self, broker: Broker) -> Option<ErrorCode> {
+        let incarnation = Uuid::random(&mut self.rng);
+        self.error(start(Broker { incarnation, ..broker }, LastStop::Clean))
+    }
+
+    fn assign(&mut self, broker: i32, directory: Uuid) -> Option<ErrorCode> {
+        let topic = self.committed.topic_by_name("t").expect("created").id;
+        let assignments = vec![(TopicPartition { topic, partition: PartitionIndex(0) }, directory)];
+        let epoch = self.committed.broker(NodeId(broker)).expect("registered").epoch;
+        self.error(Command::AssignReplicasToDirs { broker: NodeId(broker), epoch, assignments })
+    }
+}
+
+fn scene_at(metadata_version: i16) -> Scene {
+    let mut scene = Scene::new();
+    scene.cluster = Cluster::continuing(image(metadata_version, &[], &[]));
+    scene.play("register 1; beat 1; register 2; beat 2; register 3; beat 3; create t 1,2");
+    scene
+}
+
+#[test]
+fn kafka_nodes_are_known_by_their_registrations() {
+    let check = |brokers: &[Features], controllers: &[Features], expected: &[i32]| {
+        let found = image(21, brokers, controllers).kafka_nodes([101, 102].map(NodeId));
+        assert_eq!(found.iter().map(|id| id.0).collect::<Vec<_>>(), expected);
+    };
+    check(&[KAFKA_3_9, VLTAVA], &[VLTAVA, KAFKA_4_3], &[1, 102]);
+    // Node 103 has left the quorum.
+    check(&[VLTAVA], &[VLTAVA, VLTAVA, KAFKA_3_9], &[]);
+    check(&[VLTAVA], &[], &[]);
+    // An offline migration left Kafka's controller registrations behind.
+    check(&[BUILD_9A06232, VLTAVA], &[KAFKA_3_9, KAFKA_3_9], &[]);
+
+    // A combined node that is rolled back registers as a controller first.
+    for fenced in [false, true] {
+        let own = broker_record(&Broker { fenced, ..running(101, VLTAVA) });
+        assert_eq!(after(&image(21, &[], &[KAFKA_3_9]), &[own]).is_kafka_controller(NodeId(101)), fenced);
+    }
+}
+
+#[test]
+fn controllers_register_from_metadata_version_3_7() {
+    let register = |registration| Command::RegisterController(Box::new(registration));
+    let mut old = Cluster::continuing(image(14, &[], &[]));
+    assert_eq!(old.error(register(controller(101, VLTAVA))), Some(ErrorCode::UNSUPPORTED_VERSION));
+
+    let mut cluster = Cluster::continuing(image(15, &[], &[KAFKA_3_9]));
+    for (features, is_kafka) in [(VLTAVA, false), (KAFKA_3_9, true)] {
+        assert_eq!(cluster.error(register(controller(101, features))), None);
+        assert_eq!(cluster.committed.is_kafka_controller(NodeId(101)), is_kafka);
+    }
+    let mut invalid = controller(101, VLTAVA);
+    invalid.end_points[0].security_protocol = 4;
+    assert_eq!(cluster.error(register(invalid)), Some(ErrorCode::INVALID_REGISTRATION));
+}
+
+#[test]
+fn kafkas_features_are_usable_while_no_level_is_stored() {
+    let level = |brokers: &[Features], controllers: &[Features]| image(30, brokers, controllers).finalized_level();
+    assert_eq!(level(&[KAFKA_4_3], &[VLTAVA]), LATEST);
+    assert_eq!(level(&[KAFKA_4_3, VLTAVA], &[KAFKA_4_3]), LATEST);
+    assert_eq!(level(&[VLTAVA_UNDER_KAFKA, VLTAVA], &[KAFKA_4_3]), LATEST);
+    // The brokers of a 9a06232 cluster were upgraded before its controllers.
+    assert_eq!(level(&[VLTAVA, VLTAVA], &[KAFKA_4_3]), 2);
+    // A registration of this build is no sign of an upgrade from the first release.
+    assert_eq!(level(&[VLTAVA], &[VLTAVA]), 1);
+
+    for brokers in [[KAFKA_4_3, VLTAVA], [VLTAVA_UNDER_KAFKA, VLTAVA]] {
+        let mut cluster = Cluster::continuing(image(30, &brokers, &[]));
+        assert_eq!(cluster.replace(running(1, VLTAVA)), None);
+        assert_eq!(upgrade::stored_level(&cluster.committed), Some(LATEST));
+        assert_eq!(cluster.replace(running(1, KAFKA_4_3)), None, "rollback to Kafka");
+    }
+}
+
+#[test]
+fn a_kafka_broker_must_support_every_finalized_feature() {
+    let groups = [feature_record(&Text::from("group.version"), 1)];
+    let mut cluster = Cluster::continuing(after(&image(21, &[KAFKA_4_3], &[]), &groups));
+    assert_eq!(cluster.replace(running(1, KAFKA_3_9)), Some(ErrorCode::UNSUPPORTED_VERSION));
+    let repeated = Broker { directories: vec![Uuid([1; 16]); 2], ..running(1, KAFKA_4_3) };
+    assert_eq!(cluster.replace(repeated), Some(ErrorCode::INVALID_REGISTRATION));
+}
+
+#[test]
+fn records_follow_the_metadata_version() {
+    for level in 7..=33 {
+        let mut scene = scene_at(level);
+        let cordoned = Heartbeat { cordoned_directories: Some(vec![Uuid([1; 16])]), ..scene.beat(1) };
+        scene.decide(Command::Heartbeat(cordoned));
+        let elr = scene.play("feature eligible.leader.replicas.version 1 1");
+        assert_eq!(elr == "ok", level >= 23, "{elr}");
+        scene.play("set t min.insync.replicas 2; reassign t-0 3,2; isr t-0 1,2,3; beat 2 shutdown; fence 3");
+        let cluster = &mut scene.cluster;
+        assert_eq!(cluster.assign(2, Uuid([2; 16])), (level < 17).then_some(ErrorCode::UNSUPPORTED_VERSION));
+        let image = &cluster.committed;
+        check_versions(image, &image.snapshot());
+        assert_eq!(image.broker(NodeId(1)).expect("registered").cordoned_directories.is_empty(), level < 30);
+        assert_eq!(image.require(upgrade::SCRAM_USERS).is_ok(), level >= 11);
+        assert_eq!(image.require(upgrade::DELEGATION_TOKENS).is_ok(), level >= 14);
+    }
+}
+
+#[test]
+fn an_isr_shrink_starts_a_leader_epoch_before_metadata_version_3_6() {
+    let script = "isr t-0 1; show t; isr t-0 1,2; show t";
+    assert_eq!(scene_at(11).play(script), "ok\n1@1 [1,2] isr [1]\nok\n1@1 [1,2] isr [1,2]");
+    assert_eq!(scene_at(12).play(script), "ok\n1@0 [1,2] isr [1]\nok\n1@0 [1,2] isr [1,2]");
+}
+
+#[test]
+fn reserved_directory_ids_have_kafkas_meaning_from_level_3() {
+    for (release, directory, is_lost) in
+        [(KAFKA_4_3, UNASSIGNED, false), (KAFKA_4_3, LOST, true), (BUILD_9A06232, UNASSIGNED, true)]
+    {
+        let mut cluster = Cluster::continuing(image(30, &[release, VLTAVA], &[]));
+        cluster.create(vec![assigned("t", &[(0, &[1, 2])])]);
+        assert_eq!(cluster.assign(1, directory), None);
+        assert_eq!(cluster.layout("t"), if is_lost { "2@1 [1,2] isr [2]" } else { "1@0 [1,2] isr [1,2]" });
+        assert_eq!(cluster.committed.lost_directory() == directory, is_lost);
+        assert_eq!(cluster.committed.is_unassigned(directory), !is_lost);
+    }
+}
+
+#[test]
+fn configs_that_a_kafka_node_lacks_are_rejected() {
+    let (group, defaults) = (Resource::new(ResourceKind::Group, "g"), Resource::new(ResourceKind::Broker, ""));
+    let changes = [
+        (&defaults, "vltava.log.free.bytes.min", "1"),
+        (&group, "consumer.session.timeout.ms", "50000"),
+        (&group, "errors.deadletterqueue.topic.name", "dlq.g"),
+        (&group, "vltava.share.retry.backoff.ms", "10"),
+        (&defaults, "vltava.metadata.home", "zookeeper"),
+    ];
+    for (voter, accepted) in [(KAFKA_3_9, 1), (KAFKA_4_3, 2), (KAFKA_4_4, 3), (VLTAVA, 5)] {
+        let mut cluster = Cluster::continuing(image(21, &[VLTAVA_UNDER_KAFKA], &[voter]));
+        for (index, (resource, name, value)) in changes.iter().enumerate() {
+            let result = cluster.alter((*resource).clone(), set(name, value));
+            assert!(
+                if index < accepted { result == "ok" } else { result.contains("Apache Kafka") },
+                "{name}: {result}"
+            );
+        }
+    }
+    let configs = vec![(Text::from("errors.deadletterqueue.group.enable"), Some(Text::from("true")))];
+    let created =
+        Cluster::continuing(image(30, &[KAFKA_4_3], &[])).create(vec![NewTopic { configs, ..topic("t", 1, 1) }]);
+    assert!(created.contains("Apache Kafka"), "{created}");
+}
+
+#[test]
+fn a_config_of_a_type_unknown_to_kafka_is_skipped() {
+    let record = Record::Config(ConfigRecord { resource_type: 0, value: Some(Text::from("1")), ..Default::default() });
+    assert_eq!(after(&Image::default(), &[record]), Image::default());
+}
+
+#[test]
+fn a_kafka_voter_keeps_the_log_advancing_and_internal_topics_as_they_are() {
+    for (voter, is_kafka) in [(KAFKA_4_3, true), (VLTAVA, false)] {
+        let mut cluster = Cluster::continuing(image(30, &[VLTAVA_UNDER_KAFKA], &[voter]));
+        cluster.create(vec![topic(CONSUMER_OFFSETS, 1, 1)]);
+        assert_eq!([2, 3].map(|id| cluster.replace(running(id, VLTAVA))), [None; 2]);
+        cluster.decide(Command::AdvanceIdleLog);
+        assert_eq!(cluster.decided, usize::from(is_kafka));
+        cluster.decide(Command::RaiseInternalReplication);
+        assert_eq!(cluster.decided, usize::from(!is_kafka));
+    }
+}
+
+#[test]
+fn an_idle_controller_aborts_the_transaction_that_kafka_left_open() {
+    let begin = [Record::BeginTransaction(BeginTransactionRecord::default())];
+    let mut cluster = Cluster::continuing(after(&image(30, &[VLTAVA_UNDER_KAFKA], &[]), &begin));
+    assert!(cluster.committed.has_open_transaction());
+    cluster.decide(Command::AdvanceIdleLog);
+    assert!(!cluster.committed.has_open_transaction());
+}
