@@ -1,4 +1,5 @@
 //! Tests of the metadata quorum.
 
 mod fixtures;
+mod kafka;
 mod simulation;

@@ -24,10 +24,24 @@ fn seeds() -> std::ops::Range<u64> {
 
 #[test]
 fn nothing_committed_is_lost() {
+    run_seeds(World::new);
+}
+
+#[test]
+fn nothing_committed_is_lost_beside_kafka() {
+    run_seeds(|seed| {
+        let mut world = World::new(seed);
+        world.kafka.nodes = (1..=2).take(1 + usize::from(seed % 2 == 1)).map(types::NodeId).collect();
+        world.kafka.lack_pre_vote = seed % 4 > 1;
+        world
+    });
+}
+
+fn run_seeds(world: impl Fn(u64) -> World) {
     let mut failed = Vec::new();
     let mut totals = world::Totals::default();
     for seed in seeds() {
-        match catch_unwind(AssertUnwindSafe(|| World::new(seed).run())) {
+        match catch_unwind(AssertUnwindSafe(|| world(seed).run())) {
             Ok(run) => totals.add(&run),
             Err(_) => {
                 eprintln!(

@@ -21,6 +21,9 @@ pub enum Message {
     Failed {
         token: u64,
     },
+    Unsupported {
+        token: u64,
+    },
     LinkClosed {
         node: NodeId,
     },

@@ -4,6 +4,7 @@ use super::chaos::{Chaos, swap};
 use super::checker::Checker;
 use super::network::{Message, Network, Place};
 use super::node::{Node, Setting, decode};
+use crate::kafka::KafkaVoters;
 use bytes::Bytes;
 use log::{JobDone, MemoryDisk};
 use quorum::{Call, Entry, Input, Output, Peer, ReplicaKey, Request, Response};
@@ -75,6 +76,7 @@ pub struct World {
     pub totals: Totals,
     pub checker: Checker,
     pub calm: bool,
+    pub kafka: KafkaVoters,
     chaos: Chaos,
     events: BTreeMap<(u64, u64), Event>,
     next_event: u64,
@@ -108,6 +110,7 @@ impl World {
             totals: Totals { runs: 1, ..Totals::default() },
             checker: Checker::default(),
             calm: false,
+            kafka: KafkaVoters::default(),
             chaos,
             events: BTreeMap::new(),
             next_event: 0,
@@ -239,6 +242,7 @@ impl World {
             Message::Request { token, request } => Input::Request { token, request },
             Message::Response { token, response } => Input::Response { token, response },
             Message::Failed { token } => Input::Failed { token },
+            Message::Unsupported { token } => Input::Unsupported { token },
             Message::LinkClosed { node } => Input::LinkClosed { node },
         };
         self.input(to, input);
@@ -336,7 +340,10 @@ impl World {
                 self.acknowledge(id);
             }
             Output::Leader(view) => self.checker.says(&view),
-            Output::BecameLeader { epoch } => self.checker.leads(id, epoch),
+            Output::BecameLeader { epoch } => {
+                self.kafka.leaders.insert(epoch, id);
+                self.checker.leads(id, epoch);
+            }
             Output::Resigned { epoch } => {
                 self.pending.retain(|pending| pending.place != place || pending.epoch != epoch);
             }
@@ -362,6 +369,10 @@ impl World {
             return;
         }
         let place = (target, node.run);
+        if self.kafka.is_unsupported(from.0, target, &request.call) {
+            return self.after(100, Event::Deliver(from, Message::Unsupported { token }));
+        }
+        let node = &self.nodes[&target];
         let key = ReplicaKey { id: target, directory: node.directory };
         for wait in self.network.arrivals(&mut self.rng, from.0, target) {
             let asked = Asked { by: Some((from, token)), to: key, call: request.call.clone() };
@@ -383,7 +394,7 @@ impl World {
         self.input(to, Input::Request { token, request: Request { cluster_id: None, call } });
     }
 
-    fn reply(&mut self, by: NodeId, token: u64, response: Response) {
+    fn reply(&mut self, by: NodeId, token: u64, mut response: Response) {
         let asked = self.asked.remove(&token).expect("an answer comes once");
         if let Call::Vote(vote) = &asked.call {
             self.checker.answers(asked.to, vote, &response);
@@ -395,6 +406,7 @@ impl World {
             self.totals.truncations += u64::from(fetched.diverging.is_some());
         }
         let Some((place, token)) = asked.by else { return };
+        self.kafka.rewrite(by, place.0, &mut response);
         for wait in self.network.arrivals(&mut self.rng, by, place.0) {
             let message = Message::Response { token, response: response.clone() };
             self.after(wait, Event::Deliver(place, message));
