@@ -20,6 +20,7 @@ impl KafkaVoters {
     }
 
     /// Kafka remembers an epoch's leader until the next epoch, also while granting a pre-vote and after resigning itself.
+    /// A follower of Kafka 3.9 starts that epoch as soon as it misses the leader.
     pub fn rewrite(&self, from: NodeId, to: NodeId, response: &mut Response) {
         let view = match response {
             Response::Vote(vote) => &mut vote.leader,
@@ -27,7 +28,7 @@ impl KafkaVoters {
             _ => return,
         };
         if self.nodes.contains(&from) && !self.nodes.contains(&to) && view.leader.is_none() {
-            view.leader = self.leaders.get(&view.epoch).copied();
+            view.leader = self.leaders.get(&view.epoch).copied().filter(|leader| !self.lack_pre_vote || *leader == from);
         }
     }
 }
