@@ -9,6 +9,7 @@ mod cluster_state;
 pub mod config;
 pub mod controller;
 mod delta;
+pub mod feature_support;
 mod generated;
 mod group_protocol;
 mod image;

@@ -4,19 +4,20 @@ use crate::context::Context;
 use crate::interface::{Level, Output};
 use crate::membership::Membership;
 use log::Disk;
-use metadata::{Image, Refused, upgrade};
-use types::{ErrorCode, Text};
+use metadata::Refused;
+use metadata::feature_support::{Unsupported, unsupported_feature};
+use types::ErrorCode;
 
 impl<D: Disk> Membership<D> {
     /// Stops a starting broker if the cause is certain and permanent, so that its clients fail over instead of waiting.
     pub(super) fn report_rejection(&self, context: &mut Context<D>, refused: &Refused) {
-        let supported: Vec<_> = upgrade::local_features(&context.given).collect();
         let image = self.controller_host.as_ref().map(|controller_host| controller_host.image());
-        let unsupported = image.and_then(|image| unsupported_feature(image, &supported));
+        let unsupported =
+            image.and_then(|image| image.features().find_map(|(name, level)| unsupported_feature(name, level)));
         let (code, id) = (refused.code, context.node.id);
         let cause = match (code, unsupported) {
-            (ErrorCode::UNSUPPORTED_VERSION, Some(feature)) if !self.image_known => {
-                let reason = format!("the controller rejected this broker: {feature}. Run a release that supports it on this node");
+            (ErrorCode::UNSUPPORTED_VERSION, Some(Unsupported { problem, fix })) if !self.image_known => {
+                let reason = format!("the controller rejected this broker: {problem}: {fix}");
                 return context.out.push(Output::Fatal { reason });
             }
             _ if !refused.message.is_empty() => refused.message.to_string(),
@@ -40,13 +41,4 @@ impl<D: Disk> Membership<D> {
         };
         context.log(Level::Warn, format!("broker registration failed, retrying: {code}: {cause}"));
     }
-}
-
-fn unsupported_feature(image: &Image, supported: &[(Text, i16, i16)]) -> Option<String> {
-    image.features().find_map(|(name, level)| {
-        let (min, max) =
-            supported.iter().find(|(known, ..)| known == name).map_or((0, 0), |(_, min, max)| (*min, *max));
-        let text = || format!("the cluster has finalized {name} {level}, and this release supports {min} to {max}");
-        (!(min..=max).contains(&level)).then(text)
-    })
 }

@@ -5,7 +5,8 @@ use crate::replicas::has_metadata_log;
 use bytes::Bytes;
 use log::Disk;
 use metadata::config::Settings;
-use metadata::controller::SUPPORTED_FEATURES;
+use metadata::feature_support::supported;
+pub use metadata::feature_support::{Unsupported, unsupported_feature};
 use metadata::{FeatureLevelRecord, Record};
 use std::collections::BTreeMap;
 
@@ -59,41 +60,11 @@ fn newest_required(level: impl Fn(&str) -> Option<i16>) -> Option<usize> {
     RELEASES.iter().rposition(|(_, levels)| levels.iter().any(is_reached))
 }
 
-/// A finalized feature level that this release cannot run.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unsupported {
-    pub problem: String,
-    pub fix: String,
-}
-
-/// Checks one finalized level. Level 0 means that the feature is disabled.
-#[must_use]
-pub fn unsupported_feature(name: &str, level: i16) -> Option<Unsupported> {
-    let range = supported(name);
-    if level == 0 || range.is_some_and(|(min, max)| (min..=max).contains(&level)) {
-        return None;
-    }
-    let support =
-        range.map_or("does not know this feature".to_owned(), |(min, max)| format!("supports {min} to {max}"));
-    let fix = match range {
-        Some((min, _)) if level < min => "with Kafka running, raise it with `kafka-features upgrade`",
-        Some(_) | None => {
-            "install a newer Vltava release, or lower it with `kafka-features downgrade` if Kafka permits that"
-        }
-    };
-    let problem = format!("the cluster has finalized {name}={level}, but this Vltava release {support}");
-    Some(Unsupported { problem, fix: fix.to_owned() })
-}
-
 /// Fails unless this release can run a cluster with these finalized levels.
 pub fn refuse_features<'a>(finalized: impl IntoIterator<Item = (&'a str, i16)>) -> Result<(), String> {
     let unsupported = finalized.into_iter().filter_map(|(name, level)| unsupported_feature(name, level));
     let problems: Vec<String> = unsupported.map(|Unsupported { problem, fix }| format!("{problem}: {fix}")).collect();
     if problems.is_empty() { Ok(()) } else { Err(format!("{}; nothing was changed", problems.join("; "))) }
-}
-
-fn supported(feature: &str) -> Option<(i16, i16)> {
-    SUPPORTED_FEATURES.iter().find(|(name, ..)| *name == feature).map(|(_, min, max)| (*min, *max))
 }
 
 /// Checks the metadata log of a starting node, without writing anything.

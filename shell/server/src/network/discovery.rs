@@ -1,4 +1,4 @@
-//! Queries other nodes before startup for the cluster id, and checks that no controller runs an outdated Kafka release.
+//! Queries other nodes before startup for the cluster id, and checks that this release can run beside them.
 
 use crate::config::{Address, Config};
 use crate::runtime::executor;
@@ -10,7 +10,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 use vltava_client::stores::Secret;
-use vltava_client::{AdminConfig, Client};
+use vltava_client::{AdminConfig, Client, NodeVersions};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Between rounds in which nobody answered.
@@ -82,7 +82,7 @@ fn peers(config: &Config) -> Vec<Address> {
 /// otherwise wait for each other's responses.
 pub fn running_cluster_id(config: &Config) -> Result<Option<Text>, String> {
     let security = config.join_security.clone();
-    if config.data_dirs.iter().any(|path| path.join("__cluster_metadata-0").exists()) {
+    if has_metadata_log(config) {
         // Only a check, which must not delay a restart.
         let nodes = if config.must_join { config.join.clone() } else { Vec::new() };
         return Ok(in_parallel(nodes, LOOKUP_MAX, move |node| ask(node, &security).ok()).pop());
@@ -107,7 +107,7 @@ pub fn running_cluster_id(config: &Config) -> Result<Option<Text>, String> {
 fn has_metadata(config: &Config, nodes: &[(Address, Text)]) -> bool {
     let security = config.join_security.clone();
     let probe = move |node: &Address| {
-        let found = with_client(node, &security, async |client| client.features().await).ok()?;
+        let found = with_client(node, &security, async |_, versions| Ok(versions.features)).ok()?;
         found.features.get("metadata.version").map(|feature| feature.level > 0)
     };
     in_parallel(nodes.iter().map(|(node, _)| node.clone()).collect(), 2 * TIMEOUT, probe).contains(&true)
@@ -124,6 +124,32 @@ pub fn refuse_outdated_controllers(config: &Config) -> Result<(), String> {
         broker::refuse_outdated_controller(&node.to_string(), response).err()
     };
     in_parallel(peers(config), LOOKUP_MAX, refusal).pop().map_or(Ok(()), Err)
+}
+
+/// Refuses to join a cluster that this release cannot run. A node that has a metadata log checks that instead.
+pub fn refuse_unsupported_cluster(config: &Config) -> Result<(), String> {
+    if has_metadata_log(config) {
+        return Ok(());
+    }
+    let security = config.join_security.clone();
+    let refusal = move |node: &Address| {
+        let versions = with_client(node, &security, async |_, versions| Ok(versions)).ok()?;
+        if versions.is_zookeeper_broker || versions.is_migrating_from_zookeeper {
+            return Some(format!(
+                "{node} runs Apache Kafka with ZooKeeper, which Vltava cannot join. Finish the migration to KRaft, or stop all \
+                 brokers and run `vltava takeover`"
+            ));
+        }
+        broker::takeover::refuse_features(
+            versions.features.features.iter().map(|(name, feature)| (name.as_str(), feature.level)),
+        )
+        .err()
+    };
+    in_parallel(peers(config), TIMEOUT, refusal).pop().map_or(Ok(()), Err)
+}
+
+fn has_metadata_log(config: &Config) -> bool {
+    config.data_dirs.iter().any(|path| path.join("__cluster_metadata-0").exists())
 }
 
 /// Those of the addresses that accept connections.
@@ -150,7 +176,7 @@ fn in_parallel<T: Send + 'static>(
 fn with_client<T>(
     node: &Address,
     security: &[(String, Secret)],
-    request: impl AsyncFnOnce(&Client) -> Result<T, vltava_client::Error>,
+    request: impl AsyncFnOnce(&Client, NodeVersions) -> Result<T, vltava_client::Error>,
 ) -> Result<T, String> {
     let address = node.to_string();
     let own =
@@ -158,8 +184,8 @@ fn with_client<T>(
     let options = security.iter().map(|(name, value)| (name.as_str(), value.0.as_str())).chain(own);
     let config = AdminConfig::from_map(options).map_err(|error| error.to_string())?;
     executor::block_on(async {
-        let client = Client::new(config).await.map_err(|error| error.to_string())?;
-        request(&client).await.map_err(|error| error.to_string())
+        let (client, versions) = Client::direct(config).await.map_err(|error| error.to_string())?;
+        request(&client, versions).await.map_err(|error| error.to_string())
     })
 }
 
@@ -172,8 +198,7 @@ fn ask(node: &Address, security: &[(String, Secret)]) -> Result<Text, String> {
         return broker::read_cluster_id(response).or_else(as_controller);
     }
     drop(stream);
-    let overview = with_client(node, security, async |client| client.overview().await)?;
-    overview.cluster_id.ok_or_else(|| "its response has no cluster id".to_owned())
+    with_client(node, security, async |client, _| client.cluster_id().await)
 }
 
 fn connect(node: &Address) -> Result<TcpStream, String> {

@@ -36,6 +36,7 @@ pub(super) struct Prepared {
 pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     descriptors::raise_limit();
     discovery::refuse_outdated_controllers(config)?;
+    discovery::refuse_unsupported_cluster(config)?;
     let running_id = discovery::running_cluster_id(config)?;
     let listeners = bind_all(config)?;
     let addresses: Vec<SocketAddr> = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();

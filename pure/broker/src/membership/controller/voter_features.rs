@@ -8,16 +8,15 @@ use crate::interface::operation::{Outcome, ReplyTo};
 use crate::interface::rpc::{Address, Rpc, RpcChannel};
 use crate::membership::Membership;
 use crate::membership::controller::ControllerHost;
+use crate::probe;
 use log::Disk;
 use metadata::controller::{Command, FeatureUpdate};
 use metadata::upgrade;
 use std::collections::BTreeSet;
-use types::{ErrorCode, NodeId, Text};
-use wire::{ApiVersionsRequest, ApiVersionsResponse};
+use types::{ErrorCode, NodeId};
+use wire::ApiVersionsResponse;
 
 const TIMEOUT_MS: u64 = 3_000;
-/// The first version that lists features whose minimum is 0.
-const VERSION: i16 = 4;
 
 /// An UpdateFeatures request that waits for the voters.
 pub(super) struct PendingUpdate {
@@ -59,16 +58,12 @@ impl<D: Disk> Membership<D> {
             self.drive_quorum(context);
             return outcome;
         };
-        let request = ApiVersionsRequest {
-            client_software_name: Text::from_static("vltava"),
-            client_software_version: Text::from_static(env!("CARGO_PKG_VERSION")),
-            ..Default::default()
-        };
+        let request = probe::features_request();
         let address = Address { host: endpoint.host, port: endpoint.port, side: context.node.security.voters };
         let rpc = Rpc {
             to: &address,
             channel: RpcChannel::Controller,
-            version: VERSION,
+            version: probe::FEATURES_VERSION,
             request: &request,
             timeout_ms: TIMEOUT_MS,
         };
