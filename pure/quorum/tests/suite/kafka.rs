@@ -28,7 +28,8 @@ impl KafkaVoters {
             _ => return,
         };
         if self.nodes.contains(&from) && !self.nodes.contains(&to) && view.leader.is_none() {
-            view.leader = self.leaders.get(&view.epoch).copied().filter(|leader| !self.lack_pre_vote || *leader == from);
+            view.leader =
+                self.leaders.get(&view.epoch).copied().filter(|leader| !self.lack_pre_vote || *leader == from);
         }
     }
 }

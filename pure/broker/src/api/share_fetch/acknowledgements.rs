@@ -142,3 +142,51 @@ mod tests {
         assert!(valid > 1_000, "{valid}");
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::Rng;
+
+    const OFFSETS: [i64; 10] = [i64::MIN, -2, -1, 0, 1, 2, 3, 5, i64::MAX - 1, i64::MAX];
+
+    /// Whatever is accepted gives each offset the type that the request names for it, in at most one run per type code.
+    #[test]
+    fn random_batches_are_rejected_or_converted_faithfully() {
+        let mut accepted = 0;
+        for seed in 0..20_000 {
+            let rng = &mut Rng::new(seed);
+            let offset = |rng: &mut Rng| OFFSETS[usize::try_from(rng.below(10)).expect("small")];
+            let code = |rng: &mut Rng| i8::try_from(rng.below(7)).expect("small") - 1;
+            let batch = |rng: &mut Rng| (offset(rng), offset(rng), (0..rng.below(4)).map(|_| code(rng)).collect());
+            let batches: Vec<(i64, i64, Vec<i8>)> = (0..=rng.below(2)).map(|_| batch(rng)).collect();
+            let may_renew = rng.one_in(2);
+            let parsed = parse(batches.iter().map(|(first, last, types)| (*first, *last, &types[..])), may_renew);
+            let Ok(runs) = parsed else { continue };
+            accepted += 1;
+            assert!(runs.len() <= batches.iter().map(|(.., types)| types.len()).sum(), "seed {seed}");
+            for probe in OFFSETS {
+                let named = batches.iter().filter(|(first, last, _)| (*first..=*last).contains(&probe));
+                let named = named.map(|(first, _, types)| match types[..] {
+                    [only] => only,
+                    _ => types[usize::try_from(probe - first).expect("within the batch")],
+                });
+                let found = runs.iter().filter(|run| run.offsets.contains(&Offset(probe))).map(|run| match run.kind {
+                    AcknowledgeType::Gap => 0,
+                    AcknowledgeType::Accept => 1,
+                    AcknowledgeType::Release => 2,
+                    AcknowledgeType::Reject => 3,
+                    AcknowledgeType::Renew => {
+                        if may_renew {
+                            4
+                        } else {
+                            i8::MIN
+                        }
+                    }
+                });
+                assert!(found.eq(named), "seed {seed}, offset {probe}");
+            }
+        }
+        assert!(accepted > 200, "only {accepted} cases were valid");
+    }
+}

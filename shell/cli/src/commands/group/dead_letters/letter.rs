@@ -71,6 +71,24 @@ mod tests {
     }
 
     #[test]
+    fn random_headers_of_the_producer_change_neither_the_source_nor_its_own_headers() {
+        const NAMES: [&str; 7] = [".topic", ".partition", ".offset", ".group", ".", "topic", "__dlq.errors"];
+        const VALUES: [&str; 7] = ["", "=", "=-1", "=3", "=99999999999999999999", "=ž", "=a=b"];
+        for seed in 0..2_000 {
+            let mut rng = types::Rng::new(seed);
+            let mut pick = |items: [&'static str; 7]| items[usize::try_from(rng.below(7)).expect("small")];
+            let own: Vec<String> = (0..5).map(|_| format!("{}{}", pick(NAMES), pick(VALUES))).collect();
+            let forged = Failure::read(&letter(&own.join(" ")));
+            assert!(forged.is_none_or(|failure| failure.source.1.0 >= 0 && failure.offset.0 >= 0), "seed {seed}");
+            let letter = letter(&format!("{} .topic=jobs .partition=2 .offset=7 .group=workers", own.join(" ")));
+            let read = Failure::read(&letter).map(|failure| (failure.source, failure.offset));
+            assert_eq!(read, Some(((Text::from("jobs"), PartitionIndex(2)), Offset(7))), "seed {seed}");
+            let unprefixed = own.iter().filter(|header| !header.starts_with('.')).count();
+            assert_eq!(without_error_headers(&letter).len(), unprefixed, "seed {seed}");
+        }
+    }
+
+    #[test]
     fn an_invalid_source_is_rejected() {
         for invalid in [".topic=", ".topic", ".partition=-1", ".partition=2147483648", ".offset=x", ".offset=-1"] {
             assert_eq!(
