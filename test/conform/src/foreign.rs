@@ -4,10 +4,13 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+const POM: &str = "clients/pom.xml";
 /// 3.9 is the last release line that supports ZooKeeper.
 const KAFKA3_VERSION: &str = "3.9.1";
+const KAFKA40_VERSION: &str = "4.0.1";
 /// The second oracle, beside the version in `clients/pom.xml`.
 const KAFKA44_VERSION: &str = "4.4.0";
+const SLF4J_VERSION: &str = "1.7.36";
 
 /// The folder of all that is installed.
 fn cache() -> PathBuf {
@@ -37,7 +40,7 @@ pub fn install() -> Result<(), String> {
     let _lock = lock()?;
     kcat()?;
     once("python", &["clients/requirements.txt"], install_python)?;
-    once("jars", &["clients/pom.xml"], install_jars)?;
+    once("jars", &[POM], install_jars)?;
     let sources = java_sources()?;
     once("classes", &sources.iter().map(String::as_str).collect::<Vec<_>>(), || compile(&sources))
 }
@@ -45,26 +48,45 @@ pub fn install() -> Result<(), String> {
 /// Installs Apache Kafka and its tools alone.
 pub fn install_kafka() -> Result<(), String> {
     let _lock = lock()?;
-    once("jars", &["clients/pom.xml"], install_jars)
+    once("jars", &[POM], install_jars)
 }
 
 /// Installs a Kafka that supports ZooKeeper, and returns its classpath.
 pub fn install_kafka3() -> Result<String, String> {
     // It brings a logging binding. With a second one, directory order would decide whether a drill sees its errors.
-    install_version(KAFKA3_VERSION, "slf4j-nop")
+    install_version(POM, KAFKA3_VERSION, "slf4j-nop")
+}
+
+/// Installs Kafka 4.0's broker, and returns its classpath.
+pub fn install_kafka40() -> Result<String, String> {
+    install_version("clients/broker-pom.xml", KAFKA40_VERSION, "")
+}
+
+/// Installs a logging binding that writes to standard error, and returns its jar. Kafka's own jars are installed without one.
+pub fn install_logger() -> Result<PathBuf, String> {
+    let _lock = lock()?;
+    let jar = cache().join(format!("slf4j-simple-{SLF4J_VERSION}.jar"));
+    if !jar.exists() {
+        run(Command::new("mvn")
+            .args(["--quiet", "--batch-mode", "dependency:copy"])
+            .arg(format!("-Dartifact=org.slf4j:slf4j-simple:{SLF4J_VERSION}"))
+            .arg(format!("-DoutputDirectory={}", cache().display()))
+            .current_dir(cache()))?;
+    }
+    Ok(jar)
 }
 
 /// Installs Kafka 4.4's broker, clients and tools, and returns their classpath.
 pub fn install_kafka44() -> Result<String, String> {
-    install_version(KAFKA44_VERSION, "")
+    install_version(POM, KAFKA44_VERSION, "")
 }
 
-fn install_version(version: &str, excluded_artifacts: &str) -> Result<String, String> {
+fn install_version(pom: &str, version: &str, excluded_artifacts: &str) -> Result<String, String> {
     let _lock = lock()?;
     let name = format!("kafka-{version}");
     let jars = cache().join(&name);
     let properties = [format!("-Dkafka.version={version}"), format!("-DexcludeArtifactIds={excluded_artifacts}")];
-    once(&name, &["clients/pom.xml"], || copy_jars(&jars, &properties))?;
+    once(&name, &[pom], || copy_jars(pom, &jars, &properties))?;
     Ok(format!("{}/*", jars.display()))
 }
 
@@ -144,14 +166,14 @@ fn install_python() -> Result<(), String> {
 }
 
 fn install_jars() -> Result<(), String> {
-    copy_jars(&cache().join("java/jars"), &[])
+    copy_jars(POM, &cache().join("java/jars"), &[])
 }
 
-fn copy_jars(jars: &Path, properties: &[String]) -> Result<(), String> {
+fn copy_jars(pom: &str, jars: &Path, properties: &[String]) -> Result<(), String> {
     let _ = fs::remove_dir_all(jars);
     run(Command::new("mvn")
         .args(["--quiet", "--batch-mode", "--file"])
-        .arg(crate::home().join("clients/pom.xml"))
+        .arg(crate::home().join(pom))
         .arg("dependency:copy-dependencies")
         .args(properties)
         .arg(format!("-DoutputDirectory={}", jars.display())))
@@ -195,7 +217,7 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
     fs::write(path, text).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-fn run(command: &mut Command) -> Result<(), String> {
+pub(crate) fn run(command: &mut Command) -> Result<(), String> {
     let output = command.output().map_err(|error| format!("cannot start {command:?}: {error}"))?;
     if output.status.success() {
         return Ok(());
