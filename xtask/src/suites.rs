@@ -10,8 +10,10 @@ pub fn compare(options: &[String]) -> Result<(), String> {
 }
 
 pub fn conform(name: &str, options: &[String]) -> Result<(), String> {
-    // Only chaos runs Kafka instead of Vltava. The other commands run both.
-    if !options.iter().any(|option| option == "--bin" || (name == "chaos" && option == "--kafka")) {
+    let has = |flag: &str| options.iter().any(|option| option == flag);
+    // Only chaos can run Kafka instead of Vltava. The other commands run both.
+    let is_kafka_alone = name == "chaos" && has("--kafka") && !has("--migrated");
+    if !has("--bin") && !is_kafka_alone {
         build_release()?;
     }
     execute(

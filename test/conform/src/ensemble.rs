@@ -4,7 +4,7 @@
 use crate::broker::{free_port, vltava};
 use crate::chaos::load::Load;
 use crate::chaos::timing::{Timing, Window};
-use crate::chaos::{judge, now, report};
+use crate::chaos::{DEFAULT_RATE, judge, now, report};
 use crate::foreign;
 use crate::kafka::{java, stop};
 use crate::takeover::{START_MAX, ask, open, same};
@@ -221,7 +221,7 @@ fn go(options: &Options, folder: &Path) -> Result<(), String> {
     same(&old, &ask(&bootstrap, "java/Digest.java", &[]), "the contents changed in the takeover");
     step("taken over with ZooKeeper: the contents are unchanged");
 
-    let mut load = Load::start(bootstrap.clone(), COUNT, folder, |program| Command::new(program))?;
+    let mut load = Load::start(bootstrap.clone(), COUNT, DEFAULT_RATE, folder, |program| Command::new(program))?;
     let mut windows = Vec::new();
     let mut strike = |name: &'static str, fault: &mut dyn FnMut()| {
         thread::sleep(CALM);

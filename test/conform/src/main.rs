@@ -19,8 +19,9 @@ const USAGE: &str = "usage: vltava-conform COMMAND
   chain [--minutes N | --seconds N] [--seed N]
       Test exactly-once processing while brokers and clients are killed
   chaos [--minutes N | --seconds N] [--seed N] [--nodes N] [--bin PATH]
-        [--kafka CLASSPATH]
-      Inject process and network faults into a cluster; needs root
+        [--kafka CLASSPATH] [--migrated N] [--rate N]
+      Inject process and network faults into a cluster; needs root. With
+      --migrated, N nodes of a Kafka cluster run Vltava
   takeover [--minutes N | --seconds N] [--nodes N] [--records N]
            [--kafka CLASSPATH]
       Migrate a Kafka cluster in place, then roll back
@@ -28,14 +29,26 @@ const USAGE: &str = "usage: vltava-conform COMMAND
       Migrate a Kafka 3.9 cluster, then inject ZooKeeper failures
   judge DIRECTORY
       Check the client histories that a failed run kept
-  shared SUITE [--zookeeper HOST:PORT] [OPTIONS]
-      Run an external conformance suite with OPTIONS
+  shared SUITE [--zookeeper HOST:PORT | --mixed kafka|vltava] [OPTIONS]
+      Run an external conformance suite with OPTIONS. With --mixed, on Kafka
+      and Vltava nodes under an active controller of that kind
   ctl DIRECTORY kill|stop|start|pause|resume ID
       Control a node of the cluster that `shared` started";
 
 /// The options of our own commands.
-const OPTIONS: [&str; 9] =
-    ["--lines", "--records", "--seed", "--rounds", "--minutes", "--seconds", "--nodes", "--bin", "--kafka"];
+const OPTIONS: [&str; 11] = [
+    "--lines",
+    "--records",
+    "--seed",
+    "--rounds",
+    "--minutes",
+    "--seconds",
+    "--nodes",
+    "--bin",
+    "--kafka",
+    "--migrated",
+    "--rate",
+];
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -116,10 +129,18 @@ fn judge(folder: &str) -> Result<(), String> {
 
 fn chaos_options(options: &[String]) -> Result<chaos::Options, String> {
     let minutes = option(options, "--minutes", 10)?;
+    let nodes = nodes(options, 3)?;
+    let migrated = word(options, "--migrated")?.map(|count| {
+        let count = count.parse().ok().filter(|count| (1..nodes).contains(count));
+        count.ok_or("--migrated takes at least 1 and fewer than --nodes")
+    });
+    let rate = Some(option(options, "--rate", chaos::DEFAULT_RATE)?).filter(|rate| *rate > 0);
     Ok(chaos::Options {
+        migrated: migrated.transpose()?,
+        rate: rate.ok_or("--rate takes at least 1")?,
         seconds: option(options, "--seconds", minutes.saturating_mul(60))?,
         seed: seed(options)?,
-        nodes: nodes(options, 3)?,
+        nodes,
         binary: word(options, "--bin")?.map(PathBuf::from),
         kafka: word(options, "--kafka")?,
     })

@@ -2,6 +2,8 @@
 //! `ctl` can run as a separate process.
 
 use crate::broker;
+use crate::drills::Outcome;
+use crate::mixed::{Implementation, KAFKA_SETTINGS, Release, logged_fault};
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpStream};
 use std::os::unix::process::CommandExt;
@@ -9,9 +11,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
+use vltava_client::Client;
 
 const COUNT: u16 = 3;
 const OPEN_MAX: Duration = Duration::from_secs(30);
+/// Enough for a JVM on a busy machine.
+const MIXED_MAX: Duration = Duration::from_secs(180);
+const KAFKA_VERSION: &str = "4.3";
 const STOP_MAX: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -24,16 +30,93 @@ pub struct Nodes {
 impl Nodes {
     /// Starts three nodes in an empty folder. `settings` are `key=value`.
     pub fn start(settings: &[&str]) -> Result<Nodes, String> {
+        let nodes = Nodes::create(settings)?;
+        (1..=COUNT).try_for_each(|id| ctl(&nodes.folder, "start", id))?;
+        Ok(nodes)
+    }
+
+    /// Starts three Kafka nodes and migrates some of them, so that two run `majority`.
+    pub fn start_mixed(settings: &[&str], majority: Implementation) -> Result<Nodes, String> {
+        let nodes = Nodes::create(settings)?;
+        let (folder, release) = (&nodes.folder, Release::install(KAFKA_VERSION)?);
+        for id in 1..=COUNT {
+            let (client, controller) = (port(folder, id), port(folder, COUNT + id));
+            let text = format!(
+                "process.roles=broker,controller\nnode.id={id}\nlog.dirs={}\ncontroller.quorum.voters={}\n\
+                 listeners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller}\n\
+                 controller.listener.names=CONTROLLER\n{KAFKA_SETTINGS}{}\n",
+                folder.join(id.to_string()).display(),
+                voters(folder),
+                settings.join("\n")
+            );
+            fs::write(config(folder, id), text).map_err(|error| error.to_string())?;
+            fs::write(kafka_marker(folder, id), "").map_err(|error| error.to_string())?;
+            release.format(&config(folder, id), &[])?;
+        }
+        (1..=COUNT).try_for_each(|id| spawn(folder, id))?;
+        (1..=COUNT).try_for_each(|id| wait_until_open(folder, id))?;
+        for id in 1..=if majority == Implementation::Vltava { 2 } else { 1 } {
+            ctl(folder, "stop", id)?;
+            fs::remove_file(kafka_marker(folder, id)).map_err(|error| error.to_string())?;
+            ctl(folder, "start", id)?;
+        }
+        Ok(nodes)
+    }
+
+    /// Restarts the active controller until it is of this kind. Returns its epoch.
+    pub fn elect(&self, wanted: Implementation) -> Result<i32, String> {
+        // In a mixed cluster the first restart suffices, unless that node returns before the others have elected a leader.
+        for _ in 0..3 {
+            let (id, epoch) = self.wait_in_sync()?;
+            if kafka_marker(&self.folder, id).exists() == (wanted == Implementation::Kafka) {
+                return Ok(epoch);
+            }
+            ctl(&self.folder, "stop", id)?;
+            ctl(&self.folder, "start", id)?;
+        }
+        Err(format!("no {wanted} node becomes the active controller"))
+    }
+
+    /// Waits until all brokers are unfenced and in sync. Returns the active controller and its epoch.
+    pub fn wait_in_sync(&self) -> Result<(u16, i32), String> {
+        let inspect = async || -> Outcome<(u16, i32)> {
+            let client = Client::connect(&self.bootstrap()).await?;
+            let (overview, quorum) = (client.overview().await?, client.quorum().await?);
+            let mut partitions = overview.topics.iter().flat_map(|topic| &topic.partitions);
+            if overview.brokers.len() < COUNT.into()
+                || partitions.any(|partition| partition.isr.len() < partition.replicas.len())
+            {
+                return Err("a broker is fenced or out of sync".into());
+            }
+            Ok((quorum.leader.ok_or("the quorum has no leader")?.0.try_into()?, quorum.epoch.0))
+        };
+        let start = Instant::now();
+        loop {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            match runtime.map_err(|error| error.to_string())?.block_on(inspect()) {
+                Ok(controller) => return Ok(controller),
+                Err(error) if start.elapsed() > MIXED_MAX => return Err(format!("the cluster is not ready: {error}")),
+                Err(_) => thread::sleep(Duration::from_millis(500)),
+            }
+        }
+    }
+
+    /// Fails if a node has logged a panic or a fault.
+    pub fn check_logs(&self) -> Result<(), String> {
+        (1..=COUNT).try_for_each(|id| {
+            let log = fs::read(self.folder.join(format!("{id}.log"))).map_err(|error| error.to_string())?;
+            let log = String::from_utf8_lossy(&log);
+            logged_fault(&log).map_or(Ok(()), |line| Err(format!("node {id} logged a fault: {line}")))
+        })
+    }
+
+    fn create(settings: &[&str]) -> Result<Nodes, String> {
         let folder = std::env::temp_dir().join(format!("vltava-nodes-{}", std::process::id()));
         fs::create_dir_all(&folder).map_err(|error| error.to_string())?;
         let ports: Vec<String> = (0..2 * COUNT).map(|_| broker::free_port().to_string()).collect();
         fs::write(folder.join("ports"), ports.join("\n")).map_err(|error| error.to_string())?;
         fs::write(folder.join("settings"), settings.join("\n")).map_err(|error| error.to_string())?;
-        let nodes = Nodes { folder, is_kept: false };
-        for id in 1..=COUNT {
-            ctl(&nodes.folder, "start", id)?;
-        }
-        Ok(nodes)
+        Ok(Nodes { folder, is_kept: false })
     }
 
     #[must_use]
@@ -75,7 +158,7 @@ impl Drop for Nodes {
 pub fn ctl(folder: &Path, verb: &str, id: u16) -> Result<(), String> {
     let pid = running(folder, id);
     match (verb, pid) {
-        ("start", None) => start(folder, id),
+        ("start", None) => spawn(folder, id).and_then(|()| wait_until_open(folder, id)),
         ("start", Some(_)) | ("kill" | "stop" | "pause" | "resume", None) => Ok(()),
         ("kill", Some(pid)) => signal("-KILL", pid).and_then(|()| wait_until_gone(folder, id)),
         ("stop", Some(pid)) => signal("-TERM", pid).and_then(|()| wait_until_gone(folder, id)),
@@ -114,27 +197,58 @@ fn wait_until_gone(folder: &Path, id: u16) -> Result<(), String> {
     Ok(())
 }
 
-fn start(folder: &Path, id: u16) -> Result<(), String> {
-    let log = File::options().create(true).append(true).open(folder.join(format!("{id}.log")));
-    let log = log.map_err(|error| error.to_string())?;
-    let voters: Vec<String> = (1..=COUNT).map(|id| format!("{id}@127.0.0.1:{}", port(folder, COUNT + id))).collect();
+/// The configuration file of a node in a mixed cluster.
+fn config(folder: &Path, id: u16) -> PathBuf {
+    folder.join(format!("{id}.properties"))
+}
+
+/// A file that exists while the node runs Kafka.
+fn kafka_marker(folder: &Path, id: u16) -> PathBuf {
+    folder.join(format!("{id}.kafka"))
+}
+
+fn voters(folder: &Path) -> String {
+    (1..=COUNT).map(|id| format!("{id}@127.0.0.1:{}", port(folder, COUNT + id))).collect::<Vec<_>>().join(",")
+}
+
+fn command(folder: &Path, id: u16) -> Result<Command, String> {
+    if kafka_marker(folder, id).exists() {
+        let mut java = Command::new("java");
+        java.args(Release::install(KAFKA_VERSION)?.arguments("kafka.Kafka")).arg(config(folder, id));
+        return Ok(java);
+    }
     let mut command = broker::vltava();
-    command.args(["serve", "--node-id", &id.to_string(), "--voters", &voters.join(",")]);
+    if config(folder, id).exists() {
+        command.args(["serve", "--config"]).arg(config(folder, id));
+        return Ok(command);
+    }
+    command.args(["serve", "--node-id", &id.to_string(), "--voters", &voters(folder)]);
     command.args(["--listen", &format!("127.0.0.1:{}", port(folder, id))]);
     command.args(["--peer-listen", &format!("127.0.0.1:{}", port(folder, COUNT + id))]);
     command.arg("--data-dir").arg(folder.join(format!("{id}")));
     for setting in fs::read_to_string(folder.join("settings")).unwrap_or_default().lines() {
         command.args(["--set", setting]);
     }
+    Ok(command)
+}
+
+fn spawn(folder: &Path, id: u16) -> Result<(), String> {
+    let log = File::options().create(true).append(true).open(folder.join(format!("{id}.log")));
+    let log = log.map_err(|error| error.to_string())?;
+    let mut command = command(folder, id)?;
     // A suite ends its cases by their groups, and a node that a case has started outlives it.
     command.process_group(0).stdin(Stdio::null());
     command.stdout(log.try_clone().map_err(|error| error.to_string())?).stderr(log);
     let child = command.spawn().map_err(|error| format!("cannot start node {id}: {error}"))?;
-    fs::write(folder.join(format!("{id}.pid")), child.id().to_string()).map_err(|error| error.to_string())?;
+    fs::write(folder.join(format!("{id}.pid")), child.id().to_string()).map_err(|error| error.to_string())
+}
+
+fn wait_until_open(folder: &Path, id: u16) -> Result<(), String> {
     let begin = Instant::now();
+    let limit = if config(folder, id).exists() { MIXED_MAX } else { OPEN_MAX };
     let port: u16 = port(folder, id).parse().map_err(|_| "the file of ports is damaged".to_owned())?;
     while TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() {
-        if begin.elapsed() > OPEN_MAX {
+        if begin.elapsed() > limit {
             return Err(format!("node {id} does not open its port"));
         }
         thread::sleep(PAUSE);

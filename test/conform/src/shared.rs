@@ -4,6 +4,7 @@
 //! cases that need unimplemented features; all others must pass.
 
 use crate::broker::Broker;
+use crate::mixed::Implementation;
 use crate::nodes::Nodes;
 use std::process::Command;
 
@@ -16,11 +17,27 @@ const SETTINGS: &[&str] = &[
     "super.users=User:ANONYMOUS",
 ];
 
+/// Vltava's defaults where Kafka's would make the suite slower.
+const MIXED_SETTINGS: &[&str] = &[
+    "group.initial.rebalance.delay.ms=0",
+    "offsets.topic.num.partitions=6",
+    "transaction.state.log.num.partitions=6",
+    "share.coordinator.state.topic.num.partitions=6",
+];
+
 /// Runs the suite; `options` go to it as they are. With `--zookeeper HOST:PORT` first, all of it runs on three nodes whose metadata
-/// is there.
+/// is there. With `--mixed KIND` first, it runs on Kafka and Vltava nodes under an active controller of that kind.
 pub fn run(suite: &str, options: &[String]) -> Result<(), String> {
     let (zookeeper, options) = match options {
         [flag, address, rest @ ..] if flag == "--zookeeper" => (Some(address), rest),
+        _ => (None, options),
+    };
+    let (controller, options) = match options {
+        [flag, kind, rest @ ..] if flag == "--mixed" => match (kind.as_str(), zookeeper) {
+            ("kafka", None) => (Some(Implementation::Kafka), rest),
+            ("vltava", None) => (Some(Implementation::Vltava), rest),
+            _ => return Err("--mixed takes kafka or vltava, and excludes --zookeeper".to_owned()),
+        },
         _ => (None, options),
     };
     let listed =
@@ -39,6 +56,16 @@ pub fn run(suite: &str, options: &[String]) -> Result<(), String> {
     }
     let (of_clusters, of_brokers): (Vec<&str>, Vec<&str>) =
         wanted.into_iter().partition(|name| name.starts_with("cluster/"));
+    if let Some(controller) = controller {
+        let mut nodes = Nodes::start_mixed(&[SETTINGS, MIXED_SETTINGS].concat(), controller)?;
+        // A case that breaks nodes can move the controller, so each of those is a batch of its own.
+        let batches: Vec<&[&str]> = [&of_brokers[..]].into_iter().chain(of_clusters.chunks(1)).collect();
+        let outcome = on_mixed(&nodes, controller, &batches, || suite_on(&nodes, suite, options));
+        return outcome.map_err(|why| {
+            nodes.keep();
+            format!("{why}\nthe nodes' logs are kept in {}", nodes.folder().display())
+        });
+    }
     let broker = Broker::start(SETTINGS);
     let mut command = Command::new(suite);
     command.args(["--bootstrap", &broker.bootstrap()]).args(options);
@@ -53,11 +80,34 @@ fn on_nodes(suite: &str, options: &[String], names: &[&str], settings: &[&str]) 
         return Ok(());
     }
     let nodes = Nodes::start(settings)?;
+    only(suite_on(&nodes, suite, options)?, names)
+}
+
+/// Starts each batch of cases under this kind of controller. The first batch must also end under it.
+fn on_mixed(
+    nodes: &Nodes,
+    controller: Implementation,
+    batches: &[&[&str]],
+    suite: impl Fn() -> Result<Command, String>,
+) -> Result<(), String> {
+    let mut failures = Vec::new();
+    for (index, names) in batches.iter().enumerate().filter(|(_, names)| !names.is_empty()) {
+        let epoch = nodes.elect(controller)?;
+        failures.extend(only(suite()?, names).err());
+        if index == 0 && nodes.wait_in_sync()?.1 != epoch {
+            failures.push("the quorum held an election although no node was stopped".to_owned());
+        }
+    }
+    failures.extend(nodes.check_logs().err());
+    if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
+}
+
+fn suite_on(nodes: &Nodes, suite: &str, options: &[String]) -> Result<Command, String> {
     let own = std::env::current_exe().map_err(|error| error.to_string())?;
     let ctl = format!("{} ctl {}", own.display(), nodes.folder().display());
     let mut command = Command::new(suite);
     command.args(["--bootstrap", &nodes.bootstrap(), "--nodes", &nodes.names(), "--ctl", &ctl]).args(options);
-    only(command, names)
+    Ok(command)
 }
 
 fn only(mut command: Command, names: &[&str]) -> Result<(), String> {

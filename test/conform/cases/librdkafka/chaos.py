@@ -1,7 +1,7 @@
 """The clients of the chaos run. Each process is one client and writes its history: the lines that src/history.rs reads.
 
 chaos.py topic REPLICAS MIN_INSYNC      creates the topic, for as long as it takes
-chaos.py produce                        numbered records into every partition; SIGTERM: waits for the last answer
+chaos.py produce RATE                   RATE numbered records per second into every partition; SIGTERM: waits for the last answer
 chaos.py consume GROUP STRATEGY         a member of a group that commits; SIGTERM: leaves the group
 chaos.py audit                          reads everything once, from the beginning
 
@@ -21,7 +21,6 @@ TOPIC, PARTITIONS, WHO = os.environ["TOPIC"], int(os.environ["PARTITIONS"]), os.
 CLIENT = {"bootstrap.servers": os.environ["BOOTSTRAP"], "reconnect.backoff.ms": 50, "reconnect.backoff.max.ms": 500,
           "retry.backoff.ms": 50, "socket.timeout.ms": 5000, "socket.connection.setup.timeout.ms": 2000,
           "topic.metadata.refresh.interval.ms": 5000, "log_level": 3}
-RECORDS_EACH_SECOND = 300
 ALL_ANSWERED_SECONDS = 60
 AUDIT_SECONDS = 90
 
@@ -71,7 +70,7 @@ def topic(replicas, min_insync):
             time.sleep(0.2)
 
 
-def produce():
+def produce(rate):
     history = History()
     producer = Producer({**CLIENT, "enable.idempotence": True, "acks": "all", "message.timeout.ms": 0, "linger.ms": 5,
                          "queue.buffering.max.messages": 20000, "request.timeout.ms": 5000,
@@ -109,7 +108,7 @@ def produce():
                         history.write()
             number += 1
             # What an outage delayed is not made up for.
-            due = max(due + PARTITIONS / RECORDS_EACH_SECOND, time.monotonic() - 1)
+            due = max(due + PARTITIONS / int(rate), time.monotonic() - 1)
             producer.poll(0)
             # Each call returns with the first answer. A negative time would be for ever.
             while (left := due - time.monotonic()) > 0:

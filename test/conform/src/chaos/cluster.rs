@@ -24,6 +24,11 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Migrates the first `count` nodes, one at a time.
+    pub fn replace(&mut self, count: usize, product: &Product) -> Result<(), String> {
+        self.nodes.iter_mut().take(count).try_for_each(|node| node.replace(product))
+    }
+
     #[must_use]
     pub fn bootstrap(&self) -> String {
         let address = |number| format!("{}:{PORT}", End::Node(number).address());
@@ -103,10 +108,7 @@ impl Cluster {
             // Without the others the last ones may wait for ever.
             let _ = node.wait_stopped();
         }
-        match self.nodes.iter().position(Node::panics) {
-            Some(index) => Err(format!("n{} says in its log that it panicked", index + 1)),
-            None => Ok(()),
-        }
+        self.nodes.iter().try_for_each(Node::check_log)
     }
 
     #[must_use]

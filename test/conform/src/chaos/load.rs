@@ -10,6 +10,7 @@ use types::Rng;
 
 pub const TOPIC: &str = "chaos";
 pub const PARTITIONS: i32 = 6;
+pub const DEFAULT_RATE: u64 = 300;
 const PRODUCERS: usize = 3;
 /// Groups, with how partitions are given to their members: all at once anew, and step by step.
 const GROUPS: [(&str, &str); 2] = [("eager", "range"), ("steps", "cooperative-sticky")];
@@ -49,11 +50,17 @@ pub struct Load {
 }
 
 impl Load {
-    /// Creates the topic and starts all clients.
-    pub fn start(bootstrap: String, nodes: usize, folder: &Path, command: fn(&str) -> Command) -> Result<Load, String> {
+    /// Creates the topic and starts all clients. Each producer sends `rate` records per second.
+    pub fn start(
+        bootstrap: String,
+        nodes: usize,
+        rate: u64,
+        folder: &Path,
+        command: fn(&str) -> Command,
+    ) -> Result<Load, String> {
         let folder = folder.join("clients");
         fs::create_dir_all(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-        let producers = (1..=PRODUCERS).map(|index| Part::new(format!("p{index}"), &["produce"]));
+        let producers = (1..=PRODUCERS).map(|index| Part::new(format!("p{index}"), &["produce", &rate.to_string()]));
         let members = GROUPS.iter().flat_map(|(group, strategy)| {
             (1..=MEMBERS).map(move |index| Part::new(format!("{group}{index}"), &["consume", group, strategy]))
         });

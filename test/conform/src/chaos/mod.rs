@@ -9,13 +9,15 @@ mod fault;
 pub(crate) mod load;
 mod net;
 mod node;
-mod replicas;
+pub(crate) mod replicas;
 pub(crate) mod timing;
 
 use crate::foreign;
 use crate::history::{Figures, History};
+use crate::mixed::Release;
 use cluster::Cluster;
 use fault::Fault;
+pub use load::DEFAULT_RATE;
 use load::{Load, PARTITIONS, TOPIC};
 use net::End;
 use node::Product;
@@ -46,14 +48,24 @@ pub struct Options {
     pub binary: Option<PathBuf>,
     /// The jars of an Apache Kafka to drive instead of a broker of ours.
     pub kafka: Option<String>,
+    /// How many nodes of a Kafka cluster are migrated to Vltava before the faults start.
+    pub migrated: Option<usize>,
+    /// Records per second of each producer.
+    pub rate: u64,
 }
 
 impl Options {
-    fn product(&self) -> Product {
-        match &self.kafka {
-            Some(classpath) => Product::Kafka { classpath: classpath.clone() },
-            None => Product::Vltava { binary: self.binary.clone().unwrap_or_else(crate::broker::binary) },
-        }
+    fn vltava(&self) -> Product {
+        Product::Vltava { binary: self.binary.clone().unwrap_or_else(crate::broker::binary) }
+    }
+
+    /// What creates the cluster. Installs it if necessary.
+    fn product(&self) -> Result<Product, String> {
+        Ok(match (&self.kafka, self.migrated) {
+            (Some(jars), _) => Product::Kafka(Release::from_jars(jars)?),
+            (None, Some(_)) => Product::Kafka(Release::install("4.3")?),
+            (None, None) => self.vltava(),
+        })
     }
 }
 
@@ -67,7 +79,9 @@ pub fn run(options: &Options, arguments: &[String]) -> Result<(), String> {
         let found = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
         found.map_err(|_| format!("{program} is not installed: apt-get install {package}"))?;
     }
+    // The namespaces have no route to a package registry.
     foreign::install_python_clients()?;
+    options.product()?;
     let own = std::env::current_exe().map_err(|error| format!("this program has no path: {error}"))?;
     let mut inner = Command::new("unshare");
     inner.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]).arg(own);
@@ -115,8 +129,13 @@ fn watch_outer(folder: &Path) {
 }
 
 fn go(options: &Options, folder: &Path, findings: &mut Vec<String>) -> Result<(), String> {
-    let mut cluster = Cluster::start(options.nodes, &options.product(), folder)?;
-    let mut load = Load::start(cluster.bootstrap(), options.nodes, folder, |program| End::Clients.command(program))?;
+    let mut cluster = Cluster::start(options.nodes, &options.product()?, folder)?;
+    if let Some(count) = options.migrated {
+        cluster.replace(count, &options.vltava())?;
+        println!("{count} of the {} Kafka nodes now run Vltava", options.nodes);
+    }
+    let mut load =
+        Load::start(cluster.bootstrap(), options.nodes, options.rate, folder, |program| End::Clients.command(program))?;
     let (windows, struck) = faults(options, &mut cluster, &mut load);
     // What went wrong does not hide what the histories say.
     findings.extend(struck.err());

@@ -1,6 +1,7 @@
 //! A Vltava or Apache Kafka process in its own network namespace.
 
 use super::net::End;
+use crate::mixed::{KAFKA_SETTINGS, Release, logged_fault};
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
@@ -13,19 +14,11 @@ const PEER_PORT: u16 = 9093;
 /// Enough for a JVM on a busy machine.
 const START_MAX: Duration = Duration::from_secs(180);
 const STOP_MAX: Duration = Duration::from_secs(30);
-/// Any will do, as long as all nodes have the same.
-const KAFKA_CLUSTER: &str = "Y2hhb3NjaGFvc2NoYW9zYQ";
 
-/// Whose broker it is.
 #[derive(Clone, Debug)]
 pub enum Product {
-    Vltava {
-        binary: PathBuf,
-    },
-    /// The jars, as `java -cp` wants them.
-    Kafka {
-        classpath: String,
-    },
+    Vltava { binary: PathBuf },
+    Kafka(Release),
 }
 
 pub struct Node {
@@ -65,7 +58,7 @@ impl Node {
     }
 
     fn prepare(&self) -> Result<(), String> {
-        let Product::Kafka { classpath } = &self.product else { return Ok(()) };
+        let Product::Kafka(release) = &self.product else { return Ok(()) };
         let address = self.address();
         let mut lines = vec![
             "process.roles=broker,controller".to_owned(),
@@ -77,18 +70,35 @@ impl Node {
             format!("log.dirs={}", self.data().display()),
         ];
         lines.extend(self.settings());
-        let file = self.folder.join("server.properties");
-        fs::write(&file, lines.join("\n") + "\n").map_err(|error| format!("{}: {error}", file.display()))?;
-        let mut format = Command::new("java");
-        format.args(["-cp", classpath, "kafka.tools.StorageTool", "format", "-t", KAFKA_CLUSTER, "-c"]).arg(&file);
-        let output = format.output().map_err(|error| format!("cannot start java: {error}"))?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        if output.status.success() { Ok(()) } else { Err(format!("{format:?} exited with {}:\n{said}", output.status)) }
+        let file = self.config();
+        let text = format!("{}\n{KAFKA_SETTINGS}", lines.join("\n"));
+        fs::write(&file, text).map_err(|error| format!("{}: {error}", file.display()))?;
+        release.format(&file, &[])
+    }
+
+    /// Exists if the node was created as a Kafka node.
+    fn config(&self) -> PathBuf {
+        self.folder.join("server.properties")
+    }
+
+    /// Stops the node, and starts another product on its configuration and data.
+    pub fn replace(&mut self, product: &Product) -> Result<(), String> {
+        self.signal("TERM")?;
+        self.wait_stopped()?;
+        self.product = product.clone();
+        self.spawn()?;
+        self.wait_until_open()
     }
 
     fn command(&self) -> Command {
         let end = End::Node(self.number);
         match &self.product {
+            Product::Vltava { binary } if self.config().exists() => {
+                let mut command = end.command(&binary.display().to_string());
+                command.args(["serve", "--config"]).arg(self.config());
+                crate::broker::without_settings(&mut command);
+                command
+            }
             Product::Vltava { binary } => {
                 let mut command = end.command(&binary.display().to_string());
                 command.args(["serve", "--listen", &format!("{}:{PORT}", self.address()), "--data-dir"]);
@@ -103,10 +113,9 @@ impl Node {
                 crate::broker::without_settings(&mut command);
                 command
             }
-            Product::Kafka { classpath } => {
+            Product::Kafka(release) => {
                 let mut command = end.command("java");
-                command.args(["-Xmx384m", "-Xms384m", "-XX:+UseG1GC", "-cp", classpath, "kafka.Kafka"]);
-                command.arg(self.folder.join("server.properties"));
+                command.args(release.arguments("kafka.Kafka")).arg(self.config());
                 command
             }
         }
@@ -187,10 +196,11 @@ impl Node {
         self.folder.join("log")
     }
 
-    /// Whether the node said that something of its own is broken.
-    #[must_use]
-    pub fn panics(&self) -> bool {
-        fs::read(self.log()).is_ok_and(|log| String::from_utf8_lossy(&log).contains("panicked at"))
+    /// Fails if the node has logged a panic or a fault.
+    pub fn check_log(&self) -> Result<(), String> {
+        let log = fs::read(self.log()).unwrap_or_default();
+        let log = String::from_utf8_lossy(&log);
+        logged_fault(&log).map_or(Ok(()), |line| Err(format!("n{} logged a fault: {line}", self.number)))
     }
 
     fn log_tail(&self) -> String {

@@ -111,7 +111,7 @@ impl Timing {
 }
 
 /// The longest time between two of these, of which the second is after `from` and the first before `to`.
-fn gap(times: &[u64], from: u64, to: u64) -> u64 {
+pub fn gap(times: &[u64], from: u64, to: u64) -> u64 {
     let first = times.partition_point(|at| *at < from).saturating_sub(1);
     let pairs = times[first..].windows(2).take_while(|pair| pair[0] < to);
     pairs.map(|pair| pair[1] - pair[0]).max().unwrap_or(0)
