@@ -54,7 +54,7 @@ const FOREIGN: Tier = Tier {
 const LONG: Tier = Tier {
     setup: &[BUILD, INSTALL_CLIENTS, "cargo build --release"],
     foreground: &[
-        "cargo xtask drills",
+        "cargo xtask drills --baseline",
         "cargo test --workspace --test commands -- --ignored kafka::",
         "cargo test --workspace --test sasl -- --ignored oracle",
         "shell/server/tests/tls/stores/oracle.sh target/foreign/java/jars",
@@ -66,6 +66,10 @@ const LONG: Tier = Tier {
         "cargo xtask crash",
         "cargo xtask chain",
         "cargo xtask chaos",
+        "cargo xtask chaos --migrated 1 --minutes 30 --rate 60",
+        "cargo xtask chaos --migrated 2 --minutes 30 --rate 60",
+        r#"[ ! -x "${SHARED_CONFORMANCE:=../shared/conformance/run}" ] || cargo xtask shared "$SHARED_CONFORMANCE" --mixed kafka"#,
+        r#"[ ! -x "${SHARED_CONFORMANCE:=../shared/conformance/run}" ] || cargo xtask shared "$SHARED_CONFORMANCE" --mixed vltava"#,
         "cargo xtask bench --rounds 1 --size 0.01 --warm-up 0",
     ],
     background: &[

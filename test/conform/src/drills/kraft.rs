@@ -21,10 +21,8 @@ fn takeover(cluster: &mut Cluster) -> Outcome {
     start(cluster, &kafka)?;
     cluster.populate()?;
 
-    // Mistakes: Kafka is still running on this node, or on the others.
+    // Mistake: Kafka is still running on this node.
     cluster.refuse(&on(1, &check), "Kafka")?;
-    cluster.refuse(&on(1, &vltava), "Kafka")?;
-    cluster.stop(&[1])?;
     cluster.refuse(&on(1, &vltava), "Kafka")?;
     cluster.progress()?;
 

@@ -9,6 +9,7 @@ mod disks;
 mod groups;
 mod kraft;
 mod ledger;
+mod live;
 mod load;
 pub mod manual;
 pub mod options;
@@ -43,7 +44,7 @@ pub struct Drill {
     pub name: &'static str,
     /// Pages under `docs/` and headings. The drill fails unless it uses every command in their code blocks.
     pub covers: &'static [(&'static str, &'static str)],
-    /// Whether `--quick`, and so `cargo xtask test --foreign`, runs it. It then needs no JVM, old release or namespace.
+    /// Whether `--quick`, and so `cargo xtask test --foreign`, runs it. It then needs no old release or namespace.
     pub is_quick: bool,
     /// Starts a cluster of at least three nodes and leaves it running for [`Cluster::finish`].
     pub run: fn(&mut Cluster) -> Outcome,
@@ -63,6 +64,7 @@ fn all() -> impl Iterator<Item = &'static Drill> {
         copying::DRILLS,
         security::DRILLS,
         kraft::DRILLS,
+        live::DRILLS,
         zookeeper::DRILLS,
     ]
     .into_iter()

@@ -10,6 +10,7 @@ pub const USAGE: &str = "usage: cargo xtask drills [NAME...] [OPTIONS]
   --list                 list the drills and the sections of the manual that they cover
   --quick                run only the selection of `cargo xtask test --foreign`
   --keep                 keep the transcripts, logs and data of drills that pass
+  --baseline             in the live drills, first measure the client pauses of a rolling restart of Kafka alone
   --jobs N               drills to run at a time (2)
   --bin PATH             the binary to test
   --release COMMIT=PATH  the binary of an earlier release, instead of building it from git history; may be repeated
@@ -17,11 +18,13 @@ pub const USAGE: &str = "usage: cargo xtask drills [NAME...] [OPTIONS]
   --kafka3 CLASSPATH     the jars of Kafka 3.9 and its ZooKeeper";
 
 #[derive(Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub struct Options {
     pub names: Vec<String>,
     pub list: bool,
     pub quick: bool,
     pub keep: bool,
+    pub baseline: bool,
     pub jobs: usize,
     pub binary: Option<PathBuf>,
     pub releases: BTreeMap<String, PathBuf>,
@@ -39,6 +42,7 @@ impl Options {
             match argument.as_str() {
                 "--list" => options.list = true,
                 "--keep" => options.keep = true,
+                "--baseline" => options.baseline = true,
                 "--quick" => options.quick = true,
                 "--jobs" => {
                     let jobs = value()?.parse().ok().filter(|jobs| (1..=16).contains(jobs));

@@ -2,7 +2,7 @@
 
 use super::ledger::Ledger;
 use super::load::{GROUP, TOPICS};
-use super::{Outcome, ensure};
+use super::{Outcome, ensure, live};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub async fn take(client: &Client, has_all_features: bool) -> Outcome<Snapshot> 
         let configs = client.configs(Resource::Topic(name.into())).await?.into_iter();
         let overrides = configs.filter(|config| config.source == ConfigSource::Topic);
         lines.extend(overrides.map(|config| format!("topic {name}: {}={:?}", config.name, config.value)));
-        if TOPICS.contains(&name) {
+        if TOPICS.contains(&name) || name.starts_with(live::PREFIX) {
             continue;
         }
         for (partition, records) in read(client, name).await? {

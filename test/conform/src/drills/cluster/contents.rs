@@ -141,6 +141,7 @@ impl Cluster {
         self.verify()?;
         self.stop_load();
         self.running().into_iter().try_for_each(|id| self.kill(id))?;
-        Ok(format!("{records} acknowledged records and {} other entries verified", self.expected.len()))
+        let summary = format!("{records} acknowledged records and {} other entries verified", self.expected.len());
+        Ok([&[summary], &self.results[..]].concat().join("\n        "))
     }
 }

@@ -12,6 +12,7 @@ use super::process::{Process, tail};
 use super::site::Site;
 use super::snapshot::Snapshot;
 use super::{Outcome, ensure, manual};
+use crate::mixed::{Implementation, logged_fault};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -31,9 +32,18 @@ pub struct Node {
     /// Starts the node: `vltava serve`, or a command that `exec`s Kafka.
     pub command: String,
     pub binary: PathBuf,
+    /// False for a dedicated controller.
+    pub is_broker: bool,
     /// The client port, as the manual writes it.
     port: u16,
     process: Option<Process>,
+}
+
+impl Node {
+    #[must_use]
+    pub fn runs(&self) -> Implementation {
+        if self.command.contains("vltava serve") { Implementation::Vltava } else { Implementation::Kafka }
+    }
 }
 
 pub struct Cluster {
@@ -48,6 +58,8 @@ pub struct Cluster {
     pub services: Vec<Process>,
     load: Load,
     expected: Snapshot,
+    /// Further lines of the summary.
+    results: Vec<String>,
     pub site: Rc<Site>,
 }
 
@@ -62,6 +74,7 @@ impl Cluster {
             services: Vec::new(),
             load: Load::default(),
             expected: Snapshot::new(),
+            results: Vec::new(),
             site,
         }
     }
@@ -78,7 +91,8 @@ impl Cluster {
         let listen = command.split_once("--listen ").and_then(|(_, rest)| rest.split([':', ' ']).nth(1)?.parse().ok());
         let port = listen.unwrap_or(manual::port(id));
         let process = self.nodes.remove(&id).and_then(|node| node.process);
-        self.nodes.insert(id, Node { command: command.to_owned(), binary: self.site.binary.clone(), port, process });
+        let binary = self.site.binary.clone();
+        self.nodes.insert(id, Node { command: command.to_owned(), binary, is_broker: true, port, process });
     }
 
     pub fn node(&mut self, id: u16) -> Outcome<&mut Node> {
@@ -131,7 +145,18 @@ impl Cluster {
         let output = self.process(id)?.output();
         self.node(id)?.process = None;
         self.site.note(&format!("node {id} is down"));
-        ensure(!output.contains("panicked at"), format!("node {id} panicked"))
+        check_log(id, &output)
+    }
+
+    /// Fails if a running node has logged a fault.
+    pub fn check_logs(&mut self) -> Outcome {
+        self.running().into_iter().try_for_each(|id| check_log(id, &self.process(id)?.output()))
+    }
+
+    /// Adds a line to the summary of the drill.
+    pub fn report(&mut self, result: String) {
+        self.site.note(&result);
+        self.results.push(result);
     }
 
     /// One step of a rolling restart.
@@ -214,7 +239,8 @@ impl Cluster {
     }
 
     fn bootstrap(&self) -> String {
-        let addresses: Vec<_> = self.nodes.values().map(|node| format!("localhost:{}", node.port)).collect();
+        let addresses: Vec<_> =
+            self.nodes.values().filter(|node| node.is_broker).map(|node| format!("localhost:{}", node.port)).collect();
         self.site.localize(&if addresses.is_empty() { "localhost:9092".to_owned() } else { addresses.join(",") })
     }
 
@@ -229,6 +255,10 @@ impl Cluster {
         options.push(("bootstrap.servers".to_owned(), self.bootstrap()));
         Ok(AdminConfig::from_map(options)?)
     }
+}
+
+fn check_log(id: u16, output: &str) -> Outcome {
+    logged_fault(output).map_or(Ok(()), |line| Err(format!("node {id} logged a fault: {line}").into()))
 }
 
 /// The command of one of three initial voters.

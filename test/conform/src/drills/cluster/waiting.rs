@@ -3,6 +3,7 @@
 use super::Cluster;
 use crate::drills::site::HTTP_OFFSET;
 use crate::drills::{DEADLINE, Outcome, ensure};
+use crate::mixed::Implementation;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
@@ -34,14 +35,15 @@ impl Cluster {
     pub fn wait_healthy(&mut self) -> Outcome {
         self.wait("a healthy cluster", |cluster| {
             let running = cluster.running();
-            for id in running.iter().filter(|id| cluster.nodes[id].command.contains("vltava serve")) {
+            for id in running.iter().filter(|id| cluster.nodes[id].runs() == Implementation::Vltava) {
                 let health = cluster.health(*id)?;
                 ensure(is_healthy(&health), format!("node {id} reports {health}"))?;
             }
             let overview = cluster.query(async |client| Ok(client.overview().await?))?;
             let mut listed: Vec<_> = overview.brokers.iter().map(|broker| (broker.node.0, broker.port)).collect();
             listed.sort_unstable();
-            let expected = running.iter().map(|id| (i32::from(*id), cluster.site.port(cluster.nodes[id].port)));
+            let brokers = running.iter().filter(|id| cluster.nodes[id].is_broker);
+            let expected = brokers.map(|id| (i32::from(*id), cluster.site.port(cluster.nodes[id].port)));
             ensure(expected.eq(listed.iter().copied()), format!("the brokers are {listed:?}"))?;
             for topic in &overview.topics {
                 for partition in &topic.partitions {
