@@ -27,7 +27,7 @@ pub(crate) struct Lifecycle {
     /// As it registers; its epoch is not yet known.
     pub broker: Broker,
     pub last_stop: LastStop,
-    /// The epoch of the previous registration, if it is known.
+    /// The epoch of the latest registration, if it is known.
     last_epoch: Option<i64>,
     /// When a failed registration is logged again.
     quiet_until: Option<Instant>,
@@ -74,7 +74,7 @@ impl Lifecycle {
     }
 
     pub fn registered_alone(&mut self, epoch: i64) {
-        self.epoch = Some(epoch);
+        (self.epoch, self.last_epoch) = (Some(epoch), Some(epoch));
         self.fenced = false;
         self.was_unfenced = true;
     }
@@ -91,6 +91,11 @@ pub(crate) fn previous_epoch(last_stop: LastStop, last_epoch: i64) -> i64 {
 }
 
 impl<D: Disk> Membership<D> {
+    /// The epoch of this broker's latest registration, which may be that of the previous run.
+    pub(crate) fn last_broker_epoch(&self) -> Option<i64> {
+        self.lifecycle.as_ref()?.last_epoch
+    }
+
     /// Does what is next in this broker's life, unless an answer is waited for.
     pub(crate) fn tick_lifecycle(&mut self, context: &mut Context<D>) {
         let Some(lifecycle) = &mut self.lifecycle else {

@@ -6,8 +6,7 @@ use crate::interface::operation::CheckpointRow;
 use crate::interface::{Level, Message, Output};
 use crate::replicas::partitions::{Hosted, State};
 use crate::replicas::{
-    CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, METADATA_DIR, RECOVERY_POINTS, Replicas, START_OFFSETS, TOPICS,
-    clean_mark, encode_ids,
+    CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, RECOVERY_POINTS, Replicas, START_OFFSETS, TOPICS, clean_mark, encode_ids,
 };
 use log::checkpoint::{Offsets, encode_offsets};
 use log::{Disk, ErrorKind};
@@ -18,6 +17,7 @@ const SOON_MS: u64 = 10;
 /// How far a clean stop has come, on shard 0.
 #[derive(Debug, Default)]
 pub(crate) struct Closing {
+    broker_epoch: Option<i64>,
     rows: Vec<CheckpointRow>,
     shards: u16,
     unrecovered: bool,
@@ -65,6 +65,11 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
+    /// The epoch for the clean shutdown marker.
+    pub(crate) fn set_broker_epoch(&mut self, epoch: Option<i64>) {
+        self.closing.broker_epoch = epoch;
+    }
+
     /// A shard has stopped; with the last one the mark of a clean stop is set, unless something was not recovered yet:
     /// then the next start must look at it as this one would have.
     pub(crate) fn shard_closed(&mut self, context: &mut Context<D>, rows: Vec<CheckpointRow>, recovered: bool) {
@@ -79,8 +84,7 @@ impl<D: Disk> Replicas<D> {
             self.write_checkpoints(context, &rows);
         }
         let clean = !self.closing.unrecovered;
-        let registered = context.image.broker(context.node.id).map(|broker| broker.epoch);
-        let mark = clean_mark(registered.or(self.directories[METADATA_DIR].last_run.broker_epoch).unwrap_or(-1));
+        let mark = clean_mark(self.closing.broker_epoch.unwrap_or(-1));
         for directory in self.online_directories().filter(|_| clean).collect::<Vec<_>>() {
             if let Err(error) = self.disk(directory).write_small(CLEAN_SHUTDOWN, &mark, false) {
                 context.log(Level::Warn, format!("failed to write the clean shutdown marker: {error}"));

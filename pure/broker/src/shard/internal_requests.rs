@@ -61,6 +61,7 @@ impl<D: Disk> Shard<D> {
         // A log in the last step of a move is closed in one place and opened in another.
         let recovered = self.replicas.has_recovered() && !self.replicas.is_swapping();
         if self.context.me == ShardId(0) {
+            self.replicas.set_broker_epoch(self.membership.last_broker_epoch());
             self.replicas.shard_closed(&mut self.context, rows, recovered);
         } else {
             let message = Message::Closed { rows, recovered };
