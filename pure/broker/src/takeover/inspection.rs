@@ -46,6 +46,8 @@ pub struct Found {
     pub dead_letter_groups: BTreeSet<Text>,
     /// The records of each share group that wait for such a dead letter, in this node's replicas of the share state.
     pub archiving: BTreeMap<Text, i64>,
+    /// Dynamic configs that only Vltava has, as `NAME of RESOURCE`.
+    pub own_configs: Vec<String>,
     /// Topics with records in a format of before Kafka 0.11.
     pub old_formats: BTreeSet<String>,
     /// Topics that may have records in Kafka's remote tier.
@@ -113,6 +115,7 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
         newer_groups: BTreeMap::new(),
         dead_letter_groups: if loses_dead_letters { dead_letters::groups(image) } else { BTreeSet::new() },
         archiving: BTreeMap::new(),
+        own_configs: own_configs(image),
         old_formats: BTreeSet::new(),
         tiered: tiered::topics(image),
         encrypted_passwords: passwords(image, true),
@@ -133,6 +136,16 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
         }
     }
     Ok(found)
+}
+
+/// Kafka keeps unknown broker configs, but may drop those of topics and groups.
+fn own_configs(image: &Image) -> Vec<String> {
+    let mut found = Vec::new();
+    for (resource, set) in image.configured().filter(|(resource, _)| resource.kind != ResourceKind::Broker) {
+        let own = set.keys().filter(|name| name.starts_with("vltava."));
+        found.extend(own.map(|name| format!("{name} of {}", resource.name)));
+    }
+    found
 }
 
 /// The names of the dynamic broker passwords that are, or are not, encrypted.

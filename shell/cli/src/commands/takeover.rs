@@ -289,6 +289,10 @@ impl Report {
             )
         }));
         self.check_dead_letters(found);
+        if !found.own_configs.is_empty() {
+            let configs = some(found.own_configs.iter().cloned());
+            self.notes.push(format!("these configs have NO EFFECT in Kafka, which may also drop them: {configs}"));
+        }
         self.notes.push(format!("Apache Kafka {} or newer can read this metadata", found.oldest_kafka));
         let missing = missing_for_kafka(|name| config.settings.is_set(name));
         self.blockers.extend(missing.iter().map(|name| format!("Kafka requires {name}: add it to the configuration")));
@@ -298,8 +302,8 @@ impl Report {
         if !found.archiving.is_empty() {
             self.notes.push(format!(
                 "records of the share groups {} are in the state \"archiving\", and KAFKA 4.3 AND OLDER WOULD STALL on them. Start \
-                 Vltava and wait until vltava_share_group_archiving_records is 0 on every broker; `vltava doctor` says why their \
-                 dead letters are not written",
+                 Vltava, fix or unset their errors.deadletterqueue.topic.name, and run their consumers until the metric \
+                 vltava_share_group_archiving_records is 0 on every broker",
                 some(found.archiving.iter().map(|(group, records)| format!("{group} ({records})")))
             ));
         }
