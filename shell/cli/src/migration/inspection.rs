@@ -130,7 +130,10 @@ async fn contact(id: NodeId, member: &Member, access: &Access) -> Contact {
         Err(error) => return (Err(format!("cannot connect to {}:{}: {error}", address.0, address.1)), nothing()),
     };
     // A node rejects the request for another id, which also reveals an address that leads to the wrong node.
-    let configs = client.configs(Resource::Broker(Text::from(id.to_string()))).await;
+    let configs = client.configs(Resource::Broker(Text::from(id.to_string())));
+    let directories =
+        async { if member.broker_address.is_some() { client.log_dirs(id, None).await } else { Ok(Vec::new()) } };
+    let (configs, directories) = tokio::join!(configs, directories);
     let report = Report {
         zookeeper: match (versions.is_zookeeper_broker, versions.is_migrating_from_zookeeper) {
             (true, _) => Some(ZooKeeperUse::Broker),
@@ -141,10 +144,7 @@ async fn contact(id: NodeId, member: &Member, access: &Access) -> Contact {
             .map(|all| settings(all, |source| source != ConfigSource::Default))
             .map_err(|error| error.to_string()),
     };
-    if member.broker_address.is_none() {
-        return (Ok(report), nothing());
-    }
-    let directories = client.log_dirs(id, None).await.map_err(|error| error.to_string());
+    let directories = directories.map_err(|error| error.to_string());
     let topics =
         directories.map(|all| all.into_iter().flat_map(|dir| dir.replicas).map(|replica| replica.spot.0).collect());
     (Ok(report), topics)

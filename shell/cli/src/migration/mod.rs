@@ -6,6 +6,8 @@ pub mod findings;
 pub mod inspection;
 pub mod rollback;
 pub mod safety;
+#[cfg(test)]
+mod tests;
 
 use server::inspect::compatibility::{KafkaRelease, METADATA_VERSION};
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,6 +9,7 @@ mod groups;
 mod help;
 mod kafka;
 mod log;
+mod migrate;
 mod misconfiguration;
 mod produce;
 mod secure;

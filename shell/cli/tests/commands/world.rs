@@ -115,6 +115,11 @@ impl World {
         assert!(self.nodes[node].wait().is_ok_and(|status| status.success()), "node {node} did not stop well");
     }
 
+    /// Starts a stopped node of `of_files` again.
+    pub fn start_node(&mut self, node: usize) {
+        self.nodes[node] = serve(&self.file(&format!("{node}.properties")));
+    }
+
     /// Stops a node of `of_files`, and starts it with another file of settings.
     pub fn restart(&mut self, node: usize, file: &str) {
         self.stop_node(node);

@@ -14,6 +14,7 @@ mod java_options;
 mod manual;
 #[cfg(target_os = "linux")]
 mod memory;
+mod migrate;
 mod node;
 mod output;
 mod secure;

@@ -55,7 +55,7 @@ impl Jvm {
     pub fn run(&mut self, words: &[String], input: &str) -> Outcome {
         let (_, class) = CLASSES.iter().find(|(tool, _)| *tool == words[0]).expect("the tool is known");
         let package = if class.starts_with('.') { "org.apache.kafka.tools" } else { "" };
-        // Vltava's nodes do not describe controller endpoints, which the Java client needs to bootstrap from them.
+        // The cases give a broker's address, from which only Vltava's tools bootstrap with this option.
         let arguments =
             words[1..].join("\0").replace("--bootstrap-controller", "--bootstrap-server").replace("\0-C\0", "\0-b\0");
         for (name, content) in [("arguments", arguments.as_str()), ("stdin", input)] {
