@@ -254,6 +254,8 @@ impl Cluster {
     /// Waits until every group is stable and every record is acknowledged or archived, then checks the history.
     fn settle_groups(&mut self, world: &mut Sim, plan: &Plan, history: &SharedHistory) {
         let (disks, since) = (disks(world), world.now().at);
+        // A broker that lost power looks healthy until its session expires, and recovers its logs only after that.
+        world.run(since.plus_ms(2_000));
         loop {
             world.run(world.now().at.plus_ms(250));
             let (now, history) = (world.now().at, history.borrow());

@@ -252,21 +252,24 @@ impl<'a> Subject<'a> {
     fn check_outcome(&self, record: &SourceRecord, has_dead_letter: bool) {
         let (name, plan) = (&self.name, self.group.plan);
         let Some(completed_at) = self.partition.stored.completed_at.get(&self.offset).copied() else { return };
-        let was_sent = |wanted| {
+        let was_sent_by = |wanted, time| {
             let mut acks = self.deliveries.iter().filter_map(|delivery| delivery.ack);
-            acks.any(|(ack, sent_at)| ack == wanted && sent_at <= completed_at)
+            acks.any(|(ack, sent_at)| ack == wanted && sent_at <= time)
         };
+        let was_sent = |wanted| was_sent_by(wanted, completed_at);
         let attempts_max = self.deliveries.len() + self.partition.lost_fetches;
         let may_be_exhausted = i16::try_from(attempts_max).map_or(true, |most| most >= plan.delivery_limit);
         let is_undeliverable = was_sent(AckType::Reject) || may_be_exhausted;
         let all = || self.deliveries.iter().map(Delivery::describe).collect::<Vec<_>>();
-        assert!(!has_dead_letter || is_undeliverable, "{name} has a dead letter without cause: {:?}", all());
+        // The first completion may not have been committed, and the record rejected after a later delivery.
+        let letter_at = self.partition.dead_letter_at.get(&self.offset);
+        let has_cause = is_undeliverable || letter_at.is_some_and(|at| was_sent_by(AckType::Reject, *at));
+        assert!(!has_dead_letter || has_cause, "{name} has a dead letter without cause: {:?}", all());
         if was_sent(AckType::Accept) || self.is_hidden(record) {
             return;
         }
         assert!(is_undeliverable, "{name} is complete at {} us without cause: {:?}", completed_at.0, all());
         if plan.has_dead_letters {
-            let letter_at = self.partition.dead_letter_at.get(&self.offset);
             assert!(
                 has_dead_letter && letter_at.is_some_and(|at| *at <= completed_at),
                 "{name} is archived at {} us, before its dead letter is committed (seen at {letter_at:?}): {:?}",

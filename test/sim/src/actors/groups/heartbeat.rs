@@ -20,7 +20,8 @@ impl Member {
             (true, Some(_)) if !self.rng.one_in(4) => STATIC_LEAVE_EPOCH,
             (true, _) => LEAVE_EPOCH,
         };
-        let is_full = std::mem::take(&mut self.process.sends_all) || epoch == 0;
+        let repeats = self.process.may_be_overwritten && self.history.borrow().is_healing;
+        let is_full = std::mem::take(&mut self.process.sends_all) || epoch == 0 || repeats;
         let reports = std::mem::take(&mut self.process.owned_changed) || is_full;
         let request = match self.plan.group_type {
             GroupType::Consumer => self.consumer_heartbeat(epoch, is_full, reports).into(),

@@ -58,6 +58,10 @@ pub(super) struct Process {
     pub revocation: Option<(Assignment, Instant)>,
     /// The next heartbeat includes the fields that the coordinator should already have.
     pub sends_all: bool,
+    /// A membership request was given up, and may still reach the coordinator.
+    has_abandoned: bool,
+    /// That request has an older subscription. No broker can tell that it is late, so the member has to repeat its own.
+    pub may_be_overwritten: bool,
     pub owned_changed: bool,
     pub is_leaving: bool,
     pub has_ended: bool,
@@ -154,7 +158,7 @@ impl Member {
         // An empty pattern removes the previous one, while null would keep it.
         let removal = process.pattern.as_ref().map(|_| Text::default());
         process.pattern = pattern.map(|(pattern, _)| Text::from_static(pattern)).or(removal);
-        process.sends_all = true;
+        (process.sends_all, process.may_be_overwritten) = (true, process.has_abandoned);
         let matched = pattern.into_iter().flat_map(|(_, topics)| topics);
         let all = names.iter().chain(matched).copied().map(Text::from_static).collect();
         self.ownership().subscribe(now, self.plan.slot, all);
@@ -211,7 +215,10 @@ impl Member {
         assert!(!matches!(result, Err(Failure::Unsupported | Failure::Denied)), "{}: {result:?}", self.process.id);
         let is_lost = self.misbehaves(30);
         if let Some(pending) = self.process.request.take_if(|pending| pending.call == call) {
-            if let (Err(Failure::TimedOut | Failure::Disconnected), Some((epoch, owned))) = (&result, pending.report) {
+            let is_abandoned = matches!(result, Err(Failure::TimedOut | Failure::Disconnected));
+            self.process.has_abandoned |= is_abandoned;
+            self.process.may_be_overwritten |= is_abandoned && self.process.sends_all;
+            if let Some((epoch, owned)) = pending.report.filter(|_| is_abandoned) {
                 self.ownership().abandon_request(self.plan.slot, epoch, owned);
             }
             match result.ok().filter(|_| !is_lost) {
