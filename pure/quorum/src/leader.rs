@@ -166,11 +166,20 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
+    /// Unknown until this leader has committed its epoch: an earlier leader may have sent a higher one, and a Kafka follower
+    /// exits if it decreases.
+    fn announced_high_watermark(&self) -> Offset {
+        match &self.role {
+            Role::Leader(leading) if self.high_watermark > leading.epoch_start => self.high_watermark,
+            _ => Offset::NONE,
+        }
+    }
+
     fn empty_fetch(&self) -> FetchResponse {
         FetchResponse {
             error: ErrorCode::NONE,
             leader: self.view(),
-            high_watermark: self.high_watermark,
+            high_watermark: self.announced_high_watermark(),
             log_start_offset: self.storage.start(),
             diverging: None,
             snapshot: None,
@@ -238,7 +247,7 @@ impl<D: Disk> Quorum<D> {
                 .map_or(fetch.high_watermark, |progress| progress.sent_high_watermark),
             _ => fetch.high_watermark,
         };
-        self.storage.end() > fetch.offset || self.high_watermark > known
+        self.storage.end() > fetch.offset || self.announced_high_watermark() > known
     }
 
     fn answer_fetch(&mut self, token: u64, fetch: &Fetch) {

@@ -1,6 +1,6 @@
 //! Checks safety invariants using only the nodes' outputs.
 
-use quorum::{Call, Entry, LeaderView, ReplicaKey, Response, Vote};
+use quorum::{Call, Entry, FetchResponse, LeaderView, ReplicaKey, Response, Vote};
 use std::collections::BTreeMap;
 use types::{LeaderEpoch, NodeId, Offset};
 
@@ -16,6 +16,8 @@ pub struct Checker {
     votes: BTreeMap<(ReplicaKey, LeaderEpoch), ReplicaKey>,
     /// What was acknowledged to the owner of a leader.
     acknowledged: BTreeMap<Offset, Entry>,
+    /// The highest high watermark that each epoch's leader has sent.
+    high_watermarks: BTreeMap<LeaderEpoch, Offset>,
 }
 
 impl Checker {
@@ -83,6 +85,16 @@ impl Checker {
             && !vote.pre_vote
         {
             self.votes_for(voter, vote.epoch, vote.candidate);
+        }
+    }
+
+    /// Kafka's followers exit if a leader sends a lower high watermark than an earlier one did.
+    pub fn fetched(&mut self, response: &FetchResponse) {
+        let (epoch, sent) = (response.leader.epoch, response.high_watermark);
+        if response.error.is_ok() && sent != Offset::NONE {
+            let highest = self.high_watermarks.range(..=epoch).map(|(_, offset)| *offset).max();
+            assert!(highest <= Some(sent), "the leader of epoch {epoch} sends high watermark {sent} after {highest:?}");
+            self.high_watermarks.insert(epoch, sent);
         }
     }
 

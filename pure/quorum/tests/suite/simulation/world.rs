@@ -403,6 +403,7 @@ impl World {
             self.totals.changes += u64::from(changed.error.is_ok());
         }
         if let Response::Fetch(fetched) = &response {
+            self.checker.fetched(fetched);
             self.totals.truncations += u64::from(fetched.diverging.is_some());
         }
         let Some((place, token)) = asked.by else { return };
