@@ -81,7 +81,8 @@ impl<D: Disk> Quorum<D> {
 
     pub(crate) fn on_update_voter(&mut self, now: Now, token: u64, update: &UpdateVoter) {
         let voters = self.check_update(update);
-        self.change(now, ChangeKind::Update, voters, (token, CHANGE_MS, true));
+        // A Kafka voter does not fetch until it has the response, and the commit may need it.
+        self.change(now, ChangeKind::Update, voters, (token, CHANGE_MS, false));
     }
 
     fn check_update(&mut self, update: &UpdateVoter) -> Result<VoterSet, Refused> {
