@@ -179,6 +179,15 @@ impl<D: Disk> Replica<D> {
         asked
     }
 
+    /// Kafka's controller rejects a proposal in which a leader with a full disk leaves the ISR. It elects another leader only
+    /// if the replica is offline, as a Kafka broker's would be.
+    pub fn proposal_invalid(&mut self, proposal: &IsrProposal) {
+        let leaves = proposal.isr.iter().all(|(id, _)| *id != self.me);
+        if leaves && self.is_leader() && proposal.leader_epoch == self.leader_epoch && self.full_at.is_some() {
+            self.go_offline("the disk is full, and Kafka's controller moves only an offline leader. Free space and restart this broker".to_owned());
+        }
+    }
+
     /// What became of a proposal: what the controller has committed, or why it did not. Errors of the way there, such as
     /// a time-out, are told as `REQUEST_TIMED_OUT`.
     pub fn proposal_done(&mut self, now: Instant, asked: &IsrProposal, result: Result<IsrState, ErrorCode>) {

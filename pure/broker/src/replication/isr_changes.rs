@@ -9,6 +9,7 @@ use crate::interface::operation::Outcome;
 use crate::replicas::Replicas;
 use crate::replication::Replication;
 use log::Disk;
+use metadata::MetadataVersion;
 use metadata::controller::{PartitionState, Reply};
 use replica::{IsrProposal, IsrState};
 use std::collections::BTreeMap;
@@ -125,7 +126,13 @@ impl Replication {
             leader_epoch: state.leader_epoch,
             partition_epoch: PartitionEpoch(state.partition_epoch),
         });
+        let is_invalid = state == Err(ErrorCode::INVALID_REQUEST);
         replica.proposal_done(now, proposal, state);
+        // Below that version, a broker cannot report an offline replica.
+        if is_invalid && context.image.metadata_version() >= MetadataVersion::DIRECTORIES {
+            replica.proposal_invalid(proposal);
+            replicas.note_offline(context, partition);
+        }
         replicas.touch(partition);
     }
 }

@@ -779,6 +779,23 @@ fn a_follower_acknowledges_nothing_while_a_full_disk_does_not_take_where_it_begi
 }
 
 #[test]
+fn a_full_leader_goes_offline_if_the_controller_does_not_let_it_leave_the_isr() {
+    let mut fixture = Fixture::new();
+    for command in ["lead 3.0 1,2", "append 3", "copy 2", "copy 2"] {
+        fixture.run(command);
+    }
+    let now = fixture.now().at;
+    let leader = fixture.node(1);
+    leader.full_at = Some(now);
+    let handover = leader.isr_proposal(now, 30_000, |_| Some(NODE_2.broker_epoch)).unwrap();
+    assert_eq!(handover.isr.iter().map(|(id, _)| id.0).collect::<Vec<_>>(), [2]);
+    leader.proposal_invalid(&IsrProposal { isr: vec![(NodeId(1), BrokerEpoch::NONE)], ..handover.clone() });
+    assert_eq!(leader.offline_reason(), None);
+    leader.proposal_invalid(&handover);
+    assert!(leader.offline_reason().is_some_and(|reason| reason.contains("the disk is full")));
+}
+
+#[test]
 fn a_follower_serves_consumers_that_may_read_there() {
     let mut fixture = Fixture::new();
     for command in ["lead 3.0 1,2", "append 3", "copy 2", "copy 2"] {
