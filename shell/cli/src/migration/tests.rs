@@ -83,10 +83,12 @@ fn apply(node: &mut Node, change: &[&str]) {
         ["down"] => node.report = Err("no response".to_owned()),
         ["vltava"] => drop(features.insert(VLTAVA_VERSION.to_owned(), Feature { supported: (0, 3), level: 0 })),
         ["old-vltava"] => drop(features.insert("group.version".to_owned(), Feature::default())),
-        ["supports", max] => features.get_mut(METADATA_VERSION).unwrap().supported.1 = max.parse().unwrap(),
+        ["supports", max] => {
+            features.get_mut(METADATA_VERSION).expect("it is listed").supported.1 = max.parse().expect("a level")
+        }
         ["finalized", name, level] => {
             let feature = features.entry((*name).to_owned()).or_insert(Feature { supported: (0, 9), level: 0 });
-            feature.level = level.parse().unwrap();
+            feature.level = level.parse().expect("a level");
             report.features.epoch = Some(2);
         }
         ["zookeeper"] => (report.zookeeper, *features) = (Some(ZooKeeperUse::Broker), BTreeMap::new()),

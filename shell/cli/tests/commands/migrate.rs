@@ -159,8 +159,10 @@ fn patch_batches(mut bytes: &mut [u8], old: &[u8], new: &[u8]) {
     while let Some(at) = bytes.windows(old.len()).position(|window| window == old) {
         bytes[at..at + old.len()].copy_from_slice(new);
     }
-    while let Some(length) =
-        bytes.get(8..12).map(|field| u32::from_be_bytes(field.try_into().unwrap())).filter(|length| *length > 0)
+    while let Some(length) = bytes
+        .get(8..12)
+        .map(|field| u32::from_be_bytes(field.try_into().expect("four bytes")))
+        .filter(|length| *length > 0)
     {
         let (batch, rest) = bytes.split_at_mut(12 + length as usize);
         let step = |crc: u32, _| (crc >> 1) ^ ((crc & 1) * 0x82F6_3B78);
