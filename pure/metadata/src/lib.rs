@@ -36,5 +36,5 @@ pub use generated::{
 pub use group_protocol::GroupProtocol;
 pub use image::{Broker, Endpoint, Image, Inconsistent, LOST, Leadership, Partition, Topic};
 pub use metadata_version::MetadataVersion;
-pub use mixed_cluster::KafkaRelease;
+pub use mixed_cluster::{KafkaRelease, check_defaults_for_kafka};
 pub use record_version::wire_version;

@@ -1,7 +1,7 @@
 //! Identifies the nodes that run Apache Kafka from their registrations, and the configs that are unsafe beside them.
 
 use crate::api_error::refuse;
-use crate::config::{METADATA_HOME, Overrides, Resource, ResourceKind};
+use crate::config::{METADATA_HOME, Overrides, Resource, ResourceKind, Settings};
 use crate::generated::RegisterControllerRecord;
 use crate::snapshot::METADATA_VERSION;
 use crate::{Broker, Image, MetadataVersion, Refused, upgrade};
@@ -38,6 +38,38 @@ impl KafkaRelease {
             ),
             None => Ok(()),
         }
+    }
+}
+
+/// Settings without effect here that Kafka changes only by a factor of two at a time.
+const THREAD_COUNTS: [&str; 7] = [
+    "background.threads",
+    "log.cleaner.threads",
+    "num.io.threads",
+    "num.network.threads",
+    "num.recovery.threads.per.data.dir",
+    "num.replica.fetchers",
+    "remote.log.reader.threads",
+];
+
+/// Rejects cluster defaults that a Kafka broker would fail to apply, together with every later change of the defaults.
+pub fn check_defaults_for_kafka(current: &Settings, next: &Settings) -> Result<(), Refused> {
+    for name in THREAD_COUNTS {
+        let (old, new) = (current.i64(name), next.i64(name));
+        if !(old / 2..=old * 2).contains(&new) {
+            return refuse!(
+                INVALID_REQUEST,
+                "Cannot change {name} from {old} to {new} while a node runs Apache Kafka, which at most halves or doubles it."
+            );
+        }
+    }
+    let is_new = |reporter: &&_| !current.list("metric.reporters").contains(reporter);
+    match next.list("metric.reporters").iter().find(is_new) {
+        Some(reporter) => refuse!(
+            INVALID_REQUEST,
+            "Cannot check that the Kafka nodes can load the metric reporter {reporter}: send this change to a Kafka broker."
+        ),
+        None => Ok(()),
     }
 }
 

@@ -86,7 +86,12 @@ fn check_locally<D: Disk>(
     };
     // Kafka's controller stores broker configs unchecked: it relies on the forwarding broker.
     if let Some(kafka) = image.oldest_kafka(shard.membership.controller()) {
-        kafka.check_configs(resource, &current, next.as_ref().map_err(Refused::clone)?)?;
+        let next = next.as_ref().map_err(Refused::clone)?;
+        kafka.check_configs(resource, &current, next)?;
+        // A forwarding broker has done this, perhaps as Kafka with its own plugins.
+        if resource.name.is_empty() && request.envelope.is_none() {
+            ::metadata::check_defaults_for_kafka(settings, &settings.with_overrides(resource, next))?;
+        }
     }
     next.map_or(Ok(()), |next| check_listeners(shard, request, resource, (&current, &next)))
 }

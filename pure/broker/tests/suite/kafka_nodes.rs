@@ -178,6 +178,23 @@ fn forwarded_apis_are_advertised_in_the_versions_of_the_oldest_kafka() {
 }
 
 #[test]
+fn cluster_defaults_that_kafka_could_not_apply_are_rejected_beside_it() {
+    use incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+    let set = |cluster: &mut Cluster, name: &str, value: &str| {
+        let configs = vec![AlterableConfig { name: name.into(), value: Some(value.into()), ..Default::default() }];
+        let resources = vec![AlterConfigsResource { resource_type: 4, configs, ..Default::default() }];
+        let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
+        cluster.world.ask(CONNECTION, 1, &request).responses[0].error_code
+    };
+    let cluster = &mut Cluster::start(&[]);
+    assert_eq!(set(cluster, "background.threads", "99"), ErrorCode::NONE);
+    cluster.register(2, KAFKA_3_9, -1);
+    assert_eq!(set(cluster, "num.io.threads", "32"), ErrorCode::INVALID_REQUEST);
+    assert_eq!(set(cluster, "metric.reporters", "com.example.Reporter"), ErrorCode::INVALID_REQUEST);
+    assert_eq!(set(cluster, "num.io.threads", "16"), ErrorCode::NONE);
+}
+
+#[test]
 fn an_envelope_with_an_unknown_version_is_unsupported() {
     // CreateTopics version 99, correlation id 1, no client id.
     let request_data = Bytes::from_static(&[0, 19, 0, 99, 0, 0, 0, 1, 0xff, 0xff, 0]);
