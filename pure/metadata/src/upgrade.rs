@@ -96,7 +96,8 @@ const METADATA_VERSIONS: &[(Capability, MetadataVersion)] =
     &[(SCRAM_USERS, MetadataVersion::SCRAM), (DELEGATION_TOKENS, MetadataVersion::DELEGATION_TOKENS)];
 
 /// Whether a dynamic config was added together with those of Kafka 4.4, so that earlier Kafka releases lack it.
-pub(crate) fn is_config_since_kafka_4_4(name: &str) -> bool {
+#[must_use]
+pub fn is_config_since_kafka_4_4(name: &str) -> bool {
     CONFIGS.iter().any(|config| config.name == name && config.level == 3)
 }
 

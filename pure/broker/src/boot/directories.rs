@@ -37,6 +37,7 @@ pub(super) fn open_directories<D: Disk>(start: &Start<D>, rng: &mut Rng) -> Resu
     let disks = refuse_old_formats(&start.disks)?;
     let disk = disks[metadata_dir].clone().map_err(|missing| BootError(missing.reason))?;
     guard_missing_metadata(start, &disk)?;
+    let is_empty = !disk.exists(META_PROPERTIES);
     let identity = identity(start, &disk, rng)?;
     let metadata_run = last_run(&disk).map_err(|error| BootError(error.message))?;
     mark_running(&disk).map_err(|error| BootError(error.message))?;
@@ -50,6 +51,14 @@ pub(super) fn open_directories<D: Disk>(start: &Start<D>, rng: &mut Rng) -> Resu
         takes_replicas: !start.metadata_apart,
     }];
     let mut notes = Vec::new();
+    if is_empty && disk.exists(quorum::CATCHING_UP) && start.voters.iter().any(|(id, ..)| *id == identity.node_id) {
+        let text = format!(
+            "{} is empty, so this voter copies all its data from the running cluster. Unless its disk was replaced, stop it \
+             and check log.dirs",
+            disk.describe("")
+        );
+        notes.push((Level::Warn, text));
+    }
     let known = read_ids(&disk, DIRECTORIES).unwrap_or_default();
     for (_, other) in disks.into_iter().enumerate().filter(|(at, _)| *at != metadata_dir) {
         let attached = attach(other, &identity, &known, rng)?;

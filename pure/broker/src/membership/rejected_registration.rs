@@ -25,8 +25,8 @@ impl<D: Disk> Membership<D> {
                 "the cluster has finalized a feature level that this release does not support; run `vltava migrate check`".to_owned()
             }
             (ErrorCode::DUPLICATE_BROKER_REGISTRATION, _) => format!(
-                "broker {id} still has a session. After an unclean shutdown it expires within broker.session.timeout.ms; \
-                 otherwise another process has the same node.id"
+                "the previous session of broker {id} has not expired yet, which takes up to broker.session.timeout.ms. If this \
+                 persists, another process has the same node.id"
             ),
             (ErrorCode::INCONSISTENT_CLUSTER_ID, _) => {
                 format!("the controller belongs to another cluster than {}; check the controller addresses", context.node.cluster_id)

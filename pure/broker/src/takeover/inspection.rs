@@ -144,6 +144,11 @@ fn own_configs(image: &Image) -> Vec<String> {
     for (resource, set) in image.configured().filter(|(resource, _)| resource.kind != ResourceKind::Broker) {
         let own = set.keys().filter(|name| name.starts_with("vltava."));
         found.extend(own.map(|name| format!("{name} of {}", resource.name)));
+        let is_newer =
+            |name: &&Text| !name.starts_with("vltava.") && metadata::upgrade::is_config_since_kafka_4_4(name);
+        let newer =
+            set.keys().filter(is_newer).filter(|_| image.metadata_version() < metadata::MetadataVersion::KAFKA_4_4);
+        found.extend(newer.map(|name| format!("{name} of {} (before Kafka 4.4)", resource.name)));
     }
     found
 }

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 /// An empty file, so that only the environment configures the node.
 const NO_FILE: &str = "/dev/null";
 const IMAGE: &str = "VLTAVA_KAFKA_ENV";
-const ROLLING: &str = "\nThe other nodes can keep running Vltava, or Kafka 3.9 or newer. Before you stop the next one, run:\n  \
+const ROLLING: &str = "\nThe other nodes can keep running, unless they run a Kafka release before 3.9. Before you stop the next one, run:\n  \
     vltava migrate status --wait 300\n";
 
 /// Check a stopped node for migration from Kafka, or for rollback.
