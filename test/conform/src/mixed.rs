@@ -89,11 +89,14 @@ impl Release {
     }
 }
 
-/// The first line of a node's log that reports a bug: a panic of Vltava, or a call of one of Kafka's fault handlers. Kafka
-/// keeps running after some of those, with metadata that it has failed to apply.
+/// The first line of a node's log that reports a bug: a panic of Vltava, a call of one of Kafka's fault handlers, or a record that
+/// one of Kafka's coordinators cannot replay. Kafka keeps running after some of those.
 #[must_use]
 pub fn logged_fault(log: &str) -> Option<&str> {
-    let is_fault = |line: &str| line.contains(" ERROR ") && line.contains("Encountered ") && line.contains(" fault: ");
+    let is_fault = |line: &str| {
+        let is_handled = line.contains("Encountered ") && line.contains(" fault: ");
+        line.contains(" ERROR ") && (is_handled || line.contains("Replaying record "))
+    };
     log.lines().find(|line| line.contains("panicked at") || is_fault(line))
 }
 
@@ -108,6 +111,7 @@ mod tests {
         for line in [
             "[raft] ERROR ProcessTerminatingFaultHandler - Encountered fatal fault: Unexpected error in raft IO thread",
             "[loader] ERROR LoggingFaultHandler - Encountered metadata loading fault: Error loading metadata log record",
+            "[scheduler] ERROR CoordinatorLoaderImpl - Replaying record R from __consumer_offsets-1 failed.",
             "thread 'shard-0' panicked at src/lib.rs:1:1:",
         ] {
             assert_eq!(logged_fault(&format!("{routine}{line}\n")), Some(line));

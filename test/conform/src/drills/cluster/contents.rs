@@ -130,9 +130,11 @@ impl Cluster {
         self.site.note("final check");
         self.wait_healthy()?;
         self.verify()?;
-        self.stop_all()?;
-        self.start_all()?;
-        self.progress()?;
+        if self.ends_with_full_restart {
+            self.stop_all()?;
+            self.start_all()?;
+            self.progress()?;
+        }
         let controller = self.controller()?;
         self.kill(controller)?;
         self.progress()?;

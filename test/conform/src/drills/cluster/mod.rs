@@ -54,6 +54,8 @@ pub struct Cluster {
     pub client_config: Option<PathBuf>,
     /// Whether the cluster supports transactions, ACLs, users and quotas. The oldest release does not.
     pub has_all_features: bool,
+    /// Whether the final check restarts all nodes at once.
+    pub ends_with_full_restart: bool,
     /// Other processes that must run until the drill ends, such as ZooKeeper.
     pub services: Vec<Process>,
     load: Load,
@@ -71,6 +73,7 @@ impl Cluster {
             settings: SETTINGS.to_owned(),
             client_config: None,
             has_all_features: true,
+            ends_with_full_restart: true,
             services: Vec::new(),
             load: Load::default(),
             expected: Snapshot::new(),

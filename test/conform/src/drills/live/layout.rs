@@ -75,20 +75,20 @@ impl Layout {
             options.push(format!("--initial-controllers={}", cluster.site.localize(&voters)));
         }
         for id in self.roll_order() {
-            self.configure(cluster, id, "")?;
+            self.configure(cluster, id)?;
             release.format(&cluster.site.directory.join(config_path(id)), &options)?;
         }
         Ok(())
     }
 
     /// Writes the configuration file of a node, which both implementations use unchanged.
-    pub fn configure(&self, cluster: &Cluster, id: u16, extra: &str) -> Outcome {
+    pub fn configure(&self, cluster: &Cluster, id: u16) -> Outcome {
         let directories = |names: &[String]| {
             let paths = names.iter().map(|name| cluster.site.directory.join(name).display().to_string());
             paths.collect::<Vec<_>>().join(",")
         };
         let mut config = format!(
-            "node.id={id}\nlog.dirs={}\nmetadata.log.dir={}\n{}{}{SETTINGS}{KAFKA_SETTINGS}{TUNING}{extra}",
+            "node.id={id}\nlog.dirs={}\nmetadata.log.dir={}\n{}{}{SETTINGS}{KAFKA_SETTINGS}{TUNING}",
             directories(&self.log_dirs(id)),
             directories(&[self.metadata_dir(id)]),
             self.listeners(id),

@@ -94,11 +94,9 @@ fn migrate(cluster: &mut Cluster, layout: &Layout) -> Outcome {
     }
     migration.roll("migration", Implementation::Vltava)?;
     migration.verify()?;
-    // The final check stops all nodes at once. With controlled shutdown, the last Kafka node would wait five minutes for a quorum.
-    for id in layout.roll_order() {
-        layout.configure(migration.cluster, id, "controlled.shutdown.enable=false\n")?;
-    }
     migration.roll("rollback", Implementation::Kafka)?;
+    // Every node has just restarted. A restart of all at once would test only Kafka, whose coordinators can fail to load then.
+    migration.cluster.ends_with_full_restart = false;
     migration.finish()
 }
 
@@ -207,7 +205,7 @@ impl Migration<'_> {
 
     /// An empty Vltava broker joins the Kafka cluster, leads reassigned partitions, and is decommissioned again.
     fn add_and_remove_broker(&mut self) -> Outcome {
-        self.layout.configure(self.cluster, NEW_BROKER, "")?;
+        self.layout.configure(self.cluster, NEW_BROKER)?;
         self.cluster.serve(NEW_BROKER, &self.cluster.documented("broker4")?)?;
         self.cluster.wait_healthy()?;
         self.cluster.step("--node 4")?;
