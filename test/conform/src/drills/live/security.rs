@@ -9,7 +9,7 @@ const USERS: [&str; 4] = ["node", "admin", "app", "operator"];
 
 /// Creates a CA, a certificate for all nodes, and each user's `USER.properties`.
 pub fn install(cluster: &mut Cluster) -> Outcome {
-    let request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2";
+    let request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365";
     cluster.run(&format!("{request} -subj /CN=ca -keyout ca.key -out ca.pem"))?;
     let extensions = "-addext subjectAltName=IP:127.0.0.1,DNS:localhost -addext basicConstraints=CA:FALSE";
     cluster.run(&format!(
