@@ -92,6 +92,7 @@ impl<D: Disk> Quorum<D> {
     /// Asks the voters whether they would elect this node.
     pub(crate) fn start_pre_vote(&mut self, now: Now) {
         self.leave(now);
+        self.has_unchecked_pre_vote = false;
         if self.leader.is_some() {
             self.suspected_at = Some(now.at);
         }
@@ -199,6 +200,7 @@ impl<D: Disk> Quorum<D> {
         let has_no_leader = leader.leader.is_none_or(|id| id == self.config.node) || leader.epoch < self.epoch;
         // Without a log of its own, this node cannot tell whether the voter holds metadata that it lacks.
         let granted = has_no_leader && !self.founds_cluster(true);
+        self.has_unchecked_pre_vote |= granted;
         let error = match error {
             ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_LEADER_EPOCH => ErrorCode::NONE,
             other => other,
@@ -215,6 +217,10 @@ impl<D: Disk> Quorum<D> {
 
     /// No majority is left to win: the node tries again after a while that grows.
     fn lost(&mut self, now: Now) {
+        // Its log may be behind. Each quick retry would start an epoch, and postpone the election of a voter that can win.
+        if self.has_unchecked_pre_vote && matches!(self.role, Role::Candidate(_)) {
+            return;
+        }
         let most = self.config.election_backoff_max_ms.min(50 << self.lost_elections.min(10));
         let wait_ms = 10 + self.rng.below(most);
         self.lost_elections = self.lost_elections.saturating_add(1);

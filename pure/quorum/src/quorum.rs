@@ -80,6 +80,8 @@ pub struct Quorum<D: Disk> {
     pub(crate) suspected_at: Option<Instant>,
     /// The last epoch whose leader has told this voter that it resigned.
     pub(crate) resigned_epoch: LeaderEpoch,
+    /// A pre-vote of the current election was granted without a comparison of logs.
+    pub(crate) has_unchecked_pre_vote: bool,
     /// Which of the known addresses is asked next for the leader.
     pub(crate) probes: usize,
     pub(crate) relocation: Relocation,
@@ -138,6 +140,7 @@ impl<D: Disk> Quorum<D> {
             lost_elections: 0,
             suspected_at: None,
             resigned_epoch: LeaderEpoch::NONE,
+            has_unchecked_pre_vote: false,
             probes: 0,
             told: (None, LeaderEpoch::NONE),
         };
