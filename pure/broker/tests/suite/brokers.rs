@@ -56,6 +56,8 @@ pub struct Brokers {
     pending_reads: VecDeque<(Place, Input<MemoryDisk>)>,
     /// If set, collects the requests between brokers.
     pub requests: Option<Vec<Bytes>>,
+    /// Requests of this API between brokers are never delivered.
+    pub dropped: Option<wire::ApiKey>,
     /// Connection attempts to brokers that are down.
     pub refused_dials: i64,
 }
@@ -95,6 +97,7 @@ impl Brokers {
             slow_reader: None,
             pending_reads: VecDeque::new(),
             requests: None,
+            dropped: None,
             refused_dials: 0,
         };
         (0..count).for_each(|_| brokers.add(disks));
@@ -344,7 +347,8 @@ impl Brokers {
             }
             Output::SendLink { link, frame } => {
                 self.requests.iter_mut().for_each(|requests| requests.push(frame.slice(4..)));
-                if let Some(connection) = self.links.get(&(place, link)) {
+                let is_dropped = self.dropped.is_some_and(|key| frame[4..6] == key.number().to_be_bytes());
+                if let Some(connection) = self.links.get(&(place, link)).filter(|_| !is_dropped) {
                     self.plan(2 * LATENCY_US, Event::Request(*connection, frame.slice(4..)));
                 }
             }

@@ -52,9 +52,9 @@ fn ms_until_election(f: &mut Fixture) -> i64 {
     f.duration_ms(|f| _ = (0..200).any(|_| f.sent::<VoteRequest>(|f| f.sleep_ms(100)).iter().any(is_binding)))
 }
 
-/// The vote requests in 20 s to a voter that does not respond, after the leader has failed.
+/// The vote requests in 20 s to a voter that does not respond to them, after the leader has failed.
 fn votes_without_a_majority(f: &mut Fixture) -> i64 {
-    f.hold(2, 60_000);
+    f.dropped = Some(wire::ApiKey::Vote);
     f.kill(1);
     count(f.sent::<VoteRequest>(|f| f.sleep_ms(20_000)).iter().filter(|vote| vote.voter_id == 2).count())
 }
