@@ -30,16 +30,6 @@ pub enum Implementation {
     Vltava,
 }
 
-impl Implementation {
-    #[must_use]
-    pub fn other(self) -> Implementation {
-        match self {
-            Implementation::Kafka => Implementation::Vltava,
-            Implementation::Vltava => Implementation::Kafka,
-        }
-    }
-}
-
 impl fmt::Display for Implementation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self, f)
@@ -89,10 +79,14 @@ impl Release {
     }
 }
 
+/// Fails if the log of node `id` reports a bug.
+pub fn check_log(id: impl fmt::Display, log: &str) -> Result<(), String> {
+    logged_fault(log).map_or(Ok(()), |line| Err(format!("node {id} logged a fault: {line}")))
+}
+
 /// The first line of a node's log that reports a bug: a panic of Vltava, a call of one of Kafka's fault handlers, or a record that
 /// one of Kafka's coordinators cannot replay. Kafka keeps running after some of those.
-#[must_use]
-pub fn logged_fault(log: &str) -> Option<&str> {
+fn logged_fault(log: &str) -> Option<&str> {
     let is_fault = |line: &str| {
         let is_handled = line.contains("Encountered ") && line.contains(" fault: ");
         line.contains(" ERROR ") && (is_handled || line.contains("Replaying record "))

@@ -3,7 +3,7 @@
 
 use crate::broker;
 use crate::drills::Outcome;
-use crate::mixed::{Implementation, KAFKA_SETTINGS, Release, logged_fault};
+use crate::mixed::{Implementation, KAFKA_SETTINGS, Release, check_log};
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpStream};
 use std::os::unix::process::CommandExt;
@@ -105,8 +105,7 @@ impl Nodes {
     pub fn check_logs(&self) -> Result<(), String> {
         (1..=COUNT).try_for_each(|id| {
             let log = fs::read(self.folder.join(format!("{id}.log"))).map_err(|error| error.to_string())?;
-            let log = String::from_utf8_lossy(&log);
-            logged_fault(&log).map_or(Ok(()), |line| Err(format!("node {id} logged a fault: {line}")))
+            check_log(id, &String::from_utf8_lossy(&log))
         })
     }
 

@@ -1,7 +1,7 @@
 //! A Vltava or Apache Kafka process in its own network namespace.
 
 use super::net::End;
-use crate::mixed::{KAFKA_SETTINGS, Release, logged_fault};
+use crate::mixed::{KAFKA_SETTINGS, Release, check_log};
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
@@ -199,8 +199,7 @@ impl Node {
     /// Fails if the node has logged a panic or a fault.
     pub fn check_log(&self) -> Result<(), String> {
         let log = fs::read(self.log()).unwrap_or_default();
-        let log = String::from_utf8_lossy(&log);
-        logged_fault(&log).map_or(Ok(()), |line| Err(format!("n{} logged a fault: {line}", self.number)))
+        check_log(self.number, &String::from_utf8_lossy(&log))
     }
 
     fn log_tail(&self) -> String {

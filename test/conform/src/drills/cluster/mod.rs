@@ -12,7 +12,7 @@ use super::process::{Process, tail};
 use super::site::Site;
 use super::snapshot::Snapshot;
 use super::{Outcome, ensure, manual};
-use crate::mixed::{Implementation, logged_fault};
+use crate::mixed::{Implementation, check_log};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -148,12 +148,12 @@ impl Cluster {
         let output = self.process(id)?.output();
         self.node(id)?.process = None;
         self.site.note(&format!("node {id} is down"));
-        check_log(id, &output)
+        Ok(check_log(id, &output)?)
     }
 
     /// Fails if a running node has logged a fault.
     pub fn check_logs(&mut self) -> Outcome {
-        self.running().into_iter().try_for_each(|id| check_log(id, &self.process(id)?.output()))
+        self.running().into_iter().try_for_each(|id| Ok(check_log(id, &self.process(id)?.output())?))
     }
 
     /// Adds a line to the summary of the drill.
@@ -258,10 +258,6 @@ impl Cluster {
         options.push(("bootstrap.servers".to_owned(), self.bootstrap()));
         Ok(AdminConfig::from_map(options)?)
     }
-}
-
-fn check_log(id: u16, output: &str) -> Outcome {
-    logged_fault(output).map_or(Ok(()), |line| Err(format!("node {id} logged a fault: {line}").into()))
 }
 
 /// The command of one of three initial voters.
