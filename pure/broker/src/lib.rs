@@ -53,7 +53,7 @@ pub use metadata::acl;
 pub use metadata::config;
 pub use metadata::config::Settings;
 pub use metadata::zookeeper;
-pub use probe::{ask_api_versions, ask_cluster_id, read_cluster_id, refuse_outdated_controller};
+pub use probe::{api_versions_request, cluster_id_request, read_cluster_id, refuse_outdated_controller};
 pub use recovery::{PartitionFate, Recovery};
 pub use replicas::Missing;
 pub use shard::Shard;

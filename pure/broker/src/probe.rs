@@ -15,7 +15,7 @@ const CLIENT_ID: Text = Text::from_static("vltava-join");
 
 /// A DescribeCluster request, with its length prefix. Kafka rejects it unless `of_controllers` matches the kind of listener.
 #[must_use]
-pub fn ask_cluster_id(of_controllers: bool) -> Bytes {
+pub fn cluster_id_request(of_controllers: bool) -> Bytes {
     let request = DescribeClusterRequest { endpoint_type: 1 + i8::from(of_controllers), ..Default::default() };
     wire::encode_request(0, Some(&CLIENT_ID), DESCRIBE_CLUSTER_VERSION, &request)
 }
@@ -31,7 +31,7 @@ pub fn read_cluster_id(response: Bytes) -> Result<Text, String> {
 
 /// An ApiVersions request, with its length prefix.
 #[must_use]
-pub fn ask_api_versions() -> Bytes {
+pub fn api_versions_request() -> Bytes {
     wire::encode_request(0, Some(&CLIENT_ID), API_VERSIONS_VERSION, &ApiVersionsRequest::default())
 }
 
@@ -53,10 +53,14 @@ pub(crate) fn features_request() -> ApiVersionsRequest {
     }
 }
 
-/// Older Vltava releases lack the feature too, but do not advertise the controller's APIs.
+pub(crate) fn feature_max(response: &ApiVersionsResponse, name: &str) -> Option<i16> {
+    response.supported_features.iter().find(|feature| feature.name == name).map(|feature| feature.max_version)
+}
+
+/// A response without the controller's APIs is an error or comes from another kind of listener, and proves nothing.
 pub(crate) fn is_kafka_controller(response: &ApiVersionsResponse) -> bool {
     response.api_keys.iter().any(|api| api.api_key == ApiKey::BrokerRegistration.number())
-        && response.supported_features.iter().all(|feature| feature.name != upgrade::FEATURE)
+        && !upgrade::is_vltava(|name| feature_max(response, name))
 }
 
 pub(crate) fn outdated_kafka(evidence: &str) -> String {

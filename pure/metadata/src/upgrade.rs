@@ -202,10 +202,9 @@ impl Broker {
         self.feature_max(FEATURE).is_some()
     }
 
-    /// Older releases register `group.version` with a maximum of 0. Apache Kafka omits such features.
     #[must_use]
     pub fn is_vltava(&self) -> bool {
-        self.declares_level() || self.feature_max("group.version") == Some(0)
+        is_vltava(|name| self.feature_max(name))
     }
 
     /// Whether it runs build 6bb0077 or 9a06232.
@@ -217,6 +216,12 @@ impl Broker {
     pub(crate) fn feature_max(&self, feature: &str) -> Option<i16> {
         self.features.iter().find(|(name, ..)| name == feature).map(|(_, _, max)| *max)
     }
+}
+
+/// Whether a node runs Vltava, given the maximum that it supports of each feature. Releases without `vltava.version` list
+/// `group.version` with a maximum of 0, and Apache Kafka omits such features.
+pub fn is_vltava(feature_max: impl Fn(&str) -> Option<i16>) -> bool {
+    feature_max(FEATURE).is_some() || feature_max("group.version") == Some(0)
 }
 
 /// The highest level of a node, given the maximum that it supports of each feature.

@@ -42,7 +42,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ApiV
             })
             .collect(),
         // Java clients keep the features of the highest epoch that any node has reported.
-        finalized_features_epoch: if level.is_some() { 0 } else { -1 },
+        finalized_features_epoch: if level.is_some() { image.offset } else { -1 },
         finalized_features: features
             .map(|(name, level)| FinalizedFeatureKey {
                 name: name.clone(),

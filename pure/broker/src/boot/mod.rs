@@ -50,7 +50,7 @@ pub struct Start<D: Disk> {
     pub voters: Vec<(NodeId, Text, u16)>,
     /// Nodes of a cluster that this one joins.
     pub join: Vec<(Text, u16)>,
-    /// The id of the cluster that is joined; needed where the directories are new (`ask_cluster_id`).
+    /// The id of the cluster that is joined; needed where the directories are new (`cluster_id_request`).
     pub join_cluster_id: Option<Text>,
     /// How much the log takes, which clients may ask about and change.
     pub loggers: Arc<Loggers>,

@@ -33,10 +33,10 @@ impl<D: Disk> Replicas<D> {
 
     fn wanted_assignment(&self, context: &Context<D>, partition: TopicPartition) -> Option<Uuid> {
         let (directory, assigned) = (self.target_directory(partition)?, self.assigned(context, partition));
-        let lost = context.image.lost_directory();
-        let id = if self.is_lost(partition) { lost } else { self.directories[directory].id };
+        let is_lost = self.is_lost(partition);
+        let id = if is_lost { context.image.lost_directory() } else { self.directories[directory].id };
         // Where there is no choice, nobody has to be told.
-        let is_known = id == assigned || (assigned.is_zero() && self.directories.len() == 1 && id != lost);
+        let is_known = id == assigned || (assigned.is_zero() && self.directories.len() == 1 && !is_lost);
         let is_ours = context.image.partition(partition)?.replicas.contains(&context.node.id);
         (!is_known && is_ours && !id.is_zero() && tracks_directories(context)).then_some(id)
     }

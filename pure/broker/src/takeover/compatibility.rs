@@ -7,6 +7,7 @@ use log::Disk;
 use metadata::config::Settings;
 use metadata::feature_support::supported;
 pub use metadata::feature_support::{Unsupported, unsupported_feature};
+pub use metadata::upgrade::is_vltava;
 use metadata::{FeatureLevelRecord, Record};
 use std::collections::BTreeMap;
 

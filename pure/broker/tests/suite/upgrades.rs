@@ -101,3 +101,26 @@ fn a_node_below_the_finalized_level_does_not_start() {
     let disk = World::start(MemoryDisk::new(1), 1, &[]).stop();
     World::start(disk, 1, &[("vltava.version.max", "2")]);
 }
+
+/// Java clients keep the features of the highest epoch, and Kafka's nodes report their metadata offset.
+#[test]
+fn the_features_epoch_is_the_metadata_offset() {
+    let mut world = World::start(MemoryDisk::new(1), 2, &[]);
+    let connection = world.connect(1);
+    let request = ApiVersionsRequest {
+        client_software_name: "test".into(),
+        client_software_version: "1".into(),
+        ..Default::default()
+    };
+    let before = world.ask(connection, 4, &request).finalized_features_epoch;
+    let update = FeatureUpdateKey {
+        feature: "transaction.version".into(),
+        max_version_level: 1,
+        upgrade_type: 2,
+        ..Default::default()
+    };
+    let downgrade = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
+    assert_eq!(world.ask(connection, 2, &downgrade).error_code, ErrorCode::NONE);
+    let after = world.ask(connection, 4, &request).finalized_features_epoch;
+    assert!(0 < before && before < after, "{before}, then {after}");
+}

@@ -38,6 +38,8 @@ pub struct Image {
     pub cluster_id: Text,
     /// The active controller, if one is known. Not in the log: its holder knows it from the quorum.
     pub leadership: Option<Leadership>,
+    /// The offset of the last applied record, set when the image is published to the shards.
+    pub offset: i64,
     topics: OrdMap<TopicId, Arc<Topic>>,
     names: OrdMap<Text, TopicId>,
     /// Names of topics by what they are called in metrics.

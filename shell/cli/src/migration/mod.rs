@@ -9,7 +9,7 @@ pub mod safety;
 #[cfg(test)]
 mod tests;
 
-use server::inspect::compatibility::{KafkaRelease, METADATA_VERSION};
+use server::inspect::compatibility::{KafkaRelease, METADATA_VERSION, is_vltava};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{Features, NodeId, Partition};
 
@@ -126,12 +126,11 @@ impl Inventory {
 
 impl Report {
     pub fn software(&self) -> Software {
-        let supported = |name: &str| self.features.features.get(name).map(|feature| feature.supported);
-        // Earlier releases advertise `group.version` with only level 0, which Kafka never does.
-        if supported(VLTAVA_VERSION).is_some() || supported("group.version") == Some((0, 0)) {
+        let feature_max = |name: &str| self.features.features.get(name).map(|feature| feature.supported.1);
+        if is_vltava(feature_max) {
             return Software::Vltava;
         }
-        Software::Kafka(KafkaRelease::supporting(supported(METADATA_VERSION).map_or(0, |(_, max)| max)))
+        Software::Kafka(KafkaRelease::supporting(feature_max(METADATA_VERSION).unwrap_or(0)))
     }
 }
 

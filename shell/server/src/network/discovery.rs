@@ -120,7 +120,7 @@ pub fn refuse_outdated_controllers(config: &Config) -> Result<(), String> {
         return Ok(());
     }
     let refusal = |node: &Address| {
-        let response = exchange(&mut connect(node).ok()?, &broker::ask_api_versions()).ok()?;
+        let response = exchange(&mut connect(node).ok()?, &broker::api_versions_request()).ok()?;
         broker::refuse_outdated_controller(&node.to_string(), response).err()
     };
     in_parallel(peers(config), LOOKUP_MAX, refusal).pop().map_or(Ok(()), Err)
@@ -193,8 +193,8 @@ fn ask(node: &Address, security: &[(String, Secret)]) -> Result<Text, String> {
     // A client would retry a refused connection until its timeout.
     let mut stream = connect(node)?;
     if security.is_empty() {
-        let response = exchange(&mut stream, &broker::ask_cluster_id(false))?;
-        let as_controller = |_| broker::read_cluster_id(exchange(&mut stream, &broker::ask_cluster_id(true))?);
+        let response = exchange(&mut stream, &broker::cluster_id_request(false))?;
+        let as_controller = |_| broker::read_cluster_id(exchange(&mut stream, &broker::cluster_id_request(true))?);
         return broker::read_cluster_id(response).or_else(as_controller);
     }
     drop(stream);

@@ -134,7 +134,7 @@ fn bind(Listener { address, .. }: &Listener, flag: &str, config: &Config) -> Res
 fn claim(path: &Path) -> Result<Result<LocalDisk, broker::Missing>, String> {
     match LocalDisk::claim(path) {
         Ok(disk) => Ok(Ok(disk.with_private_metadata())),
-        Err(Unclaimed::Taken(reason)) => Err(reason),
+        Err(Unclaimed::Taken(reason)) => Err(format!("{reason}; stop it, or choose another --data-dir")),
         Err(Unclaimed::Unusable(reason)) => {
             // As it would be called if it were there.
             let folder = path.parent().zip(path.file_name());

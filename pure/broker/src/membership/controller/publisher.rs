@@ -8,7 +8,7 @@ use crate::membership::controller::ControllerHost;
 use crate::membership::{Event, Membership, zookeeper_mirror};
 use log::Disk;
 use metadata::controller::Reply;
-use metadata::upgrade;
+use metadata::{Image, upgrade};
 use std::sync::Arc;
 
 /// Replies to who may ask any shard at once for what was changed.
@@ -57,7 +57,7 @@ impl<D: Disk> Membership<D> {
         controller_host.shown += 1;
         let number = controller_host.shown;
         let (delta, image) =
-            (Arc::new(std::mem::take(&mut controller_host.delta)), Arc::new(controller_host.image.clone()));
+            (Arc::new(std::mem::take(&mut controller_host.delta)), Arc::new(controller_host.published_image()));
         let missing = context.node.shards - 1;
         controller_host.unseen.push_back(Unseen { number, missing, replies });
         context.broadcast(|| Message::Image { image: image.clone(), delta: delta.clone(), number });
@@ -91,6 +91,12 @@ impl<D: Disk> Membership<D> {
 }
 
 impl<D: Disk> ControllerHost<D> {
+    pub(super) fn published_image(&self) -> Image {
+        let mut image = self.image.clone();
+        image.offset = self.applied_offset().0;
+        image
+    }
+
     /// Whether this run of the broker is registered in what is applied: then everything is that was committed before it
     /// came back.
     fn is_current(&self) -> bool {

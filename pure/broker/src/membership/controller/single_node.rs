@@ -88,6 +88,6 @@ impl<D: Disk> ControllerHost<D> {
     pub fn initial_image(&mut self) -> Image {
         self.shown = 1;
         self.delta = Delta::default();
-        self.image.clone()
+        self.published_image()
     }
 }

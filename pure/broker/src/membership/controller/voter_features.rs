@@ -105,10 +105,9 @@ fn check(response: &ApiVersionsResponse, updates: &[FeatureUpdate]) -> Result<()
     if !response.error_code.is_ok() {
         return Err(format!("did not list its features ({})", response.error_code));
     }
-    let max = |name: &str| response.supported_features.iter().find(|it| it.name == name).map(|it| it.max_version);
+    let max = |name: &str| probe::feature_max(response, name);
     for FeatureUpdate { name, level, .. } in updates {
-        // Every Vltava release lists `group.version`, with a maximum of 0 if it has no level.
-        if name == upgrade::FEATURE && max(name).is_none() && max("group.version") != Some(0) {
+        if name == upgrade::FEATURE && !upgrade::is_vltava(max) {
             return Err("runs Apache Kafka".to_owned());
         }
         let supported = if name == upgrade::FEATURE { upgrade::level_of(max) } else { max(name).unwrap_or(0) };

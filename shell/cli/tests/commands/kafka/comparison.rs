@@ -359,8 +359,9 @@ impl Cluster {
 
     /// Without what differs from run to run.
     fn stable(&self, line: &str) -> String {
-        static VOLATILE: LazyLock<[(Regex, &str); 8]> = LazyLock::new(|| {
+        static VOLATILE: LazyLock<[(Regex, &str); 9]> = LazyLock::new(|| {
             [
+                (r"  Epoch: \d+$", "  Epoch: {offset}"),
                 (r"(127\.0\.0\.1[: ]+)\d{4,5}", "${1}PORT"),
                 (r"\b1[7-9]\d{11}\b", "TIME"),
                 (r"(vltava-cli|member|performance-producer)-[\w-]{22,}", "$1-ID"),

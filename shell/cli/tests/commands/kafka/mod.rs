@@ -291,6 +291,8 @@ fn the_cluster_and_its_speed() {
         if is_id { word.replace(bare, "ID") } else { word.replace(port, "PORT") }
     });
     let printed: String = words.collect();
+    let epoch = regex_lite::Regex::new(r"  Epoch: [1-9]\d*").expect("the pattern is valid");
+    let printed = epoch.replace_all(&printed, "  Epoch: OFFSET");
     expect![[r#"
         $ kafka-cluster cluster-id
         Cluster ID: ID
@@ -301,14 +303,14 @@ fn the_cluster_and_its_speed() {
         vltava: kafka-cluster: --id is missing
         exit 2
         $ kafka-features describe
-        Feature: eligible.leader.replicas.version          SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: 0
-        Feature: group.version                             SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: 0
-        Feature: kraft.version                             SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: 0
-        Feature: metadata.version                          SupportedMinVersion: 3.3-IV3          SupportedMaxVersion: 4.4-IV2          FinalizedVersionLevel: 4.3-IV0          Epoch: 0
-        Feature: share.version                             SupportedMinVersion: 0                SupportedMaxVersion: 2                FinalizedVersionLevel: 1                Epoch: 0
-        Feature: streams.version                           SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: 0
-        Feature: transaction.version                       SupportedMinVersion: 0                SupportedMaxVersion: 2                FinalizedVersionLevel: 2                Epoch: 0
-        Feature: vltava.version                            SupportedMinVersion: 0                SupportedMaxVersion: 3                FinalizedVersionLevel: 3                Epoch: 0
+        Feature: eligible.leader.replicas.version          SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: OFFSET
+        Feature: group.version                             SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: OFFSET
+        Feature: kraft.version                             SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: OFFSET
+        Feature: metadata.version                          SupportedMinVersion: 3.3-IV3          SupportedMaxVersion: 4.4-IV2          FinalizedVersionLevel: 4.3-IV0          Epoch: OFFSET
+        Feature: share.version                             SupportedMinVersion: 0                SupportedMaxVersion: 2                FinalizedVersionLevel: 1                Epoch: OFFSET
+        Feature: streams.version                           SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: OFFSET
+        Feature: transaction.version                       SupportedMinVersion: 0                SupportedMaxVersion: 2                FinalizedVersionLevel: 2                Epoch: OFFSET
+        Feature: vltava.version                            SupportedMinVersion: 0                SupportedMaxVersion: 3                FinalizedVersionLevel: 3                Epoch: OFFSET
         $ kafka-features upgrade --feature nope=1
         Could not upgrade nope to 1. The update failed for all features since the following feature had an error: Invalid update version 1 for feature nope. Local controller does not support this feature. (ID)
         vltava: 1 out of 1 operation(s) failed.

@@ -94,7 +94,8 @@ pub(crate) fn claim(directories: &[PathBuf]) -> Result<Vec<LocalDisk>, String> {
             return Err(format!("data directory {} not found: check log.dirs or --data-dir", path.display()));
         }
         LocalDisk::claim(path).map_err(|unclaimed| match unclaimed {
-            Unclaimed::Taken(reason) | Unclaimed::Unusable(reason) => reason,
+            Unclaimed::Taken(reason) => format!("{reason}; stop it first"),
+            Unclaimed::Unusable(reason) => reason,
         })
     };
     directories.iter().map(claim).collect()

@@ -123,10 +123,7 @@ fn lock(root: &Path) -> Result<File, Unclaimed> {
         // Java locks files in a way of its own, which the first one does not see. Where a file system has none of the kind, Kafka
         // does not run either.
         Ok(()) if fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive).is_err_and(is_taken) => {
-            let shown = root.display();
-            Err(Unclaimed::Taken(format!(
-                "Apache Kafka uses the data directory {shown}; stop it, or choose another --data-dir"
-            )))
+            Err(Unclaimed::Taken(format!("Apache Kafka uses the data directory {}", root.display())))
         }
         Ok(()) => {
             // The holder's process id is only help for the next one that is refused.
@@ -137,10 +134,7 @@ fn lock(root: &Path) -> Result<File, Unclaimed> {
             let mut holder = String::new();
             let _ = file.read_to_string(&mut holder);
             let holder = if holder.is_empty() { String::new() } else { format!(" (process {holder})") };
-            let shown = root.display();
-            Err(Unclaimed::Taken(format!(
-                "another broker uses the data directory {shown}{holder}; stop it, or choose another --data-dir"
-            )))
+            Err(Unclaimed::Taken(format!("another broker uses the data directory {}{holder}", root.display())))
         }
         Err(error) => Err(Unclaimed::Unusable(format!("cannot lock {}: {error}", path.display()))),
     }

@@ -95,7 +95,7 @@ fn migrate(cluster: &mut Cluster, layout: &Layout) -> Outcome {
     migration.roll("migration", Implementation::Vltava)?;
     migration.verify()?;
     migration.roll("rollback", Implementation::Kafka)?;
-    // Every node has just restarted. A restart of all at once would test only Kafka, whose coordinators can fail to load then.
+    // Every node has just restarted. A restart of all at once would test only Kafka.
     migration.cluster.ends_with_full_restart = false;
     migration.finish()
 }
@@ -140,7 +140,7 @@ impl Migration<'_> {
         procedure::wait_safe_to_stop(self.cluster, id)?;
         if is_first {
             // Mistake: the node is still running.
-            self.cluster.refuse(&takeover, "")?;
+            self.cluster.refuse(&takeover, "; stop it first")?;
         }
         let start = now();
         self.cluster.stop(&[id])?;
