@@ -41,6 +41,8 @@ pub(crate) struct Context<D: Disk> {
     pub stopping: bool,
     timers: BTreeSet<(Instant, Deadline)>,
     jobs: BTreeMap<Ticket, JobFor>,
+    /// The jobs that use the directory of a replica.
+    replica_jobs: BTreeSet<(TopicPartition, Ticket)>,
     last_id: u64,
 }
 
@@ -54,9 +56,11 @@ pub(crate) enum Deadline {
     Call(CallId),
     /// A waiter that gives up.
     Waiter(u64),
-    /// Written-behind things of partitions that were appended to: index entries, flush.ms.
+    /// Maintenance of the active partitions: index entries, `flush.ms`, retention and compaction.
     Flush,
-    /// Retention, compaction, time-based segment rolling and producer expiry.
+    /// Maintenance of the quiescent partitions that are due.
+    Quiescent,
+    /// Checks of the whole shard: free space, logs to reopen, expired verifications.
     Maintenance,
     /// Checkpoint files of the log directory.
     Checkpoint,
@@ -125,6 +129,7 @@ impl<D: Disk> Context<D> {
             stopping: false,
             timers: BTreeSet::new(),
             jobs: BTreeMap::new(),
+            replica_jobs: BTreeSet::new(),
             last_id: 0,
         }
     }
@@ -216,18 +221,23 @@ impl<D: Disk> Context<D> {
     /// Has a job run elsewhere, for whom it names.
     pub fn start_job(&mut self, target: JobFor, job: Job<D>) {
         let ticket = Ticket(self.next_id());
+        self.replica_jobs.extend(target.partition().map(|partition| (partition, ticket)));
         self.jobs.insert(ticket, target);
         self.out.push(Output::Job { ticket, job });
     }
 
     /// Whom a job that has ended was for.
     pub fn end_job(&mut self, ticket: Ticket) -> Option<JobFor> {
-        self.jobs.remove(&ticket)
+        let target = self.jobs.remove(&ticket)?;
+        if let Some(partition) = target.partition() {
+            self.replica_jobs.remove(&(partition, ticket));
+        }
+        Some(target)
     }
 
     /// Whether a job names files in the folder of a replica.
     pub fn is_worked_on(&self, partition: TopicPartition) -> bool {
-        self.jobs.values().any(|job| job.partition() == Some(partition))
+        self.replica_jobs.range((partition, Ticket(0))..=(partition, Ticket(u64::MAX))).next().is_some()
     }
 
     pub fn send_to_shard(&mut self, to: ShardId, message: Message<D>) {

@@ -2,9 +2,10 @@
 
 use crate::cleaner::{CleanJob, Cleaned, Source};
 use crate::index::Index;
+use crate::maintenance::older_than;
 use crate::segment::Segment;
 use crate::{Disk, Error, Job, Log, RemoveJob, names};
-use types::{Now, Offset, Timestamp};
+use types::{Instant, Now, Offset, Timestamp};
 
 /// How long to wait after a compaction that failed.
 const BACKOFF_MS: u64 = 15_000;
@@ -14,12 +15,7 @@ const CLEANED_SUFFIXES: [&str; 4] = [names::INDEX, names::TIMEINDEX, names::TXNI
 impl<D: Disk> Log<D> {
     /// Begins a compaction where one is due and none is under way.
     pub(crate) fn start_cleaning(&mut self, now: Now) -> Option<CleanJob<D>> {
-        if !self.config.cleanup.compact
-            || self.cleaning
-            || self.verifying
-            || now.at < self.clean_after
-            || !self.config.cleaner_enable
-        {
+        if !self.may_clean() || now.at < self.clean_after {
             return None;
         }
         let first_dirty = self.cleaned_to.max(self.start);
@@ -49,6 +45,28 @@ impl<D: Disk> Log<D> {
         })
     }
 
+    fn may_clean(&self) -> bool {
+        self.config.cleanup.compact && self.config.cleaner_enable && !self.cleaning && !self.verifying
+    }
+
+    /// When a compaction may become due by time alone.
+    pub(crate) fn next_cleaning(&self, now: Now) -> Option<Instant> {
+        if !self.may_clean() {
+            return None;
+        }
+        let first_dirty = self.cleaned_to.max(self.start);
+        if self.is_cleaning_due(now.wall, first_dirty, self.first_uncleanable(now.wall, first_dirty)) {
+            return Some(self.clean_after.max(now.at));
+        }
+        let (min_lag_ms, max_lag_ms) = (self.config.min_compaction_lag_ms, self.config.max_compaction_lag_ms);
+        let sealed = &self.segments[..self.segments.len() - 1];
+        let deadlines = sealed.iter().filter(|segment| segment.base >= first_dirty).flat_map(|segment| {
+            let old_enough = min_lag_ms.checked_sub(1).and_then(|ms| older_than(now, segment.newest_time(), ms));
+            [old_enough, older_than(now, segment.first_timestamp, max_lag_ms)]
+        });
+        deadlines.flatten().min()
+    }
+
     /// The first segment that must stay as it is: the active one, one with undecided or uncommitted records, or one with
     /// records younger than `min.compaction.lag.ms`.
     fn first_uncleanable(&self, now: Timestamp, first_dirty: Offset) -> Offset {
@@ -58,7 +76,7 @@ impl<D: Disk> Log<D> {
         let last = self.segments.len() - 1;
         for (at, segment) in self.segments.iter().enumerate() {
             let end = self.segments.get(at + 1).map_or(self.end, |next| next.base);
-            let newest = if segment.max_timestamp >= Timestamp(0) { segment.max_timestamp } else { segment.changed };
+            let newest = segment.newest_time();
             let young =
                 lag > 0 && segment.bytes > 0 && segment.base >= first_dirty && newest.0 > now.0.saturating_sub(lag);
             if at == last || end > stable || young {

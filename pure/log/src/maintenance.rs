@@ -2,7 +2,7 @@
 //! files.
 
 use crate::{Disk, Error, Job, JobDone, Log};
-use types::{Instant, Now};
+use types::{Instant, Now, Timestamp};
 
 /// A snapshot of the producers is written when this much was appended since the last one, so that a start after a crash
 /// reads no more than that.
@@ -13,7 +13,8 @@ const UNWRITTEN_ENTRIES_MAX: u32 = 32;
 const IDLE_MS: u64 = 60_000;
 
 impl<D: Disk> Log<D> {
-    /// Writes out what is only in memory and begins what is due; about once a second.
+    /// Writes out what is only in memory and begins what is due. Call it about once a second while the log is used, and
+    /// otherwise at `next_tick`.
     pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job<D>>) -> Result<(), Error> {
         let maintained = self.maintain(now, jobs);
         // Deleting is what frees a full disk, so it must not wait for writes that need space.
@@ -25,6 +26,33 @@ impl<D: Disk> Log<D> {
         maintained?;
         jobs.extend(self.start_cleaning(now).map(Job::Clean));
         Ok(())
+    }
+
+    /// When `tick` next has work, unless the log is used or one of its jobs ends before. Deadlines in wall-clock time assume
+    /// that the clock is not set.
+    #[must_use]
+    pub fn next_tick(&self, now: Now) -> Option<Instant> {
+        let active = self.active_ref();
+        if self.end != self.ticked_end
+            || !active.offsets.is_written()
+            || !active.times.is_written()
+            || self.unsnapshotted_bytes >= SNAPSHOT_BYTES
+            || self.start_unwritten
+            || self.unverified.is_some()
+        {
+            return Some(now.at);
+        }
+        let idle_at = self.used_at.plus_ms(IDLE_MS);
+        let is_held = self.made && now.at < idle_at || self.has_open_files() && !self.resting;
+        let expiry_at = self.expired_at.plus_ms(self.config.producer_id_expiration_check_interval_ms);
+        let deadlines = [
+            is_held.then_some(idle_at),
+            (!self.producers.is_empty()).then_some(expiry_at),
+            self.deletions.front().map(|deletion| deletion.due),
+            self.next_retention(now),
+            self.next_cleaning(now),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     fn maintain(&mut self, now: Now, jobs: &mut Vec<Job<D>>) -> Result<(), Error> {
@@ -118,4 +146,10 @@ impl<D: Disk> Log<D> {
             segment.times.release();
         }
     }
+}
+
+/// The instant at which `since` becomes more than `age_ms` old, if that is in the future.
+pub(crate) fn older_than(now: Now, since: Timestamp, age_ms: u64) -> Option<Instant> {
+    let left_ms = i128::from(since.0) + i128::from(age_ms) + 1 - i128::from(now.wall.0);
+    (left_ms > 0).then(|| now.at.plus_ms(u64::try_from(left_ms).unwrap_or(u64::MAX)))
 }

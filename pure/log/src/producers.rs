@@ -158,6 +158,10 @@ fn in_sequence(last: Sequence, next: Sequence) -> bool {
 }
 
 impl Producers {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.producers.is_empty()
+    }
+
     /// Takes over what is in no log from those whom these replace.
     pub(crate) fn go_on_after(&mut self, before: Producers) {
         (self.refused, self.guards) = (before.refused, before.guards);

@@ -1,5 +1,6 @@
 //! Retention: deletes the oldest segments by age, size and log start offset.
 
+use crate::maintenance::older_than;
 use crate::{Disk, Error, Job, Log, Open, RemoveJob, names};
 use types::{Instant, Now, Offset, Timestamp};
 
@@ -46,6 +47,17 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
+    /// When the first segment becomes deletable by time alone.
+    pub(crate) fn next_retention(&self, now: Now) -> Option<Instant> {
+        if self.deletable(now.wall) > 0 {
+            return Some(now.at);
+        }
+        let retention_ms = self.config.retention_ms.filter(|_| self.config.cleanup.delete)?;
+        let first_used = self.segments.iter().position(|segment| segment.bytes > 0);
+        let candidates = &self.segments[..first_used.map_or(self.segments.len() - 1, |at| at + 1)];
+        candidates.iter().filter_map(|segment| older_than(now, segment.newest_time(), retention_ms)).min()
+    }
+
     /// How many segments from the first one are to be deleted.
     fn deletable(&self, now: Timestamp) -> usize {
         let cleanup = self.config.cleanup;
@@ -59,8 +71,7 @@ impl<D: Disk> Log<D> {
             if (active && segment.bytes == 0) || end > self.high_watermark {
                 break;
             }
-            let newest = if segment.max_timestamp >= Timestamp(0) { segment.max_timestamp } else { segment.changed };
-            let age = u64::try_from(now.0.saturating_sub(newest.0)).unwrap_or(0);
+            let age = u64::try_from(now.0.saturating_sub(segment.newest_time().0)).unwrap_or(0);
             let expired = retention_ms.is_some_and(|ms| age > ms);
             excess = excess.and_then(|excess| excess.checked_sub(u64::from(segment.bytes)));
             let below_start = !active && end <= self.start;

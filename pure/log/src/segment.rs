@@ -69,6 +69,11 @@ impl<F: DiskFile> Segment<F> {
         }
     }
 
+    /// The time from which the segment's age counts: its largest timestamp, or without one its last change.
+    pub(crate) fn newest_time(&self) -> Timestamp {
+        if self.max_timestamp >= Timestamp(0) { self.max_timestamp } else { self.changed }
+    }
+
     pub(crate) fn relative(&self, offset: Offset) -> Option<u32> {
         u32::try_from(offset.minus(self.base)).ok().filter(|relative| i32::try_from(*relative).is_ok())
     }

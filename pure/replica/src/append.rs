@@ -114,6 +114,7 @@ impl<D: Disk> Replica<D> {
         let mut batches = record::validate(records, &rules(log.config(), now, by))?;
         let dated_here = log.config().timestamp_type == TimestampType::LogAppendTime && by == Origin::Client;
         let is_patient = by == Origin::Client && now.at < leading.sequence_grace_until;
+        leading.before_append(now.at, log.end_offset());
         let appended = log.append(now, &mut batches, epoch, by);
         let log_start_offset = log.start_offset();
         self.track_disk_full(now.at, &appended);

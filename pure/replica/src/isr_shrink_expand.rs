@@ -137,7 +137,7 @@ impl LeaderState {
 
 impl<D: Disk> Replica<D> {
     /// The change of the ISR that the controller is to be asked for now, if any; its outcome goes to `proposal_done`. To
-    /// be called after followers fetched, and about once a second. `broker_epoch` tells the current run of a broker that
+    /// be called after followers fetched, and about once a second while `next_tick` is due. `broker_epoch` tells the current run of a broker that
     /// may be in an ISR: it lives, is not fenced and not about to stop. `lag_max_ms` is `replica.lag.time.max.ms`.
     pub fn isr_proposal(
         &mut self,
@@ -177,6 +177,26 @@ impl<D: Disk> Replica<D> {
         };
         self.advance();
         asked
+    }
+
+    /// Whether the ISR stays as it is until a record is appended, a follower fetches or the metadata changes.
+    pub(crate) fn is_isr_settled(&self) -> bool {
+        let (Ok(log), Role::Leader(leading)) = (&self.log, &self.role) else { return true };
+        let is_settled = |follower: &Progress| match leading.isr.contains(&follower.id) {
+            true => follower.log_end >= log.end_offset(),
+            false => !(follower.joining || follower.eligible && follower.log_end >= self.high_watermark),
+        };
+        leading.proposal.is_none()
+            && leading.leadership_check != LeadershipCheck::Open
+            && leading.followers.iter().all(is_settled)
+    }
+
+    /// Updates when each follower's fetch session was last active. Call it before `isr_proposal`.
+    pub fn note_sessions(&mut self, polled_at: impl Fn(i32) -> Option<Instant>) {
+        let Role::Leader(leading) = &mut self.role else { return };
+        for follower in &mut leading.followers {
+            follower.polled_at = follower.polled_at.max(follower.session.and_then(&polled_at));
+        }
     }
 
     /// Kafka's controller rejects a proposal in which a leader with a full disk leaves the ISR. It elects another leader only

@@ -55,6 +55,10 @@ pub(crate) struct Progress {
     pub log_end: Offset,
     pub log_start: Offset,
     pub fetched_at: Option<Instant>,
+    /// The fetch session of its last fetch, if that reads only the partitions that have changed.
+    pub session: Option<i32>,
+    /// When that session was last known to be active.
+    pub polled_at: Option<Instant>,
     /// The leader's end when it fetched.
     end_when_fetched: Offset,
     /// When it last had everything that the leader had.
@@ -73,6 +77,8 @@ impl Progress {
             log_end: Offset::NONE,
             log_start: Offset::NONE,
             fetched_at: None,
+            session: None,
+            polled_at: None,
             end_when_fetched: Offset::NONE,
             caught_up_at,
             eligible: false,
@@ -80,9 +86,11 @@ impl Progress {
         }
     }
 
-    /// It had everything not long ago.
+    /// It has everything, or had it recently and has not gone silent.
     pub(crate) fn is_caught_up(&self, now: Instant, end: Offset, lag_max_ms: u64) -> bool {
-        self.log_end >= end || self.caught_up_at.is_some_and(|at| now.ms_since(at) <= lag_max_ms)
+        let is_recent = |at: Instant| now.ms_since(at) <= lag_max_ms;
+        let active_at = self.fetched_at.max(self.polled_at);
+        self.log_end >= end || self.caught_up_at.is_some_and(is_recent) && active_at.is_none_or(is_recent)
     }
 
     fn note_fetch(&mut self, now: Instant, fetcher: &Fetcher, offset: Offset, end: Offset) {
@@ -104,6 +112,7 @@ impl Progress {
         }
         self.end_when_fetched = end;
         self.fetched_at = Some(now);
+        self.session = fetcher.session;
         self.log_end = offset;
         self.log_start = fetcher.log_start_offset;
     }
@@ -147,6 +156,14 @@ impl LeaderState {
         let begin = |id: NodeId| Progress::new(id, leadership.isr.contains(&id).then_some(now));
         self.followers = others.into_iter().map(|id| known(id).unwrap_or_else(|| begin(id))).collect();
         self.settle(now);
+    }
+
+    /// The log is about to grow beyond `end`. A fetch session does not read an idle partition, so its followers were caught
+    /// up until now although they have not fetched it.
+    pub(crate) fn before_append(&mut self, now: Instant, end: Offset) {
+        for follower in self.followers.iter_mut().filter(|it| it.session.is_some() && it.log_end >= end) {
+            follower.caught_up_at = Some(now);
+        }
     }
 
     pub(crate) fn follower(&mut self, id: NodeId) -> Option<&mut Progress> {

@@ -30,6 +30,8 @@ pub struct Fetcher {
     pub high_watermark: Option<Offset>,
     /// Its disk takes no more: it had better not be waited for.
     pub is_full: bool,
+    /// Its fetch session, if that reads only the partitions that have changed. See `Replica::note_sessions`.
+    pub session: Option<i32>,
 }
 
 /// What to read.

@@ -79,6 +79,18 @@ impl<D: Disk> Replica<D> {
         self.waiters.release();
     }
 
+    /// When `tick`, `needs_sync` or `isr_proposal` next has work, unless the replica is used or one of its jobs ends before.
+    #[must_use]
+    pub fn next_tick(&self, now: Now) -> Option<Instant> {
+        if self.full_at.is_some() || self.needs_sync(now.at) || !self.is_isr_settled() {
+            return Some(now.at);
+        }
+        let log = self.log.as_ref().ok()?;
+        let is_unsynced = !self.syncing && log.synced_offset() < log.end_offset();
+        let flush_at = self.unsynced_since.filter(|_| is_unsynced).map(|since| since.plus_ms(log.config().flush_ms));
+        log.next_tick(now).into_iter().chain(flush_at).min()
+    }
+
     pub fn job_done(&mut self, now: Now, done: JobDone, jobs: &mut Vec<Job<D>>) {
         if let JobDone::Synced(synced) = done {
             self.sync_done(now, synced);

@@ -35,8 +35,6 @@ use wire::{FetchRequest, FetchResponse, Records};
 
 /// From so many partitions on, a consumer's session looks only at those that have changed.
 const MANY_PARTITIONS: usize = 64;
-/// All are looked at from time to time, for time alone changes how late a follower is.
-const ALL_EVERY_MS: u64 = 1000;
 
 /// A fetch that may look several times.
 struct PendingFetch {
@@ -186,9 +184,10 @@ fn look<D: Disk>(shard: &mut Shard<D>, mut fetching: PendingFetch) -> Step<D> {
     if !fetching.by_changes {
         return read(shard, fetching);
     }
+    let follower_session = is_node(shard, &fetching).then_some(fetching.session);
     let ask = |shard: &Shard<D>, number| {
         let owner = ShardId(number);
-        ShardOp::Changes { shard: owner, since: shard.fetch_sessions.seen(fetching.session, owner) }
+        ShardOp::Changes { shard: owner, since: shard.fetch_sessions.seen(fetching.session, owner), follower_session }
     };
     let shard_ops = (0..shard.context.node.shards).map(|number| ask(shard, number)).collect();
     Step::all(shard_ops, move |shard, outcomes| {
@@ -197,16 +196,18 @@ fn look<D: Disk>(shard: &mut Shard<D>, mut fetching: PendingFetch) -> Step<D> {
             _ => None,
         };
         let changed = (0..).zip(outcomes).filter_map(changed).collect();
-        let all_every_ms = (shard.context.settings.unsigned("replica.lag.time.max.ms") / 4).clamp(1, ALL_EVERY_MS);
-        fetching.parts = shard.fetch_sessions.stale(fetching.session, shard.context.now.at, all_every_ms, changed);
+        fetching.parts = shard.fetch_sessions.stale(fetching.session, fetching.follower, changed);
         read(shard, fetching)
     })
 }
 
+/// Whether an authorized follower fetches. ACLs may change while a session lasts, and while a fetch waits.
+fn is_node<D: Disk>(shard: &Shard<D>, fetching: &PendingFetch) -> bool {
+    fetching.follower.is_some() && fetching.caller.may_on_cluster(shard, Operation::ClusterAction).is_ok()
+}
+
 fn read<D: Disk>(shard: &mut Shard<D>, fetching: PendingFetch) -> Step<D> {
-    // Rules may change while a session lasts, and while a fetch waits.
-    let is_node =
-        fetching.follower.is_some() && fetching.caller.may_on_cluster(shard, Operation::ClusterAction).is_ok();
+    let is_node = is_node(shard, &fetching);
     let may = |topic: &TopicKey| match (fetching.follower, topic) {
         (Some(_), _) if is_node => Ok(()),
         (Some(_), _) => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
@@ -234,6 +235,7 @@ fn read<D: Disk>(shard: &mut Shard<D>, fetching: PendingFetch) -> Step<D> {
                     log_start_offset: wanted.log_start_offset,
                     high_watermark: wanted.high_watermark,
                     is_full: wanted.is_full,
+                    session: fetching.by_changes.then_some(fetching.session),
                 }),
                 wants_replicas: fetching.rack.is_some(),
             };

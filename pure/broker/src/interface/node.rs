@@ -85,7 +85,7 @@ impl EffectiveSettings {
         usize::try_from(self.unsigned("max.request.partition.size.limit")).unwrap_or(usize::MAX)
     }
 
-    /// How often what time alone brings about is looked for: retention and compaction are one walk.
+    /// The interval of the checks that concern a whole shard.
     pub fn maintenance_ms(&self) -> u64 {
         self.unsigned("log.retention.check.interval.ms").min(self.unsigned("log.cleaner.backoff.ms")).max(1)
     }

@@ -108,6 +108,8 @@ pub enum ShardOp {
     Changes {
         shard: ShardId,
         since: Option<u64>,
+        /// The fetch session that asks, if it is a follower's.
+        follower_session: Option<i32>,
     },
     /// Wait until something changes on a shard.
     WatchChanges {

@@ -17,13 +17,12 @@ const INTERNAL_TOPICS: [(&str, &str, &str); 3] = [
 impl<D: Disk> Membership<D> {
     pub fn cluster_metrics(&self, context: &Context<D>) -> ClusterMetrics {
         let image = &context.image;
-        let partitions = || image.topics().flat_map(|topic| topic.partitions.iter());
         ClusterMetrics {
             brokers: image.alive_brokers().count(),
             registered: image.brokers().count(),
-            topics: image.topics().count(),
-            partitions: partitions().count(),
-            leaderless: partitions().filter(|partition| partition.leader.is_none()).count(),
+            topics: image.topic_count(),
+            partitions: image.partition_count(),
+            leaderless: image.leaderless_count(),
             is_controller: self.is_active_controller(context),
         }
     }
@@ -58,12 +57,12 @@ impl<D: Disk> Membership<D> {
             );
             found.push(HealthIssue::note("brokers_away", text));
         }
-        let mut leaderless = Vec::new();
-        for topic in context.image.topics() {
+        let leaderless = context.image.topics().flat_map(|topic| {
             let each = (0..).map(PartitionIndex).zip(&topic.partitions);
             let without = each.filter(|(_, partition)| partition.leader.is_none());
-            leaderless.extend(without.map(|(partition, _)| TopicPartition { topic: topic.id, partition }));
-        }
+            without.map(|(partition, _)| TopicPartition { topic: topic.id, partition })
+        });
+        let leaderless: Vec<TopicPartition> = leaderless.take(context.image.leaderless_count()).collect();
         if !leaderless.is_empty() {
             let what = "offline partitions, which have no leader because no in-sync replica is available";
             found.push(HealthIssue::note("leaderless", format!("{what}: {}", context.titles(&leaderless))));

@@ -10,13 +10,13 @@ use crate::replicas::Replicas;
 use log::{Disk, Log};
 use replica::Replica;
 use std::collections::BTreeMap;
-use types::{Instant, LeaderEpoch, Offset, TopicPartition};
+use types::{Instant, LeaderEpoch, Offset, PartitionEpoch, TopicPartition};
 
 /// Without a question for so long, changes are noted no more.
 const IDLE_MS: u64 = 10_000;
 
 /// What a reader can see of a partition; none where it is not open here.
-type Mark = Option<(bool, LeaderEpoch, [Offset; 4], bool)>;
+type Mark = Option<(bool, (LeaderEpoch, PartitionEpoch), [Offset; 4], bool)>;
 
 #[derive(Default)]
 pub(crate) struct Changes {
@@ -27,6 +27,8 @@ pub(crate) struct Changes {
     next: u64,
     order: BTreeMap<u64, TopicPartition>,
     last: BTreeMap<TopicPartition, (u64, Mark)>,
+    /// The numbers of the changes that closed a partition: those since the last tick, and those of the interval before.
+    closed: [Vec<u64>; 2],
     /// Waiters for the next change.
     waiters: Vec<u64>,
 }
@@ -45,10 +47,18 @@ impl Changes {
         self.next += 1;
         (*number, *known) = (self.next, mark);
         self.order.insert(self.next, partition);
+        self.closed[0].extend(mark.is_none().then_some(self.next));
     }
 
-    /// Forgets everything where nobody has asked for long.
+    /// Forgets partitions that were closed a tick ago, and everything if nobody has asked for long.
     pub fn tick(&mut self, now: Instant) {
+        self.closed.swap(0, 1);
+        for number in std::mem::take(&mut self.closed[0]) {
+            if let Some(partition) = self.order.remove(&number) {
+                self.last.remove(&partition);
+                self.from = self.from.max(number + 1);
+            }
+        }
         if self.asked.is_some_and(|asked| now.ms_since(asked) >= IDLE_MS) && self.waiters.is_empty() {
             // Above every number given out, so that nobody takes the silence since for calm.
             *self = Changes { from: self.next + 2, next: self.next + 1, ..Changes::default() };
@@ -64,7 +74,8 @@ fn mark<D: Disk>(replica: &Replica<D>) -> Mark {
     let log = |of: fn(&Log<D>) -> Offset| replica.log().map_or(Offset::NONE, of);
     let offsets =
         [log(Log::start_offset), log(Log::end_offset), replica.high_watermark(), replica.last_stable_offset()];
-    Some((replica.is_leader(), replica.leader_epoch(), offsets, replica.offline_reason().is_some()))
+    let epochs = (replica.leader_epoch(), replica.partition_epoch());
+    Some((replica.is_leader(), epochs, offsets, replica.offline_reason().is_some()))
 }
 
 impl<D: Disk> Replicas<D> {
@@ -121,7 +132,7 @@ mod tests {
     use types::{PartitionIndex, Uuid};
 
     fn at(offset: i64) -> Mark {
-        Some((true, LeaderEpoch(1), [Offset(0), Offset(offset), Offset(0), Offset(0)], false))
+        Some((true, (LeaderEpoch(1), PartitionEpoch(1)), [Offset(0), Offset(offset), Offset(0), Offset(0)], false))
     }
 
     fn partition(index: i32) -> TopicPartition {
@@ -145,6 +156,21 @@ mod tests {
         assert!(!changes.has_since(next), "nothing about it is new");
         changes.note(partition(3), None);
         assert_eq!(since(&changes, next), [3]);
+    }
+
+    #[test]
+    fn closed_partitions_are_forgotten_without_hiding_the_change() {
+        let mut changes = Changes { asked: Some(Instant(0)), ..Changes::default() };
+        changes.note(partition(1), at(5));
+        changes.note(partition(2), at(5));
+        let before = changes.next + 1;
+        changes.note(partition(1), None);
+        let after = changes.next + 1;
+        changes.tick(Instant(0));
+        assert_eq!(since(&changes, before), [1]);
+        changes.tick(Instant(0));
+        assert_eq!((since(&changes, 0), changes.last.len()), (vec![2], 1));
+        assert!(changes.has_since(before) && !changes.has_since(after));
     }
 
     #[test]

@@ -40,19 +40,19 @@ impl<D: Disk> Replicas<D> {
     }
 
     fn write_checkpoints_in(&mut self, context: &mut Context<D>, directory: usize, rows: &[CheckpointRow]) {
-        let offsets = |of: fn(&CheckpointRow) -> Offset| -> Offsets {
-            let own = rows.iter().filter(|row| row.directory == directory);
+        let above = |floor: Offset, of: fn(&CheckpointRow) -> Offset| -> Offsets {
+            let own = rows.iter().filter(|row| row.directory == directory && of(row) > floor);
             own.map(|row| ((row.topic.clone(), row.partition.partition), of(row))).collect()
         };
-        let above_zero = |offsets: Offsets| offsets.into_iter().filter(|(_, offset)| *offset > Offset::ZERO).collect();
+        let all = Offset(i64::MIN);
         let own = rows.iter().filter(|row| row.directory == directory);
         let topics = own.map(|row| (row.topic.clone(), row.partition.topic)).collect();
         // Whose the offsets are comes last: with an older one a new topic's offsets are not believed, which is safe.
         let files = [
-            (RECOVERY_POINTS, encode_offsets(&offsets(|row| row.recovery_point))),
-            (START_OFFSETS, encode_offsets(&above_zero(offsets(|row| row.log_start_offset)))),
-            (CLEANED, encode_offsets(&above_zero(offsets(|row| row.cleaned_to)))),
-            (HIGH_WATERMARKS, encode_offsets(&offsets(|row| row.high_watermark))),
+            (RECOVERY_POINTS, encode_offsets(&above(all, |row| row.recovery_point))),
+            (START_OFFSETS, encode_offsets(&above(Offset::ZERO, |row| row.log_start_offset))),
+            (CLEANED, encode_offsets(&above(Offset::ZERO, |row| row.cleaned_to))),
+            (HIGH_WATERMARKS, encode_offsets(&above(all, |row| row.high_watermark))),
             (TOPICS, encode_ids(&topics)),
         ];
         for (name, bytes) in files {

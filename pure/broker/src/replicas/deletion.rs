@@ -35,6 +35,8 @@ impl<D: Disk> Replicas<D> {
         let Some(hosted) = self.partitions.hosted.remove(&partition) else {
             return;
         };
+        self.partitions.schedule.remove(partition, &hosted.activity);
+        self.refresh_health(context, partition);
         self.unrecovered.remove(&partition);
         self.preferred.remove(&partition);
         self.events.push(Event::Follows { partition, leader: None });

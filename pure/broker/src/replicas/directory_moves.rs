@@ -87,7 +87,7 @@ impl<D: Disk> Replicas<D> {
             Some(_) if self.is_held(partition) => {
                 Err((ErrorCode::REPLICA_NOT_AVAILABLE, "the replica is completing another move; retry"))
             }
-            Some(Hosted { state: State::Open(replica), directory, topic }) => match replica.log() {
+            Some(Hosted { state: State::Open(replica), directory, topic, .. }) => match replica.log() {
                 None => Err((ErrorCode::KAFKA_STORAGE_ERROR, "the replica is offline")),
                 Some(_) => Ok((*directory, topic.clone())),
             },

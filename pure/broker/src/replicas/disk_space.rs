@@ -71,7 +71,7 @@ impl<D: Disk> Replicas<D> {
     pub(super) fn check_free_space(&mut self, context: &mut Context<D>) {
         let has_space = |at| self.disk(at).space().is_ok_and(|space| space.usable_bytes >= FREE_BYTES_MIN);
         if self.refusing_writes
-            && !self.all_open().any(|(_, replica)| replica.was_full_recently(context.now.at))
+            && !self.partitions.active_replicas().any(|(_, replica)| replica.was_full_recently(context.now.at))
             && self.offline.iter().all(|partition| !self.partitions.hosted.contains_key(partition))
             && self.online_directories().all(has_space)
         {

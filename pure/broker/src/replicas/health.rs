@@ -4,11 +4,37 @@ use crate::context::Context;
 use crate::interface::metrics::HealthIssue;
 use crate::replicas::Replicas;
 use log::Disk;
+use std::collections::BTreeSet;
 use types::{ShardId, TopicPartition};
 
+/// The led partitions that lack in-sync replicas. Entries of active partitions may be outdated.
+#[derive(Default)]
+pub(crate) struct Degraded {
+    under_min_isr: BTreeSet<TopicPartition>,
+    pub under_replicated: BTreeSet<TopicPartition>,
+}
+
 impl<D: Disk> Replicas<D> {
+    pub(super) fn refresh_health(&mut self, context: &Context<D>, partition: TopicPartition) {
+        let leader = self.partitions.peek(partition).filter(|replica| replica.is_leader());
+        let known = leader.and_then(|_| context.image.partition(partition));
+        for (set, is_member) in [
+            (&mut self.degraded.under_min_isr, leader.is_some_and(|replica| replica.has_too_few_in_sync())),
+            (&mut self.degraded.under_replicated, known.is_some_and(|known| known.isr.len() < known.replicas.len())),
+        ] {
+            if is_member {
+                set.insert(partition);
+            } else {
+                set.remove(&partition);
+            }
+        }
+    }
+
     /// What keeps partitions of this shard from being served.
-    pub(crate) fn health_issues(&self, context: &Context<D>) -> Vec<HealthIssue> {
+    pub(crate) fn health_issues(&mut self, context: &Context<D>) -> Vec<HealthIssue> {
+        for partition in self.partitions.schedule.active().to_vec() {
+            self.refresh_health(context, partition);
+        }
         let mut found = Vec::new();
         let mut add = |kind, text: String| found.push(HealthIssue::hinders(kind, text));
         if !self.recovered {
@@ -30,17 +56,12 @@ impl<D: Disk> Replicas<D> {
         if !offline.is_empty() {
             add("offline_replicas", format!("offline replicas: {}", context.titles(&offline)));
         }
-        let is_short = |(_, replica): &(TopicPartition, &replica::Replica<D>)| replica.has_too_few_in_sync();
-        let short: Vec<TopicPartition> = self.all_open().filter(is_short).map(|(partition, _)| partition).collect();
+        let short: Vec<TopicPartition> = self.degraded.under_min_isr.iter().copied().collect();
         if !short.is_empty() {
             let what = "partitions that reject acks=all because their ISR is smaller than min.insync.replicas";
             add("under_min_isr", format!("{what}: {}", context.titles(&short)));
         }
-        let lags = |(partition, replica): &(TopicPartition, &replica::Replica<D>)| {
-            let known = context.image.partition(*partition).filter(|_| replica.is_leader());
-            known.is_some_and(|known| known.isr.len() < known.replicas.len())
-        };
-        let behind: Vec<TopicPartition> = self.all_open().filter(lags).map(|(partition, _)| partition).collect();
+        let behind: Vec<TopicPartition> = self.degraded.under_replicated.iter().copied().collect();
         if !behind.is_empty() {
             let text = format!("under-replicated partitions: {}", context.titles(&behind));
             found.push(HealthIssue::note("under_replicated", text));
@@ -50,6 +71,8 @@ impl<D: Disk> Replicas<D> {
     }
 
     fn has_full_follower(&self, context: &Context<D>) -> bool {
-        self.all_open().any(|(_, replica)| !replica.is_leader() && replica.was_full_recently(context.now.at))
+        self.partitions
+            .active_replicas()
+            .any(|(_, replica)| !replica.is_leader() && replica.was_full_recently(context.now.at))
     }
 }

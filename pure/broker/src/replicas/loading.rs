@@ -133,7 +133,7 @@ impl<D: Disk> Replicas<D> {
             }
             Err(lost) => (lost, Replica::offline(self.offline_reason(lost), context.node.id)),
         };
-        let hosted = Hosted { topic: place.topic, directory, state: State::Open(Box::new(replica)) };
+        let hosted = Hosted::new(place.topic, directory, State::Open(Box::new(replica)));
         self.partitions.hosted.insert(place.partition, hosted);
         self.preferred.remove(&place.partition);
         self.note_offline(context, place.partition);
@@ -169,7 +169,7 @@ impl<D: Disk> Replicas<D> {
         let identity = Identity { folder: folder(&place.topic, index).into(), topic: place.partition.topic };
         let recovery = self.recovery(context, directory, (&place.topic, place.partition), identity, config);
         let state = State::Opening { parked: Vec::new() };
-        self.partitions.hosted.insert(place.partition, Hosted { topic: place.topic, directory, state });
+        self.partitions.hosted.insert(place.partition, Hosted::new(place.topic, directory, state));
         self.opening += 1;
         context.start_job(JobFor::Partition(place.partition), Job::Recover(Box::new(recovery)));
     }
@@ -177,7 +177,8 @@ impl<D: Disk> Replicas<D> {
     /// Opens again what could not be opened for want of space.
     pub(crate) fn reopen_partitions(&mut self, context: &mut Context<D>) {
         for partition in std::mem::take(&mut self.reopen) {
-            if let Some(Hosted { topic, directory, state: State::Open(_) }) = self.partitions.hosted.get(&partition) {
+            if let Some(Hosted { topic, directory, state: State::Open(_), .. }) = self.partitions.hosted.get(&partition)
+            {
                 let (place, directory) = (Placed { partition, topic: topic.clone() }, *directory);
                 self.recover_partition(context, place, directory);
             }

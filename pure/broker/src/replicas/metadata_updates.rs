@@ -38,6 +38,10 @@ impl<D: Disk> Replicas<D> {
             }
         }
         self.set_throttles(context);
+        if !delta.brokers.is_empty() {
+            // A follower that is already caught up may have become eligible for the ISR.
+            self.followed.extend(&self.degraded.under_replicated);
+        }
         let mut deleted = Vec::new();
         for (id, change) in &delta.topics {
             match change {

@@ -9,6 +9,7 @@ mod directories;
 mod directory_assignments;
 mod directory_moves;
 mod disk_space;
+mod follower_sessions;
 mod health;
 mod kafka_detection;
 mod last_run;
@@ -33,6 +34,8 @@ use directory_assignments::Assignments;
 use directory_moves::Found;
 use directory_moves::Move;
 use disk_space::DiskSpace;
+use follower_sessions::FollowerSessions;
+use health::Degraded;
 use log::Disk;
 use partitions::Partitions;
 use replica::Replica;
@@ -56,6 +59,8 @@ pub(crate) struct Replicas<D: Disk> {
     partitions: Partitions<D>,
     verifications: TxnVerifications,
     changes: Changes,
+    pub follower_sessions: FollowerSessions,
+    degraded: Degraded,
     /// Led partitions whose followers were heard of.
     followed: BTreeSet<TopicPartition>,
     throttles: Throttles,
@@ -120,6 +125,8 @@ impl<D: Disk> Replicas<D> {
             partitions: Partitions::default(),
             verifications: TxnVerifications::default(),
             changes: Changes::default(),
+            follower_sessions: FollowerSessions::default(),
+            degraded: Degraded::default(),
             followed: BTreeSet::new(),
             throttles: Throttles::default(),
             space: DiskSpace::default(),
@@ -151,8 +158,17 @@ impl<D: Disk> Replicas<D> {
         self.partitions.leader(partition)
     }
 
-    pub fn all_open(&self) -> impl Iterator<Item = (TopicPartition, &Replica<D>)> {
-        self.partitions.open_replicas()
+    /// The leaders whose ISR may change by time alone. A quiescent partition's cannot.
+    pub fn active_leaders(&self) -> Vec<TopicPartition> {
+        let leaders = self.partitions.active_replicas().filter(|(_, replica)| replica.is_leader());
+        leaders.map(|(partition, _)| partition).collect()
+    }
+
+    /// As `get`, with the current activity of the followers' fetch sessions.
+    pub fn for_isr_check(&mut self, partition: TopicPartition) -> Option<&mut Replica<D>> {
+        let replica = self.partitions.replica(partition)?;
+        replica.note_sessions(|session| self.follower_sessions.polled_at(session));
+        Some(replica)
     }
 
     /// Led partitions whose followers were heard of since this was asked last.

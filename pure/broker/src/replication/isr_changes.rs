@@ -44,7 +44,7 @@ impl Replication {
             let eligible = image.broker(id).filter(|broker| broker.is_alive() && broker.has_directory(known));
             eligible.map(|broker| BrokerEpoch(broker.epoch))
         };
-        let Some(replica) = replicas.get(partition) else {
+        let Some(replica) = replicas.for_isr_check(partition) else {
             return;
         };
         if let Some(proposal) = replica.isr_proposal(now, lag_max_ms, run_of) {
@@ -52,17 +52,14 @@ impl Replication {
         }
     }
 
-    /// Looks at all leaders with followers, for time alone makes a follower late.
+    /// Checks the ISRs of the active leaders, because time alone makes a follower late.
     pub(crate) fn consider_all_isrs<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) {
-        let led = |(partition, replica): (TopicPartition, &replica::Replica<D>)| {
-            (replica.is_leader() && context.image.partition(partition).is_some_and(|state| state.replicas.len() > 1))
-                .then_some(partition)
-        };
-        let led: Vec<TopicPartition> = replicas.all_open().filter_map(led).collect();
-        for partition in led {
+        let lag_max_ms = context.settings.unsigned("replica.lag.time.max.ms");
+        replicas.follower_sessions.expire(context.now.at, lag_max_ms);
+        for partition in replicas.active_leaders() {
             self.consider_isr(context, replicas, partition);
         }
-        let after_ms = (context.settings.unsigned("replica.lag.time.max.ms") / 4).clamp(100, 1_000);
+        let after_ms = (lag_max_ms / 4).clamp(100, 1_000);
         context.reset_timer(&mut self.proposals.check_at, context.now.at.plus_ms(after_ms), Deadline::Isr);
     }
 

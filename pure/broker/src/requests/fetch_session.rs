@@ -5,7 +5,10 @@
 //! starts a new one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use types::{ErrorCode, Instant, LeaderEpoch, Offset, PartitionIndex, Rng, ShardId, Text, TopicId, TopicPartition};
+use types::{
+    BrokerEpoch, ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, Rng, ShardId, Text, TopicId,
+    TopicPartition,
+};
 
 /// A session that was not used for so long may make room for a new one.
 const EVICT_AFTER_MS: u64 = 120_000;
@@ -54,8 +57,10 @@ struct Session {
     stale: BTreeSet<PartKey>,
     /// Up to where the changes of each shard are known.
     seen: BTreeMap<ShardId, u64>,
-    /// When all are looked at again.
-    all_at: Instant,
+    /// The follower of the last read. Each partition must learn of a new broker epoch.
+    follower: Option<(NodeId, BrokerEpoch)>,
+    /// The next read covers every partition.
+    is_invalid: bool,
     /// Behind it the next answer begins, so that every partition has its turn at the front.
     cursor: Option<PartKey>,
     used: Instant,
@@ -171,19 +176,22 @@ impl Sessions {
         self.sessions.get(&id).and_then(|session| session.seen.get(&shard).copied())
     }
 
-    /// The partitions of a session that another look may find something at, in their turn. Time alone changes some
-    /// things, too (how late a follower is): so all are looked at every `all_every_ms`.
+    /// Makes every session read all its partitions again, because the ACLs have changed.
+    pub fn invalidate(&mut self) {
+        self.sessions.values_mut().for_each(|session| session.is_invalid = true);
+    }
+
+    /// The partitions of a session that must be read again, in their turn.
     pub fn stale(
         &mut self,
         id: i32,
-        now: Instant,
-        all_every_ms: u64,
+        follower: Option<(NodeId, BrokerEpoch)>,
         changed: Vec<SessionChanges>,
     ) -> Vec<(PartKey, PartitionRequest)> {
         let Some(session) = self.sessions.get_mut(&id) else {
             return Vec::new();
         };
-        let mut all = now >= session.all_at;
+        let mut all = session.is_invalid || session.follower != follower;
         for SessionChanges { shard, next, partitions } in changed {
             session.seen.insert(shard, next);
             match partitions {
@@ -196,7 +204,7 @@ impl Sessions {
         }
         if all {
             session.stale.extend(session.parts.keys().cloned());
-            session.all_at = now.plus_ms(all_every_ms);
+            (session.is_invalid, session.follower) = (false, follower);
         }
         session.in_turn(session.stale.iter())
     }
@@ -226,7 +234,8 @@ impl Sessions {
             bytes,
             stale: BTreeSet::new(),
             seen: BTreeMap::new(),
-            all_at: now,
+            follower: None,
+            is_invalid: true,
             cursor: None,
             used: now,
         };
@@ -411,13 +420,13 @@ mod tests {
             high_watermark: Offset(5),
             log_start_offset: Offset(0),
         };
-        let look = |sessions: &mut Sessions, at: u64, changed: Option<&[i32]>| -> Vec<i32> {
+        let look = |sessions: &mut Sessions, broker_epoch: i64, changed: Option<&[i32]>| -> Vec<i32> {
             let partitions = changed.map(|changed| {
                 let named = |index: &i32| TopicPartition { topic: Uuid::ZERO, partition: PartitionIndex(*index) };
                 changed.iter().map(named).collect()
             });
-            let parts =
-                sessions.stale(id, Instant(0).plus_ms(at), 1000, vec![SessionChanges { shard, next: 7, partitions }]);
+            let follower = Some((NodeId(2), BrokerEpoch(broker_epoch)));
+            let parts = sessions.stale(id, follower, vec![SessionChanges { shard, next: 7, partitions }]);
             parts.iter().map(|((_, partition), _)| partition.0).collect()
         };
         assert_eq!(look(&mut sessions, 0, None), [0, 1, 2]);
@@ -425,14 +434,23 @@ mod tests {
         sessions.tell(id, &id_key(0), told);
         sessions.tell(id, &id_key(1), PartitionResponse { all: false, ..told });
         sessions.tell(id, &id_key(2), told);
-        assert_eq!(look(&mut sessions, 10, Some(&[])), [1], "more was there than was sent");
-        assert_eq!(look(&mut sessions, 20, Some(&[2, 9])), [1, 2], "and what changed, where it is asked for");
+        assert_eq!(look(&mut sessions, 0, Some(&[])), [1], "more was there than was sent");
+        assert_eq!(look(&mut sessions, 0, Some(&[2, 9])), [1, 2], "and what changed, where it is asked for");
         let parts = vec![(id_key(0), wanted(3))];
         let again =
             SessionRequest { id, epoch: 1, is_of_follower: false, uses_ids: true, parts, forgotten: vec![id_key(1)] };
         sessions.open(Instant(0), &mut rng, again).expect("the next epoch");
-        assert_eq!(look(&mut sessions, 30, Some(&[])), [0, 2], "and what is asked for anew");
-        assert_eq!(look(&mut sessions, 1000, Some(&[])), [0, 2], "and all from time to time");
+        assert_eq!(look(&mut sessions, 0, Some(&[])), [0, 2], "and what is asked for anew");
+        let settle = |sessions: &mut Sessions, broker_epoch| {
+            sessions.tell(id, &id_key(0), told);
+            sessions.tell(id, &id_key(2), told);
+            assert_eq!(look(sessions, broker_epoch, Some(&[])), [0; 0], "idle partitions are not read");
+        };
+        settle(&mut sessions, 0);
+        assert_eq!(look(&mut sessions, 1, Some(&[])), [0, 2], "all after the follower has registered again");
+        settle(&mut sessions, 1);
+        sessions.invalidate();
+        assert_eq!(look(&mut sessions, 1, Some(&[])), [0, 2], "and after an ACL change");
     }
 
     #[test]

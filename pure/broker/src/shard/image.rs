@@ -25,6 +25,7 @@ impl<D: Disk> Shard<D> {
         let last = std::mem::replace(&mut self.context.image, image);
         if !delta.acls.is_empty() {
             self.authorization.forget();
+            self.fetch_sessions.invalidate();
         }
         if delta.brokers.contains(&self.context.node.id) {
             self.membership.producer_ids.may_ask_again();

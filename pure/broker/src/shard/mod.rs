@@ -168,6 +168,7 @@ impl<D: Disk> Shard<D> {
         }
         self.settle();
         self.replicas.close_files(&mut self.context);
+        self.replicas.schedule_maintenance(&mut self.context);
         self.authorization.flush_logs(&mut self.context);
         std::mem::swap(&mut self.context.out, out);
     }
@@ -215,7 +216,8 @@ impl<D: Disk> Shard<D> {
                         self.replicas.give_up(&mut self.context, waiter);
                     }
                 }
-                Deadline::Flush => self.replicas.flush_partitions(&mut self.context),
+                Deadline::Flush => self.replicas.maintain_active(&mut self.context),
+                Deadline::Quiescent => self.replicas.maintain_due(&mut self.context),
                 Deadline::Maintenance => self.replicas.tick_partitions(&mut self.context),
                 Deadline::Checkpoint => self.checkpoint(),
                 Deadline::CheckpointOnce => self.checkpoint_once(),
@@ -336,7 +338,12 @@ impl<D: Disk> Shard<D> {
             ShardOp::DescribeQuorum => Some(self.membership.describe_quorum(&self.context)),
             ShardOp::Sizes { .. } => Some(Outcome::Sizes(self.replicas.partition_sizes())),
             ShardOp::Checkpoint { .. } => Some(Outcome::Checkpoint(self.replicas.checkpoint_rows())),
-            ShardOp::Changes { since, .. } => Some(self.replicas.changes_since(&mut self.context, since)),
+            ShardOp::Changes { since, follower_session, .. } => {
+                if let Some(session) = follower_session {
+                    self.replicas.follower_sessions.note_poll(session, self.context.now.at);
+                }
+                Some(self.replicas.changes_since(&mut self.context, since))
+            }
             ShardOp::WatchChanges { since, .. } => self.replicas.watch_changes(&mut self.context, since, to),
             ShardOp::Refused { code, message } => Some(Outcome::Refused { code, message }),
         }

@@ -48,6 +48,7 @@ pub struct Brokers {
     answers: BTreeMap<ConnId, VecDeque<Bytes>>,
     pub lines: Vec<String>,
     observed: Vec<HealthIssue>,
+    isr_shrinks: u64,
     stopped: BTreeSet<Place>,
     /// A broker whose threads stand still, and until when.
     held: Option<(usize, Instant)>,
@@ -60,6 +61,8 @@ pub struct Brokers {
     pub dropped: Option<wire::ApiKey>,
     /// Connection attempts to brokers that are down.
     pub refused_dials: i64,
+    /// How far the wall clock has been set forward.
+    pub clock_step_ms: i64,
 }
 
 impl Brokers {
@@ -92,6 +95,7 @@ impl Brokers {
             answers: BTreeMap::new(),
             lines: Vec::new(),
             observed: Vec::new(),
+            isr_shrinks: 0,
             stopped: BTreeSet::new(),
             held: None,
             slow_reader: None,
@@ -99,6 +103,7 @@ impl Brokers {
             requests: None,
             dropped: None,
             refused_dials: 0,
+            clock_step_ms: 0,
         };
         (0..count).for_each(|_| brokers.add(disks));
         brokers.sleep_ms(3000);
@@ -149,6 +154,13 @@ impl Brokers {
         let at = usize::try_from(node).expect("a node") - 1;
         (0..self.shards[at].len()).for_each(|shard| self.input((at, shard), Input::Observe { ticket: Ticket(0) }));
         std::mem::take(&mut self.observed)
+    }
+
+    /// How often the ISRs that a broker leads have shrunk.
+    pub fn isr_shrinks(&mut self, node: i32) -> u64 {
+        self.isr_shrinks = 0;
+        self.ailments(node);
+        self.isr_shrinks
     }
 
     /// Kills a broker, numbered from 1, and starts it again, without those of its disks that are not named.
@@ -260,7 +272,7 @@ impl Brokers {
 
     fn pass_to(&mut self, at: Instant) {
         let ms = i64::try_from(at.ms_since(Instant(1_000_000))).expect("short sleeps");
-        self.now = Now { at, wall: Timestamp(1_700_000_000_000 + ms) };
+        self.now = Now { at, wall: Timestamp(1_700_000_000_000 + ms + self.clock_step_ms) };
     }
 
     fn happen(&mut self, event: Event) {
@@ -363,7 +375,10 @@ impl Brokers {
             Output::Log { text, .. } => self.lines.push(format!("broker {}: {text}", place.0 + 1)),
             Output::Fatal { reason } => panic!("{reason}"),
             Output::Job { .. } | Output::ToShard { .. } => unreachable!("carried out where they come from"),
-            Output::Observed { observation, .. } => self.observed.extend(observation.ailments),
+            Output::Observed { observation, .. } => {
+                self.isr_shrinks += observation.isr_shrinks;
+                self.observed.extend(observation.ailments);
+            }
             Output::Stopped => drop(self.stopped.insert(place)),
             Output::Close { .. }
             | Output::Pause { .. }

@@ -14,6 +14,7 @@ mod fetches;
 mod full_disk;
 mod groups;
 mod health;
+mod idle_partitions;
 mod kafka_nodes;
 mod listeners;
 mod producers;

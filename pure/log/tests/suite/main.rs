@@ -3,5 +3,6 @@
 mod compaction;
 mod fixtures;
 mod follower_append;
+mod idle;
 mod kafka;
 mod model;

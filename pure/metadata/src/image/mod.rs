@@ -56,6 +56,7 @@ pub struct Image {
     open_transaction: Option<Arc<Vec<Record>>>,
     /// How many partitions each node leads; follows from the topics. None is not kept.
     leaderships: OrdMap<NodeId, usize>,
+    partition_count: usize,
 }
 
 impl Image {
@@ -82,6 +83,16 @@ impl Image {
     #[must_use]
     pub fn topic_count(&self) -> usize {
         self.topics.len()
+    }
+
+    #[must_use]
+    pub fn partition_count(&self) -> usize {
+        self.partition_count
+    }
+
+    #[must_use]
+    pub fn leaderless_count(&self) -> usize {
+        self.partition_count - self.leaderships.values().sum::<usize>()
     }
 
     /// How many partitions a node leads.

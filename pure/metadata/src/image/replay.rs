@@ -208,6 +208,7 @@ impl Image {
                 ));
             }
         };
+        self.partition_count += usize::from(index == count);
         self.count_leader(before, after);
         delta.changed(record.topic_id, PartitionIndex(record.partition_id));
         Ok(())
@@ -249,6 +250,7 @@ impl Image {
             return inconsistent(format!("cannot remove unknown topic id {id}"));
         };
         for partition in &topic.partitions {
+            self.partition_count -= 1;
             self.count_leader(partition.leader, None);
         }
         self.names.remove(&topic.name);

@@ -22,6 +22,7 @@ const NODE_2: Fetcher = Fetcher {
     log_start_offset: Offset::ZERO,
     high_watermark: None,
     is_full: false,
+    session: None,
 };
 
 struct Fixture {
@@ -197,6 +198,7 @@ impl Fixture {
                 log_start_offset: Offset::ZERO,
                 high_watermark: None,
                 is_full: false,
+                session: None,
             }),
             ..Read::default()
         };
@@ -233,6 +235,7 @@ impl Fixture {
                 log_start_offset: at.log_start_offset,
                 high_watermark: at.high_watermark,
                 is_full: false,
+                session: None,
             }),
             ..Read::default()
         };

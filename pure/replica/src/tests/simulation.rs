@@ -308,6 +308,7 @@ impl World {
                 log_start_offset: at.log_start_offset,
                 high_watermark: at.high_watermark,
                 is_full: at.is_full,
+                session: None,
             }),
             ..Read::default()
         };

@@ -96,6 +96,10 @@ impl Cluster {
     }
 
     pub(super) fn probe(&mut self, world: &mut Sim) {
+        self.probe_as(world, PROBE);
+    }
+
+    pub(super) fn probe_as(&mut self, world: &mut Sim, number: usize) {
         let (oracle, rng) = (self.scenario.oracle.clone(), &mut self.scenario.rng);
         let names: Vec<Text> = self.scenario.topics.iter().map(|topic| topic.name.clone()).collect();
         let options = ProducerOptions {
@@ -108,6 +112,6 @@ impl Cluster {
         };
         oracle.borrow_mut().is_probing = true;
         let seed = rng.next_u64();
-        world.add_actor(Box::new(Sender::proof(PROBE, options, oracle, names, seed).probe()));
+        world.add_actor(Box::new(Sender::proof(number, options, oracle, names, seed).probe()));
     }
 }

@@ -8,6 +8,7 @@ mod disks;
 pub mod exactly_once;
 mod failover;
 pub mod groups;
+mod idle;
 mod restore;
 #[cfg(test)]
 mod upgrade;
@@ -143,6 +144,7 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
     cluster.prove(&mut world);
     cluster.see_rights(&mut world);
     cluster.fail_over(&mut world);
+    cluster.wake_during_fault(&mut world);
     cluster.lose_disks(&mut world);
     cluster.scenario.audit(&mut world);
     cluster.wait_until_well(&mut world);

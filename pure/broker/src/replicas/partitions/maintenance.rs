@@ -8,8 +8,11 @@ use crate::replicas::{Event, Replicas};
 use log::Disk;
 use types::TopicPartition;
 
-/// How long what was appended may wait until index entries for it are written, at most.
+/// The longest interval between two maintenance runs of an active partition.
 const FLUSH_AFTER_MS: u64 = 1000;
+/// The most quiescent partitions that are maintained before other inputs get a turn.
+const DUE_PER_TURN: usize = 256;
+const TURN_MS: u64 = 1;
 
 impl<D: Disk> Replicas<D> {
     /// Starts the sync that a partition wants, and sees that it is looked after soon.
@@ -27,29 +30,69 @@ impl<D: Disk> Replicas<D> {
         {
             context.start_job(JobFor::Partition(partition), Job::Log(log::Job::Sync(job)));
         }
-        self.partitions.dirty.insert(partition);
-        let at = now.plus_ms(flush_ms.clamp(1, FLUSH_AFTER_MS));
+        self.flush_within(context, flush_ms.clamp(1, FLUSH_AFTER_MS));
+    }
+
+    fn flush_within(&mut self, context: &mut Context<D>, ms: u64) {
+        let at = context.now.at.plus_ms(ms);
         if self.partitions.flush_at.is_none_or(|earlier| at < earlier) {
             context.reset_timer(&mut self.partitions.flush_at, at, Deadline::Flush);
         }
     }
 
-    /// Looks after the partitions that were appended to.
-    pub(crate) fn flush_partitions(&mut self, context: &mut Context<D>) {
-        self.partitions.flush_at = None;
-        for partition in std::mem::take(&mut self.partitions.dirty) {
-            self.tick_partition(context, partition);
+    /// Sets the maintenance timers. Called after each input.
+    pub(crate) fn schedule_maintenance(&mut self, context: &mut Context<D>) {
+        if !self.partitions.schedule.active().is_empty() {
+            self.flush_within(context, FLUSH_AFTER_MS);
+        }
+        let next = self.partitions.schedule.next_deadline().map(|at| at.max(context.now.at.plus_ms(TURN_MS)));
+        if let Some(at) = next.filter(|at| self.partitions.quiescent_at.is_none_or(|planned| *at < planned)) {
+            context.reset_timer(&mut self.partitions.quiescent_at, at, Deadline::Quiescent);
         }
     }
 
-    /// Looks after all partitions: what time alone brings about, such as retention.
+    pub(crate) fn maintain_active(&mut self, context: &mut Context<D>) {
+        self.partitions.flush_at = None;
+        let active = self.partitions.schedule.take_active();
+        self.maintain(context, &active);
+    }
+
+    pub(crate) fn maintain_due(&mut self, context: &mut Context<D>) {
+        let partitions = &mut self.partitions;
+        partitions.quiescent_at = None;
+        let due = std::iter::from_fn(|| partitions.schedule.pop_due(context.now.at)).take(DUE_PER_TURN);
+        let claim = |partition: &TopicPartition| {
+            partitions.hosted.get_mut(partition).is_some_and(|hosted| hosted.activity.claim())
+        };
+        let due: Vec<TopicPartition> = due.filter(claim).collect();
+        self.maintain(context, &due);
+    }
+
+    fn maintain(&mut self, context: &mut Context<D>, partitions: &[TopicPartition]) {
+        partitions.iter().for_each(|partition| self.tick_partition(context, *partition));
+        // Firing accesses the partitions, which would make them active again afterwards.
+        self.fire_waiters(context);
+        for &partition in partitions {
+            self.refresh_health(context, partition);
+            let Some(hosted) = self.partitions.hosted.get_mut(&partition) else { continue };
+            let next = match &hosted.state {
+                State::Open(_) if self.moves.contains_key(&partition) => Some(context.now.at),
+                State::Open(replica) => replica.next_tick(context.now),
+                State::Opening { .. } => None,
+            };
+            self.partitions.schedule.plan(context.now, partition, &mut hosted.activity, next);
+        }
+    }
+
+    /// The periodic checks that concern the whole shard.
     pub(crate) fn tick_partitions(&mut self, context: &mut Context<D>) {
         self.reopen_partitions(context);
         self.check_free_space(context);
         self.changes.tick(context.now.at);
         self.expire_verifications(context);
-        let all: Vec<TopicPartition> = self.partitions.hosted.keys().copied().collect();
-        all.into_iter().for_each(|partition| self.tick_partition(context, partition));
+        self.partitions.schedule.check_clock(context.now);
+        // The interval may be set below the usual one of active partitions.
+        self.flush_within(context, 0);
         let at = context.now.at.plus_ms(context.settings.maintenance_ms());
         context.set_timer(at, Deadline::Maintenance);
     }

@@ -1,5 +1,6 @@
 //! The partitions that a shard hosts, and the dispatch of operations to them.
 
+mod activity;
 mod fetch;
 mod maintenance;
 mod produce;
@@ -9,10 +10,11 @@ use crate::context::Context;
 use crate::interface::operation::{Claim, Outcome, PartitionOp, ReplyTo};
 use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
+use activity::{Activity, Schedule};
 use log::Disk;
 use record::Header;
 use replica::{Failure, Fired, Replica};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::{ErrorCode, Instant, Text, TopicId, TopicPartition};
 
@@ -22,9 +24,11 @@ pub(crate) struct Partitions<D: Disk> {
     pub configs: BTreeMap<TopicId, Arc<log::Config>>,
     /// Those whose waiters may have fired or that may want a sync.
     touched: Vec<TopicPartition>,
-    /// Those appended to since they were last looked after.
-    dirty: BTreeSet<TopicPartition>,
+    pub schedule: Schedule,
+    /// When the active partitions are maintained next.
     flush_at: Option<Instant>,
+    /// When the quiescent partitions that are due are maintained next.
+    quiescent_at: Option<Instant>,
     pub fired: Vec<Fired>,
 }
 
@@ -34,8 +38,9 @@ impl<D: Disk> Default for Partitions<D> {
             hosted: BTreeMap::new(),
             configs: BTreeMap::new(),
             touched: Vec::new(),
-            dirty: BTreeSet::new(),
+            schedule: Schedule::default(),
             flush_at: None,
+            quiescent_at: None,
             fired: Vec::new(),
         }
     }
@@ -46,6 +51,13 @@ pub(crate) struct Hosted<D: Disk> {
     /// The number of its log directory.
     pub directory: usize,
     pub state: State<D>,
+    pub activity: Activity,
+}
+
+impl<D: Disk> Hosted<D> {
+    pub fn new(topic: Text, directory: usize, state: State<D>) -> Hosted<D> {
+        Hosted { topic, directory, state, activity: Activity::default() }
+    }
 }
 
 pub(crate) enum State<D: Disk> {
@@ -56,12 +68,28 @@ pub(crate) enum State<D: Disk> {
 }
 
 impl<D: Disk> Partitions<D> {
-    /// The replica, whatever its role, where its log is open.
+    /// The replica, whatever its role, where its log is open. The partition becomes active.
     pub fn replica(&mut self, partition: TopicPartition) -> Option<&mut Replica<D>> {
-        match &mut self.hosted.get_mut(&partition)?.state {
+        let hosted = self.hosted.get_mut(&partition)?;
+        match &mut hosted.state {
+            State::Open(replica) => {
+                self.schedule.activate(partition, &mut hosted.activity);
+                Some(replica)
+            }
+            State::Opening { .. } => None,
+        }
+    }
+
+    /// As `replica`, without making the partition active.
+    pub fn peek(&self, partition: TopicPartition) -> Option<&Replica<D>> {
+        match &self.hosted.get(&partition)?.state {
             State::Open(replica) => Some(replica),
             State::Opening { .. } => None,
         }
+    }
+
+    pub fn active_replicas(&self) -> impl Iterator<Item = (TopicPartition, &Replica<D>)> {
+        self.schedule.active().iter().filter_map(|partition| Some((*partition, self.peek(*partition)?)))
     }
 
     /// The replica, where this shard leads the partition and its log is open.

@@ -110,6 +110,12 @@ impl Fixture {
         self.wait(ms + MAINTENANCE_MS)
     }
 
+    /// Sets the wall clock forward once the partitions are quiescent.
+    pub fn step_clock(&mut self, ms: u64) -> &mut Fixture {
+        self.wait(3000).clock_step_ms += count(ms);
+        self
+    }
+
     pub fn duration_ms(&mut self, action: impl FnOnce(&mut Fixture)) -> i64 {
         let start = self.now.at;
         action(self);

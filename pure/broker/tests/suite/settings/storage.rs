@@ -95,8 +95,10 @@ fn retention() -> Vec<Case> {
             records(f.fill(3, 600_000).wait(MAINTENANCE_MS))
         })
         .given("segment.bytes=1048576"),
-        case("log.retention.check.interval.ms=500", 3000..=3700, |f| f.fill(1, 1).ms_until(|f| records(f) == 0))
-            .given("retention.ms=3000"),
+        case("log.retention.check.interval.ms=500", 0..=700, |f| {
+            f.fill(1, 1).step_clock(HOUR_MS).ms_until(|f| records(f) == 0)
+        })
+        .given("retention.ms=1800000"),
         case("file.delete.delay.ms=1 log.segment.delete.delay.ms=1", 0..=0, |f| {
             count(f.fill(1, 1).wait(2 * MAINTENANCE_MS).files("t-0/", ".deleted").len())
         })
@@ -140,10 +142,10 @@ fn compaction() -> Vec<Case> {
             records(f.wait(MAINTENANCE_MS))
         })
         .given(COMPACTED),
-        case("log.cleaner.backoff.ms=100", 1900..=2200, |f| {
-            f.wait(MAINTENANCE_MS).fill(5, 1).wait(2000).fill(1, 1).ms_until(|f| records(f) == 2)
+        case("log.cleaner.backoff.ms=100", 0..=300, |f| {
+            f.wait(MAINTENANCE_MS).fill(5, 1).wait(2000).fill(1, 1).step_clock(HOUR_MS).ms_until(|f| records(f) == 2)
         })
-        .given("cleanup.policy=compact segment.ms=1000 min.compaction.lag.ms=4000"),
+        .given("cleanup.policy=compact segment.ms=1000 min.compaction.lag.ms=1800000"),
         // The keys do not fit into one pass, so the first pass misses the duplicate.
         case("log.cleaner.dedupe.buffer.size=1100000", 60_003..=60_003, |f| {
             f.fill(1, 1);
