@@ -102,6 +102,8 @@ pub(crate) enum Deadline {
     Tokens,
     /// This broker's next registration attempt or heartbeat.
     Lifecycle,
+    /// The control shard checks that the data shards respond.
+    ShardProbe,
     /// A stop that still waits for something.
     Leave,
     /// Whether this node should vote.
@@ -136,6 +138,11 @@ impl<D: Disk> Context<D> {
 
     pub fn log(&mut self, level: Level, text: String) {
         self.out.log(level, text);
+    }
+
+    /// Whether this shard hosts no partitions.
+    pub fn is_control_shard(&self) -> bool {
+        self.me < self.node.first_data_shard()
     }
 
     /// As `log`, with what the line is about.

@@ -198,6 +198,7 @@ impl TestBroker {
             settings: Settings::read(ours.chain(given).chain([("node.id", node.as_str())]))
                 .map_err(|errors| errors.join("; "))?,
             shards: 1,
+            has_control_shard: false,
             seed: RandomState::new().hash_one(Instant::now()),
             now: self.clock.now(),
             listeners: vec![broker::Listener {

@@ -209,6 +209,8 @@ impl Program for BrokerProgram {
             disks: (0..self.disks.len()).map(|number| self.mounted(number)).collect(),
             settings: self.settings.clone(),
             shards: self.shards,
+            // As in the server, except for some runs in the embedded broker's layout.
+            has_control_shard: !seed.is_multiple_of(4),
             seed,
             now,
             listeners: vec![listener],

@@ -5,7 +5,7 @@
 
 use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{PartitionIndex, ShardId, Text};
+use types::{PartitionIndex, Text};
 use wire::describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic};
 use wire::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
@@ -17,7 +17,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Desc
         });
         pairs.collect()
     });
-    let shard_ops = (0..shard.context.node.shards).map(|number| ShardOp::Sizes { shard: ShardId(number) }).collect();
+    let shard_ops = shard.context.node.data_shards().map(|shard| ShardOp::Sizes { shard }).collect();
     Step::all(shard_ops, move |shard, outcomes| {
         let mut found: BTreeMap<usize, Topics> = BTreeMap::new();
         let sizes = outcomes.into_iter().filter_map(|outcome| match outcome {

@@ -26,9 +26,7 @@ use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::quotas::Limit;
 use log::FileRange;
 use replica::{Fetcher, Isolation, Read, ReplicaView, Slice};
-use types::{
-    BrokerEpoch, ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, ShardId, Text, TopicId, Uuid,
-};
+use types::{BrokerEpoch, ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, Text, TopicId, Uuid};
 use wire::fetch_request::FetchTopic;
 use wire::fetch_response::{AbortedTransaction, FetchableTopicResponse, NodeEndpoint, PartitionData};
 use wire::{FetchRequest, FetchResponse, Records};
@@ -185,17 +183,18 @@ fn look<D: Disk>(shard: &mut Shard<D>, mut fetching: PendingFetch) -> Step<D> {
         return read(shard, fetching);
     }
     let follower_session = is_node(shard, &fetching).then_some(fetching.session);
-    let ask = |shard: &Shard<D>, number| {
-        let owner = ShardId(number);
-        ShardOp::Changes { shard: owner, since: shard.fetch_sessions.seen(fetching.session, owner), follower_session }
+    let ask = |owner| ShardOp::Changes {
+        shard: owner,
+        since: shard.fetch_sessions.seen(fetching.session, owner),
+        follower_session,
     };
-    let shard_ops = (0..shard.context.node.shards).map(|number| ask(shard, number)).collect();
+    let shard_ops = shard.context.node.data_shards().map(ask).collect();
     Step::all(shard_ops, move |shard, outcomes| {
-        let changed = |(number, outcome)| match outcome {
-            Outcome::Changes { next, partitions } => Some(SessionChanges { shard: ShardId(number), next, partitions }),
+        let changed = |(shard, outcome)| match outcome {
+            Outcome::Changes { next, partitions } => Some(SessionChanges { shard, next, partitions }),
             _ => None,
         };
-        let changed = (0..).zip(outcomes).filter_map(changed).collect();
+        let changed = shard.context.node.data_shards().zip(outcomes).filter_map(changed).collect();
         fetching.parts = shard.fetch_sessions.stale(fetching.session, fetching.follower, changed);
         read(shard, fetching)
     })
@@ -295,12 +294,11 @@ fn consider<D: Disk>(shard: &mut Shard<D>, fetching: PendingFetch, outcomes: Vec
         }
         (Ok(_) | Err(_), _) => ShardOp::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, String::new()),
     };
-    let watch_shard = |number| {
-        let owner = ShardId(number);
+    let watch_shard = |owner| {
         Some(ShardOp::WatchChanges { shard: owner, since: shard.fetch_sessions.seen(fetching.session, owner)? })
     };
     let shard_ops: Vec<ShardOp> = match fetching.by_changes {
-        true => (0..shard.context.node.shards).filter_map(watch_shard).collect(),
+        true => shard.context.node.data_shards().filter_map(watch_shard).collect(),
         false => fetching.parts.iter().zip(&outcomes).map(watch).collect(),
     };
     if shard_ops.is_empty() {

@@ -39,7 +39,10 @@ pub struct Start<D: Disk> {
     /// The log directories, with the reason those that cannot be used. The one with the metadata log must be there.
     pub disks: Vec<Result<D, Missing>>,
     pub settings: Settings,
+    /// The number of shards that host partitions.
     pub shards: u16,
+    /// Adds a shard without partitions for the quorum, the controller and heartbeats. Otherwise the first shard runs them too.
+    pub has_control_shard: bool,
     /// From the operating system's random source: ids are made with it.
     pub seed: u64,
     pub now: Now,
@@ -105,7 +108,8 @@ pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
         id: identity.node_id,
         cluster_id: identity.cluster_id.clone(),
         directory_id: identity.directory_id,
-        shards: start.shards.max(1),
+        shards: start.shards.max(1).saturating_add(start.has_control_shard.into()),
+        has_control_shard: start.has_control_shard,
         advertised: if start.is_controller_alone { BTreeMap::new() } else { advertised(&settings, &start.listeners)? },
         controller_endpoint: controller_endpoint(&start, &inter_broker),
         inter_broker,

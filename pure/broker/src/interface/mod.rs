@@ -305,6 +305,9 @@ pub enum Message<D: Disk> {
     Cancel {
         call: CallId,
     },
+    /// The control shard checks that the receiver is not stuck.
+    Ping,
+    Pong,
     /// A start offset has moved: write checkpoints soon.
     CheckpointSoon,
     /// Every partition that the sender found at its start has been recovered.

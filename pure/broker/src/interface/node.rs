@@ -8,7 +8,7 @@ use sasl::{Credential, Digest};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use types::{NodeId, SecurityProtocol, Text, Uuid};
+use types::{NodeId, SecurityProtocol, ShardId, Text, TopicPartition, Uuid};
 
 /// Where the server listens for clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +40,10 @@ pub struct Node {
     pub cluster_id: Text,
     /// Of the log directory with the metadata log.
     pub directory_id: Uuid,
+    /// The number of all shards.
     pub shards: u16,
+    /// Shard 0 runs only the control plane, and hosts no partitions.
+    pub has_control_shard: bool,
     pub listeners: Vec<Listener>,
     /// By the listener's name what its clients are told to connect to, where it is set; else they come back to where they
     /// came.
@@ -59,6 +62,24 @@ pub struct Node {
 }
 
 impl Node {
+    /// The shards that host partitions.
+    pub(crate) fn data_shards(&self) -> impl Iterator<Item = ShardId> + use<> {
+        (self.first_data_shard().0..self.shards).map(ShardId)
+    }
+
+    pub(crate) fn data_shard_count(&self) -> u16 {
+        self.shards - self.first_data_shard().0
+    }
+
+    /// It also does the periodic I/O of whole log directories, which must not block the control plane.
+    pub(crate) fn first_data_shard(&self) -> ShardId {
+        ShardId(self.has_control_shard.into())
+    }
+
+    pub(crate) fn shard_of(&self, partition: TopicPartition) -> ShardId {
+        ShardId(self.first_data_shard().0 + partition.shard(self.data_shard_count()).0)
+    }
+
     /// The client listener that accepts connections at this local address.
     pub(crate) fn listener_at(&self, local: SocketAddr) -> Option<&Listener> {
         self.listeners.iter().find(|listener| listener.is_at(local))

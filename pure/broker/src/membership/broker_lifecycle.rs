@@ -132,7 +132,7 @@ impl<D: Disk> Membership<D> {
             epoch,
             metadata_offset: applied,
             // Before it has seen the cluster's metadata it can promise nothing.
-            want_fence: !self.image_known,
+            want_fence: !self.image_known || self.shard_watchdog.wants_fence(),
             want_shutdown: self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.leaving_until.is_some()),
             offline_directories: self.lifecycle.as_ref().map_or_else(Vec::new, |lifecycle| lifecycle.failures.clone()),
             cordoned_directories: None,

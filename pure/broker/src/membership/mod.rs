@@ -16,6 +16,7 @@ pub(crate) mod producer_ids;
 mod quorum;
 mod rejected_registration;
 pub(crate) mod relocation;
+mod shard_watchdog;
 mod store_migration;
 pub(crate) mod zookeeper_mirror;
 
@@ -50,6 +51,7 @@ pub(crate) struct Membership<D: Disk> {
     pub producer_ids: producer_ids::ProducerIdPool,
     /// When the controller first refused this broker's id as a duplicate.
     duplicate_since: Option<Instant>,
+    pub shard_watchdog: shard_watchdog::ShardWatchdog,
     auto_join: auto_join::AutoJoin,
     controller_registration: controller_registration::ControllerRegistration,
     /// The metadata log has a voter set, which is how Kafka records `kraft.version` 1.
@@ -100,6 +102,7 @@ impl<D: Disk> Membership<D> {
             probes_holder: false,
             producer_ids: producer_ids::ProducerIdPool::default(),
             duplicate_since: None,
+            shard_watchdog: shard_watchdog::ShardWatchdog::default(),
             auto_join: auto_join::AutoJoin::default(),
             controller_registration: controller_registration::ControllerRegistration::default(),
             has_dynamic_quorum: false,

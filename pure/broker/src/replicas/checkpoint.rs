@@ -1,5 +1,5 @@
 //! Writes Kafka's checkpoint files (recovery points, log start offsets, high watermarks) and the clean shutdown marker.
-//! Shard 0 writes them for all shards.
+//! The first data shard writes them for all shards, and shard 0 the final ones.
 
 use crate::context::{Context, Deadline};
 use crate::interface::operation::CheckpointRow;
@@ -10,7 +10,7 @@ use crate::replicas::{
 };
 use log::checkpoint::{Offsets, encode_offsets};
 use log::{Disk, ErrorKind};
-use types::{Offset, ShardId, TopicPartition};
+use types::{Offset, TopicPartition};
 
 /// How soon a moved start offset is written down.
 const SOON_MS: u64 = 10;
@@ -26,8 +26,9 @@ pub(crate) struct Closing {
 impl<D: Disk> Replicas<D> {
     /// A start offset has moved: it is written down soon, so that what was deleted stays so after a crash.
     pub(crate) fn checkpoint_soon(&mut self, context: &mut Context<D>) {
-        if context.me != ShardId(0) {
-            context.send_to_shard(ShardId(0), Message::CheckpointSoon);
+        let writer = context.node.first_data_shard();
+        if context.me != writer {
+            context.send_to_shard(writer, Message::CheckpointSoon);
         } else if self.checkpoint_due.is_none_or(|due| due <= context.now.at) {
             context.set_timer(*self.checkpoint_due.insert(context.now.at.plus_ms(SOON_MS)), Deadline::CheckpointOnce);
         }

@@ -414,11 +414,11 @@ impl<D: Disk> Replicas<D> {
         for directory in self.online_directories().collect::<Vec<_>>() {
             let names = self.disk(directory).list("").unwrap_or_default();
             for name in names {
-                if name.ends_with(log::DELETED_FOLDER) && context.me == types::ShardId(0) {
+                if name.ends_with(log::DELETED_FOLDER) && context.me == context.node.first_data_shard() {
                     let disk = self.disk(directory).clone();
                     context.start_job(JobFor::Nobody, Job::RemoveFolder { disk, path: name });
                 } else if let Some(partition) = self.future_of(directory, &name)
-                    && partition.shard(context.node.shards) == context.me
+                    && context.node.shard_of(partition) == context.me
                 {
                     found.insert(partition, Found { directory, folder: name });
                 }

@@ -19,8 +19,11 @@ const NAME_RETRY_MS: u64 = 20;
 impl<D: Disk> Replicas<D> {
     /// Opens everything that the image has for this shard. Called once, with the first image.
     pub(crate) fn open_partitions(&mut self, context: &mut Context<D>) {
-        self.set_throttles(context);
         self.has_image = true;
+        if context.is_control_shard() {
+            return self.note_recovered(context);
+        }
+        self.set_throttles(context);
         self.find_strays(context);
         self.futures = self.find_futures(context);
         let image = context.image.clone();

@@ -16,7 +16,7 @@ impl<D: Disk> Replicas<D> {
         self.partitions.configs.remove(&id);
         for index in (0..topic.partition_count()).map(PartitionIndex) {
             let partition = TopicPartition { topic: id, partition: index };
-            if partition.shard(context.node.shards) != context.me {
+            if context.node.shard_of(partition) != context.me {
                 continue;
             }
             let config = self.topic_config(context, id, &topic.name);

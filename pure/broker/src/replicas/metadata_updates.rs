@@ -26,6 +26,9 @@ pub(super) struct Placed {
 impl<D: Disk> Replicas<D> {
     /// Does what a change of the metadata asks of this shard's replicas; names the topics that are gone.
     pub(crate) fn apply(&mut self, context: &mut Context<D>, delta: &Delta) -> Vec<DeletedTopic> {
+        if context.is_control_shard() {
+            return Vec::new();
+        }
         if delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker) {
             let topics: Vec<TopicId> = self.partitions.configs.keys().copied().collect();
             topics.into_iter().for_each(|topic| self.configure_topic(context, topic));
@@ -64,7 +67,7 @@ impl<D: Disk> Replicas<D> {
 
     pub(super) fn placed_one(&self, context: &Context<D>, topic: &Topic, index: PartitionIndex) -> Option<Placed> {
         let partition = TopicPartition { topic: topic.id, partition: index };
-        let is_here = partition.shard(context.node.shards) == context.me
+        let is_here = context.node.shard_of(partition) == context.me
             && topic.partition(index).is_some_and(|partition| partition.replicas.contains(&context.node.id));
         is_here.then(|| Placed { partition, topic: topic.name.clone() })
     }
@@ -91,7 +94,7 @@ impl<D: Disk> Replicas<D> {
         };
         for index in changed {
             let partition = TopicPartition { topic: id, partition: *index };
-            if partition.shard(context.node.shards) != context.me {
+            if context.node.shard_of(partition) != context.me {
                 continue;
             }
             match (self.placed_one(context, &topic, *index), self.partitions.hosted.contains_key(&partition)) {

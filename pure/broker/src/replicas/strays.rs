@@ -52,10 +52,14 @@ impl<D: Disk> Replicas<D> {
         partition: PartitionIndex,
     ) -> Option<ShardId> {
         match self.topic_of_folder(directory, name).ok()? {
-            Some(topic) => Some(TopicPartition { topic, partition }.shard(context.node.shards)),
-            None => {
-                self.disk(directory).list(name).ok()?.iter().any(|file| file.ends_with(".log")).then_some(ShardId(0))
-            }
+            Some(topic) => Some(context.node.shard_of(TopicPartition { topic, partition })),
+            None => self
+                .disk(directory)
+                .list(name)
+                .ok()?
+                .iter()
+                .any(|file| file.ends_with(".log"))
+                .then_some(context.node.first_data_shard()),
         }
     }
 

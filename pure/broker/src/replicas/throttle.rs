@@ -146,7 +146,7 @@ impl<D: Disk> Replicas<D> {
         let samples = self.samples(context, "replication.quota.window");
         let moves =
             (context.settings.unsigned(MOVES_RATE), self.samples(context, "alter.log.dirs.replication.quota.window"));
-        let shards = u64::from(context.node.shards);
+        let shards = u64::from(context.node.data_shard_count());
         let pace = &mut self.throttles.moves;
         pace.rate = (moves.0 != UNLIMITED).then(|| moves.0.div_ceil(shards));
         (pace.window.sample_ms, pace.window.count) = moves.1;
@@ -207,7 +207,7 @@ impl<D: Disk> Replicas<D> {
                 };
                 let partition = TopicPartition { topic: topic.id, partition: index };
                 lagging += u64::from(lags);
-                if partition.shard(context.node.shards) == context.me {
+                if context.node.shard_of(partition) == context.me {
                     found.push(Candidate { partition, lags });
                 }
             }

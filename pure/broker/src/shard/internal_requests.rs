@@ -28,9 +28,12 @@ impl<D: Disk> Shard<D> {
         if !self.membership.knows_image() {
             return;
         }
-        let shard_ops =
-            (0..self.context.node.shards).map(|number| ShardOp::Checkpoint { shard: ShardId(number) }).collect();
+        let shard_ops = self.context.node.data_shards().map(|shard| ShardOp::Checkpoint { shard }).collect();
         let step = Step::all(shard_ops, |shard: &mut Shard<D>, outcomes| {
+            // Shard 0 writes the final checkpoints, which these rows must not overwrite.
+            if shard.context.stopping {
+                return Step::Silent;
+            }
             let rows = outcomes.into_iter().filter_map(|outcome| match outcome {
                 Outcome::Checkpoint(rows) => Some(rows),
                 _ => None,
@@ -92,7 +95,7 @@ impl<D: Disk> Shard<D> {
 
     /// Has ids for producers at hand before one asks.
     pub(crate) fn prefetch_producer_ids(&mut self) {
-        if self.context.stopping || !self.membership.producer_ids.begin_to_ask() {
+        if self.context.stopping || self.context.is_control_shard() || !self.membership.producer_ids.begin_to_ask() {
             return;
         }
         let step = Step::one(producer_ids::allocate(&self.context), |shard: &mut Shard<D>, outcome| {

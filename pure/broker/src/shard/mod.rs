@@ -88,7 +88,7 @@ impl<D: Disk> Shard<D> {
         let rng = Rng::new(seed ^ u64::from(me.0) << 48);
         let context = Context::new(me, now, node, given, image, rng);
         let slots = context.settings.unsigned("max.incremental.fetch.session.cache.slots");
-        let slots = usize::try_from(slots).unwrap_or(usize::MAX) / usize::from(context.node.shards.max(1));
+        let slots = usize::try_from(slots).unwrap_or(usize::MAX) / usize::from(context.node.data_shard_count());
         Shard {
             quotas: Quotas::new(&context.settings),
             context,
@@ -243,6 +243,7 @@ impl<D: Disk> Shard<D> {
                 Deadline::Balance => self.membership.balance(&mut self.context),
                 Deadline::Tokens => self.membership.end_tokens(&mut self.context),
                 Deadline::Lifecycle => self.membership.tick_lifecycle(&mut self.context),
+                Deadline::ShardProbe => self.membership.probe_shards(&mut self.context),
                 Deadline::Leave => self.leave(),
                 Deadline::AutoJoin => self.membership.consider_voting(&mut self.context),
             }
@@ -258,9 +259,14 @@ impl<D: Disk> Shard<D> {
         self.context.set_timer(self.context.now.at, Deadline::Health);
         self.context
             .set_timer(self.context.now.at.plus_ms(self.context.settings.maintenance_ms()), Deadline::Maintenance);
-        if self.context.me == ShardId(0) {
+        if self.context.me == self.context.node.first_data_shard() {
             self.context
                 .set_timer(self.context.now.at.plus_ms(self.context.settings.checkpoint_ms()), Deadline::Checkpoint);
+        }
+        if self.context.is_control_shard() {
+            self.context.set_timer(self.context.now.at, Deadline::ShardProbe);
+        }
+        if self.context.me == ShardId(0) {
             let balance_ms =
                 self.context.settings.unsigned("leader.imbalance.check.interval.seconds").saturating_mul(1000);
             self.context.set_timer(self.context.now.at.plus_ms(balance_ms.max(1000)), Deadline::Balance);
@@ -271,7 +277,10 @@ impl<D: Disk> Shard<D> {
     }
 
     fn take_message(&mut self, from: ShardId, message: Message<D>) {
+        self.membership.shard_watchdog.note_progress(from);
         match message {
+            Message::Ping => self.context.send_to_shard(from, Message::Pong),
+            Message::Pong => self.membership.shard_watchdog.note_pong(from),
             Message::Call { call, works: shard_ops } => self.serve(from, call, shard_ops),
             Message::Return { call, outcomes } => self.returned(call, outcomes),
             Message::Cancel { call } => self.replicas.forget_waits_of(&mut self.context, from, call),
@@ -297,7 +306,7 @@ impl<D: Disk> Shard<D> {
     /// The shard that an operation belongs to.
     pub(crate) fn owner(&self, shard_op: &ShardOp) -> ShardId {
         match shard_op {
-            ShardOp::Partition { partition, .. } => partition.shard(self.context.node.shards),
+            ShardOp::Partition { partition, .. } => self.context.node.shard_of(*partition),
             ShardOp::Group { partition, .. } => self.owner_of(CONSUMER_OFFSETS, *partition),
             ShardOp::Transaction { partition, .. } => self.owner_of(TRANSACTION_STATE, *partition),
             ShardOp::ShareState(op) => self.share_state_owner(op),
@@ -314,7 +323,7 @@ impl<D: Disk> Shard<D> {
     /// The shard that an internal topic's partition belongs to.
     fn owner_of(&self, topic: &str, partition: PartitionIndex) -> ShardId {
         match self.context.image.topic_by_name(topic) {
-            Some(topic) => TopicPartition { topic: topic.id, partition }.shard(self.context.node.shards),
+            Some(topic) => self.context.node.shard_of(TopicPartition { topic: topic.id, partition }),
             None => self.context.me,
         }
     }

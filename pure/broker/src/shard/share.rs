@@ -12,7 +12,7 @@ use bytes::Bytes;
 use log::Disk;
 use metadata::Refused;
 use metadata::controller::Reply;
-use types::{ErrorCode, ShardId, TopicPartition};
+use types::{ErrorCode, TopicPartition};
 use wire::produce_request::{PartitionProduceData, TopicProduceData};
 use wire::{ProduceRequest, ProduceResponse, Records};
 
@@ -59,7 +59,7 @@ impl<D: Disk> Shard<D> {
 
     pub(crate) fn on_every_shard(&self, member: &Member, action: impl Fn() -> Action) -> Vec<ShardOp> {
         let op = |shard| ShardOp::Share(Box::new(Op { shard, member: member.clone(), action: action() }));
-        (0..self.context.node.shards).map(ShardId).map(op).collect()
+        self.context.node.data_shards().map(op).collect()
     }
 
     fn produce_dead_letters(&mut self, id: HostedId, partition: TopicPartition, records: Bytes) {

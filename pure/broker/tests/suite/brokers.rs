@@ -39,6 +39,10 @@ pub struct Brokers {
     /// What single brokers, numbered from 1, are given besides; it counts from their next start on.
     pub own: Vec<(i32, String, String)>,
     shard_count: u16,
+    /// Applies from each broker's next start on.
+    pub has_control_shard: bool,
+    /// A shard that handles no input, and the inputs that wait for it.
+    stuck: Option<(Place, Vec<Input<MemoryDisk>>)>,
     cluster_id: Option<Text>,
     schedule: BTreeMap<(Instant, u64), Event>,
     next: u64,
@@ -86,6 +90,8 @@ impl Brokers {
             settings,
             own: own.iter().map(|(node, name, value)| (*node, (*name).to_owned(), (*value).to_owned())).collect(),
             shard_count: shards,
+            has_control_shard: false,
+            stuck: None,
             cluster_id: None,
             schedule: BTreeMap::new(),
             next: 0,
@@ -127,6 +133,7 @@ impl Brokers {
             disks,
             settings,
             shards: self.shard_count,
+            has_control_shard: self.has_control_shard,
             seed: self.now.at.0 + at as u64,
             now: self.now,
             listeners,
@@ -194,6 +201,16 @@ impl Brokers {
         self.held = Some((usize::try_from(node).expect("a node") - 1, self.now.at.plus_ms(ms)));
     }
 
+    /// Blocks one shard of a broker, numbered from 1, until `unblock_shard`.
+    pub fn block_shard(&mut self, node: i32, shard: usize) {
+        self.stuck = Some(((usize::try_from(node).expect("a node") - 1, shard), Vec::new()));
+    }
+
+    pub fn unblock_shard(&mut self) {
+        let (place, inputs) = self.stuck.take().expect("a shard is blocked");
+        inputs.into_iter().for_each(|input| self.input(place, input));
+    }
+
     /// Completes the oldest read job of the `slow_reader`. Returns false if there is none.
     pub fn finish_read(&mut self) -> bool {
         let Some((place, done)) = self.pending_reads.pop_front() else { return false };
@@ -253,7 +270,7 @@ impl Brokers {
                     .enumerate()
                     .filter_map(move |(at, shard)| Some((shard.next_wake()?.max(held), (node, at))))
             });
-            let wake = wakes.min();
+            let wake = wakes.filter(|(_, place)| self.stuck.as_ref().is_none_or(|(stuck, _)| stuck != place)).min();
             match (event, wake) {
                 (Some(at), _) if at <= end && wake.is_none_or(|(wake, _)| at <= wake) => {
                     self.pass_to(at);
@@ -308,6 +325,10 @@ impl Brokers {
     fn input(&mut self, place: Place, input: Input<MemoryDisk>) {
         let mut queue = VecDeque::from([(place, input)]);
         while let Some((place, input)) = queue.pop_front() {
+            if let Some((_, waiting)) = self.stuck.as_mut().filter(|(stuck, _)| *stuck == place) {
+                waiting.push(input);
+                continue;
+            }
             let mut out = Outbox::default();
             self.shards[place.0][place.1].handle(self.now, input, &mut out);
             for output in out.outputs {

@@ -5,6 +5,7 @@ mod authorization;
 mod batches;
 mod brokers;
 mod consumer_groups;
+mod control_shard;
 mod coordinators;
 mod copies;
 mod directories;

@@ -46,6 +46,7 @@ impl World {
             disks: vec![Ok(disk.clone())],
             settings,
             shards,
+            has_control_shard: false,
             seed: 7,
             now,
             listeners: vec![listener],

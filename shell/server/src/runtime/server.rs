@@ -3,6 +3,7 @@
 use crate::config::Config;
 use crate::network::buffers::RequestMemory;
 use crate::network::connection_limits::ConnectionLimiter;
+use crate::network::listener::Placement;
 use crate::observability::http;
 use crate::runtime::background::{self, BackgroundThread, ZooKeeperTask};
 use crate::runtime::mailbox::{Mail, Mailbox};
@@ -45,6 +46,8 @@ impl Server {
     pub fn start(config: Config) -> Result<Server, String> {
         let startup::Prepared { listeners, addresses, peer, data_dirs, locks, clock, shards, watchdog } =
             startup::prepare(&config)?;
+        let has_control_shard = startup::has_control_shard(&config);
+        let placement = Placement { has_control_shard, controller_listener: peer.is_some().then_some(addresses.len()) };
         let tls_listeners = background::tls_listeners(&config);
         let http = http::bind(&config)?;
         let http_address = http.as_ref().and_then(|endpoint| endpoint.listener.local_addr().ok());
@@ -63,7 +66,7 @@ impl Server {
             doors: config.doors.clone(),
             audit,
         };
-        let mut frontend = Some(Frontend { listeners, signals: config.signals });
+        let mut frontend = Some(Frontend { listeners, placement, signals: config.signals });
         let (sender, events) = threads::channel();
         let background = BackgroundThread {
             watchdog,
@@ -79,7 +82,8 @@ impl Server {
             let me = ShardId(u16::try_from(index).expect("the shard count is a u16"));
             let resources = Resources { zookeeper: zookeeper.take(), ..resources.clone() };
             let thread = ShardThread { me, shard, mail, resources, frontend: frontend.take(), events: sender.clone() };
-            spawn(format!("shard-{index}"), move || thread.run())?;
+            let name = if has_control_shard && index == 0 { "control".to_owned() } else { format!("shard-{index}") };
+            spawn(name, move || thread.run())?;
         }
         Ok(Server { data_dirs, locks, addresses, peer, http: http_address, shards: mailboxes, background, events })
     }

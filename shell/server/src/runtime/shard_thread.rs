@@ -1,6 +1,6 @@
 //! The thread of one shard. The first one also accepts connections and handles shutdown signals.
 
-use crate::network::listener::Acceptor;
+use crate::network::listener::{Acceptor, Placement};
 use crate::runtime::executor;
 use crate::runtime::mailbox::Mail;
 use crate::runtime::shard::{Resources, ShardDriver};
@@ -25,6 +25,7 @@ pub(super) enum Event {
 /// The listeners and signal handling, which only the first shard's thread has.
 pub(super) struct Frontend {
     pub listeners: Vec<TcpListener>,
+    pub placement: Placement,
     pub signals: bool,
 }
 
@@ -56,7 +57,7 @@ impl ShardThread {
         let (connections, doors) = (self.resources.connections.clone(), self.resources.doors.clone());
         let driver = ShardDriver::new(self.me, self.shard, self.resources);
         if let Some(frontend) = self.frontend {
-            let acceptor = Acceptor::new(driver.clone(), shards, connections, doors);
+            let acceptor = Acceptor::new(driver.clone(), shards, frontend.placement, connections, doors);
             for (at, listener) in frontend.listeners.into_iter().enumerate() {
                 tokio::task::spawn_local(acceptor.clone().run(listener, at));
             }

@@ -64,6 +64,7 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
         disks,
         settings: config.settings.clone(),
         shards,
+        has_control_shard: has_control_shard(config),
         seed: RandomState::new().hash_one(Instant::now()),
         now: clock.now(),
         listeners: config.bound(&addresses),
@@ -160,7 +161,12 @@ fn apply_stored_security(config: &Config, disks: &[LocalDisk]) -> Result<(), Str
     })
 }
 
-/// One shard for each core that this process may use.
+/// A dedicated controller has no partitions that could delay its control plane.
+pub(super) fn has_control_shard(config: &Config) -> bool {
+    !config.is_controller_alone
+}
+
+/// One data shard for each core that this process may use.
 fn cores() -> u16 {
     let cores = thread::available_parallelism().map_or(1, std::num::NonZero::get);
     u16::try_from(cores).unwrap_or(u16::MAX)

@@ -76,7 +76,7 @@ pub(in crate::api) fn apply<D: Disk>(
     {
         Ok(acknowledgements) if Vec::is_empty(&acknowledgements) => ShardOp::refused(ErrorCode::NONE, String::new()),
         Ok(acknowledgements) => ShardOp::Share(Box::new(Op {
-            shard: partition.shard(shard.context.node.shards),
+            shard: shard.context.node.shard_of(partition),
             member: member.clone(),
             action: Action::Acknowledge { partition, acknowledgements },
         })),

@@ -162,8 +162,8 @@ impl<D: Disk> PendingFetch<D> {
 
     /// The shards of the partitions, in the order of their first partition.
     fn shards(&self, shard: &Shard<D>) -> Vec<ShardId> {
-        let (mut owners, count) = (Vec::new(), shard.context.node.shards);
-        for owner in self.partitions.iter().map(|partition| partition.shard(count)) {
+        let mut owners = Vec::new();
+        for owner in self.partitions.iter().map(|partition| shard.context.node.shard_of(*partition)) {
             if !owners.contains(&owner) {
                 owners.push(owner);
             }
@@ -172,7 +172,7 @@ impl<D: Disk> PendingFetch<D> {
     }
 
     fn op(&self, shard: &Shard<D>, owner: ShardId, action: impl FnOnce(Vec<TopicPartition>) -> Action) -> ShardOp {
-        let owned = self.partitions.iter().filter(|partition| partition.shard(shard.context.node.shards) == owner);
+        let owned = self.partitions.iter().filter(|partition| shard.context.node.shard_of(**partition) == owner);
         let action = action(owned.copied().collect());
         ShardOp::Share(Box::new(Op { shard: owner, member: self.member.clone(), action }))
     }

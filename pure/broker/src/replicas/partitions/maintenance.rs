@@ -130,7 +130,7 @@ impl<D: Disk> Replicas<D> {
             .map(|(partition, log)| (log.is_resting(), log.used_at(), partition))
             .partition(|(resting, ..)| *resting);
         // Every shard has its share of the files.
-        let count = too_many.div_ceil(usize::from(context.node.shards)).saturating_sub(resting.len());
+        let count = too_many.div_ceil(usize::from(context.node.data_shard_count())).saturating_sub(resting.len());
         let mut used: Vec<_> = used.into_iter().map(|(_, at, partition)| (at, partition)).collect();
         used.sort_unstable();
         for (_, partition) in used.into_iter().take(count) {

@@ -97,10 +97,30 @@ pub struct AcceptedConnection {
     pub door: ListenerAccess,
 }
 
+/// Decides which shard serves a connection.
+#[derive(Clone, Copy, Debug)]
+pub struct Placement {
+    pub has_control_shard: bool,
+    /// The number of the separate controller listener.
+    pub controller_listener: Option<usize>,
+}
+
+impl Placement {
+    /// The control shard serves the controller listener and nothing else, so that no disk or client can delay the quorum.
+    fn shard(self, connection: ConnId, listener: usize, shards: usize) -> usize {
+        if self.has_control_shard && self.controller_listener == Some(listener) {
+            return 0;
+        }
+        let first = usize::from(self.has_control_shard);
+        first + usize::try_from(connection.0 % (shards - first) as u64).unwrap_or(0)
+    }
+}
+
 /// Accepts connections on the first shard's thread and assigns them to shards.
 pub struct Acceptor {
     pub driver: Rc<ShardDriver>,
     pub shards: Vec<Mailbox>,
+    placement: Placement,
     pub connections: Arc<ConnectionLimiter>,
     doors: Arc<DynamicSecurity>,
     next_id: Cell<u64>,
@@ -111,10 +131,19 @@ impl Acceptor {
     pub fn new(
         driver: Rc<ShardDriver>,
         shards: Vec<Mailbox>,
+        placement: Placement,
         connections: Arc<ConnectionLimiter>,
         doors: Arc<DynamicSecurity>,
     ) -> Rc<Acceptor> {
-        Rc::new(Acceptor { driver, shards, connections, doors, next_id: Cell::new(0), log_limiter: RefCell::default() })
+        Rc::new(Acceptor {
+            driver,
+            shards,
+            placement,
+            connections,
+            doors,
+            next_id: Cell::new(0),
+            log_limiter: RefCell::default(),
+        })
     }
 
     /// Accepts for as long as the process runs.
@@ -175,11 +204,11 @@ impl Acceptor {
         let id = ConnId(self.next_id.get() + 1);
         self.next_id.set(id.0);
         let door = self.doors.at(number);
-        self.assign(AcceptedConnection { id, peer, local, permit, door }, stream);
+        self.assign(AcceptedConnection { id, peer, local, permit, door }, stream, number);
     }
 
-    fn assign(&self, arrival: AcceptedConnection, stream: TcpStream) {
-        let shard = usize::try_from(arrival.id.0 % self.shards.len() as u64).unwrap_or(0);
+    fn assign(&self, arrival: AcceptedConnection, stream: TcpStream, listener: usize) {
+        let shard = self.placement.shard(arrival.id, listener, self.shards.len());
         if shard == 0 {
             return self.driver.open(arrival, stream);
         }

@@ -30,3 +30,14 @@ fn the_backlog_limits_connections_that_wait_to_be_accepted() {
     assert_eq!(waiting(listener(&[])), 20);
     assert!(waiting(listener(&["socket.listen.backlog.size=2"])) < 10);
 }
+
+#[test]
+fn the_control_shard_serves_only_the_controller_listener() {
+    let shards = |has_control_shard, listener| {
+        let placement = super::Placement { has_control_shard, controller_listener: Some(1) };
+        [1, 2, 3, 4].map(|id| placement.shard(broker::ConnId(id), listener, 3))
+    };
+    assert_eq!(shards(true, 0), [2, 1, 2, 1]);
+    assert_eq!(shards(true, 1), [0; 4]);
+    assert_eq!(shards(false, 1), [1, 2, 0, 1]);
+}

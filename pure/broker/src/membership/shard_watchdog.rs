@@ -1,0 +1,75 @@
+//! Fences this broker while one of its data shards is stuck.
+//!
+//! Heartbeats come from the control shard, so they would otherwise keep a broker unfenced that serves no partition.
+
+use crate::context::{Context, Deadline};
+use crate::interface::{Level, Message};
+use crate::membership::Membership;
+use log::Disk;
+use std::collections::BTreeMap;
+use types::ShardId;
+
+/// A shard is stuck after this many silent intervals, which add up to `broker.session.timeout.ms`. Counting intervals rather than
+/// time ignores a pause of the whole process.
+const INTERVALS_MAX: u64 = 9;
+
+#[derive(Default)]
+pub(crate) struct ShardWatchdog {
+    /// The shards with an unanswered ping, and the intervals since they last sent any message.
+    silent: BTreeMap<ShardId, u64>,
+    wants_fence: bool,
+}
+
+impl ShardWatchdog {
+    /// A shard that works through a backlog is not stuck, although the ping waits behind it.
+    pub fn note_progress(&mut self, shard: ShardId) {
+        if let Some(intervals) = self.silent.get_mut(&shard) {
+            *intervals = 0;
+        }
+    }
+
+    pub fn note_pong(&mut self, shard: ShardId) {
+        self.silent.remove(&shard);
+    }
+
+    pub fn wants_fence(&self) -> bool {
+        self.wants_fence
+    }
+}
+
+impl<D: Disk> Membership<D> {
+    pub(crate) fn probe_shards(&mut self, context: &mut Context<D>) {
+        if context.stopping {
+            return;
+        }
+        let watchdog = &mut self.shard_watchdog;
+        watchdog.silent.values_mut().for_each(|intervals| *intervals += 1);
+        for shard in context.node.data_shards() {
+            watchdog.silent.entry(shard).or_insert_with(|| {
+                context.send_to_shard(shard, Message::Ping);
+                0
+            });
+        }
+        // Without another broker, fencing would only take the other shards' partitions offline too.
+        let has_others = context.image.alive_brokers().any(|broker| broker.id != context.node.id);
+        let stuck = watchdog.silent.iter().find(|(_, intervals)| has_others && **intervals >= INTERVALS_MAX);
+        let stuck = stuck.map(|(shard, _)| *shard);
+        if std::mem::replace(&mut watchdog.wants_fence, stuck.is_some()) != stuck.is_some() {
+            match stuck {
+                Some(shard) => context.log(
+                    Level::Error,
+                    format!(
+                        "shard {shard} has not responded for broker.session.timeout.ms, so this broker gives up its \
+                         leaderships until it does; check the disks"
+                    ),
+                ),
+                None => {
+                    context.log(Level::Info, "this broker no longer asks to be fenced for a stuck shard".to_owned())
+                }
+            }
+            self.tick_lifecycle_in(context, 0);
+        }
+        let interval_ms = context.settings.unsigned("broker.session.timeout.ms").div_ceil(INTERVALS_MAX).max(1);
+        context.set_timer(context.now.at.plus_ms(interval_ms), Deadline::ShardProbe);
+    }
+}

@@ -1,0 +1,52 @@
+//! The control plane continues while a data shard is blocked, and fences the broker if that lasts.
+
+use crate::brokers::Brokers;
+use crate::idle_partitions::{create, leadership, write};
+
+/// Three brokers with one control shard and one data shard each. Broker 2 leads the only partition.
+fn cluster() -> Brokers {
+    let mut brokers = Brokers::start(0, 1, 1, &[]);
+    brokers.has_control_shard = true;
+    (0..3).for_each(|_| brokers.add(1));
+    brokers.sleep_ms(5000);
+    create(&mut brokers, &[]);
+    write(&mut brokers, 2, -1);
+    brokers.lines.clear();
+    brokers
+}
+
+#[test]
+fn a_data_shard_may_block_for_almost_a_session() {
+    let mut brokers = cluster();
+    for _ in 0..3 {
+        brokers.block_shard(2, 1);
+        brokers.sleep_ms(8500);
+        brokers.unblock_shard();
+        brokers.sleep_ms(100);
+    }
+    write(&mut brokers, 2, -1);
+    assert_eq!(leadership(&mut brokers), (2, vec![1, 2, 3]));
+    assert!(brokers.lines.iter().all(|line| !line.contains("fenc")), "{:?}", brokers.lines);
+}
+
+#[test]
+fn a_broker_loses_its_leaderships_while_a_data_shard_is_stuck() {
+    let mut brokers = cluster();
+    brokers.block_shard(2, 1);
+    brokers.sleep_ms(10_500);
+    assert_eq!(leadership(&mut brokers), (3, vec![1, 3]));
+    assert!(brokers.lines.iter().any(|line| line.starts_with("broker 2: shard 1 has not responded")));
+    write(&mut brokers, 3, -1);
+    brokers.unblock_shard();
+    brokers.sleep_ms(3000);
+    assert_eq!(leadership(&mut brokers), (3, vec![1, 2, 3]));
+}
+
+#[test]
+fn a_pause_of_the_whole_process_is_not_a_stuck_shard() {
+    let mut brokers = cluster();
+    brokers.hold(2, 20_000);
+    brokers.sleep_ms(25_000);
+    assert_eq!(leadership(&mut brokers).1, [1, 2, 3]);
+    assert!(brokers.lines.iter().all(|line| !line.contains("has not responded")), "{:?}", brokers.lines);
+}
