@@ -163,6 +163,16 @@ impl Brokers {
         std::mem::take(&mut self.observed)
     }
 
+    /// Ends the collection of `requests`, and returns those of one type.
+    pub fn take_requests<C: Call>(&mut self) -> Vec<C> {
+        let decode = |frame| {
+            let mut reader = Reader::new(frame);
+            let (key, header) = wire::RequestHeader::read(&mut reader).expect("a header");
+            (key == C::KEY).then(|| C::decode(&mut reader, header.request_api_version).expect("a request"))
+        };
+        self.requests.take().into_iter().flatten().filter_map(decode).collect()
+    }
+
     /// How often the ISRs that a broker leads have shrunk.
     pub fn isr_shrinks(&mut self, node: i32) -> u64 {
         self.isr_shrinks = 0;

@@ -120,3 +120,21 @@ fn retention_applies_to_every_replica_on_time() {
     brokers.sleep_ms(2500);
     assert_eq!(stored(&brokers), 0);
 }
+
+/// A Kafka leader answers DeleteRecords only after that.
+#[test]
+fn followers_report_a_new_log_start_offset_without_a_write() {
+    let mut brokers = idle_cluster(&[]);
+    brokers.requests = Some(Vec::new());
+    let partitions = vec![delete_records_request::DeleteRecordsPartition { offset: 1, ..Default::default() }];
+    let topic = delete_records_request::DeleteRecordsTopic { name: "t".into(), partitions, ..Default::default() };
+    brokers.ask(2, 2, &DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
+    brokers.sleep_ms(1000);
+    let has_new_start = |request: &FetchRequest| {
+        request.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.log_start_offset == 1)
+    };
+    let fetches = brokers.take_requests::<FetchRequest>().into_iter().filter(has_new_start);
+    let mut followers: Vec<i32> = fetches.map(|request| request.replica_state.replica_id).collect();
+    followers.sort_unstable();
+    assert_eq!(followers, [1, 3]);
+}

@@ -6,7 +6,7 @@ use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
 use crate::replication::Replication;
 use log::Disk;
-use replica::{Divergence, Failure, Fetched};
+use replica::{Divergence, Failure, FetchPosition, Fetched};
 use types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicPartition};
 use wire::fetch_response::PartitionData;
 use wire::{FetchResponse, Records};
@@ -90,7 +90,11 @@ impl Replication {
         if is_held {
             return self.pause_part(context, leader, partition);
         }
-        if position.is_none() || position != asked {
+        // Local retention may have moved the log start offset meanwhile, which does not invalidate the response.
+        let is_current = |(position, asked): (FetchPosition, FetchPosition)| {
+            FetchPosition { log_start_offset: asked.log_start_offset, ..position } == asked
+        };
+        if !position.zip(asked).is_some_and(is_current) {
             return self.ask_again(leader, partition);
         }
         match data.error_code {
@@ -124,6 +128,8 @@ impl Replication {
             },
         );
         part.caught_up = replica.log().is_some_and(|log| log.end_offset() >= high_watermark);
+        // Kafka answers DeleteRecords only once its followers have reported their new log start offset.
+        let has_moved = replica.fetch_position() != Some(asked);
         if replica.log().map(log::Log::start_offset) != start_before {
             // Otherwise deleted records would return if this replica crashed and then became the leader.
             replicas.checkpoint_soon(context);
@@ -133,6 +139,8 @@ impl Replication {
                 replicas.note_taken(now.at, partition, bytes as u64);
                 if bytes > 0 {
                     part.told = None;
+                }
+                if bytes > 0 || has_moved {
                     self.ask_again(leader, partition);
                 }
                 self.after_following(context, replicas, partition);

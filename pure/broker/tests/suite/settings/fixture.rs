@@ -6,10 +6,9 @@ use bytes::Bytes;
 use metadata::config::ResourceKind;
 use record::{Batches, Builder, Header, Template};
 use std::ops::{Deref, DerefMut};
-use types::codec::Reader;
 use types::{ErrorCode, Timestamp};
 use wire::metadata_response::MetadataResponsePartition;
-use wire::{Call, FetchRequest, ProduceRequest, Records, RequestHeader};
+use wire::{Call, FetchRequest, ProduceRequest, Records};
 
 /// Longer than the default interval of retention and compaction.
 pub const MAINTENANCE_MS: u64 = 20_000;
@@ -161,11 +160,6 @@ impl Fixture {
     pub fn sent<C: Call>(&mut self, action: impl FnOnce(&mut Fixture)) -> Vec<C> {
         self.requests = Some(Vec::new());
         action(self);
-        let decode = |frame| {
-            let mut reader = Reader::new(frame);
-            let (key, header) = RequestHeader::read(&mut reader).expect("a header");
-            (key == C::KEY).then(|| C::decode(&mut reader, header.request_api_version).expect("a request"))
-        };
-        self.requests.take().into_iter().flatten().filter_map(decode).collect()
+        self.take_requests()
     }
 }
