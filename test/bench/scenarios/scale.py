@@ -1,0 +1,87 @@
+"""Three brokers with many idle partitions, large metadata changes, or more writes than the disk takes."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+
+from harness.load import Load, Topic
+from harness.trial import Group, Trial
+from scenarios import latency, replication, throughput
+
+TOPICS_PER_REQUEST = 1000
+# Covers one checkpoint interval.
+IDLE_SECONDS = 60
+# Bounds the disk usage of `overload` to about 20 GB.
+SHORT_RETENTION = {
+    "log.retention.bytes": 256 << 20,
+    "log.segment.bytes": 128 << 20,
+    "log.segment.delete.delay.ms": 1000,
+    "log.retention.check.interval.ms": 1000,
+}
+DISRUPTIONS = {
+    "elections": "this node is the active controller",
+    "fencings": "fencing broker",
+    "stuck shards": "has not responded",
+}
+
+
+def batches(prefix: str, count: int) -> Iterator[Topic]:
+    for first in range(0, count, TOPICS_PER_REQUEST):
+        numbers = range(first, min(count, first + TOPICS_PER_REQUEST))
+        yield Topic(",".join(f"{prefix}-{number}" for number in numbers), 1)
+
+
+def create(trial: Trial, prefix: str, count: int) -> None:
+    for batch in batches(prefix, count):
+        trial.run(Load("create", batch, replicas=3))
+
+
+def disruptions(trial: Trial) -> dict[str, int]:
+    logs = "".join((node.directory / "output.log").read_text(errors="replace") for node in trial.cluster.nodes)
+    return {name: logs.count(line) for name, line in DISRUPTIONS.items()}
+
+
+def record_disruptions(trial: Trial, before: dict[str, int]) -> None:
+    for name, count in disruptions(trial).items():
+        trial.record(name, count - before[name])
+
+
+def idle(trial: Trial) -> None:
+    active = latency.fixed_rate(trial, trial.topic(1), rate=1000, seconds=20)
+    trial.topic(6)
+    trial.record("p99 alone, ms", trial.measure(active)["p99"])
+    create(trial, "idle", trial.count(50_000))
+    time.sleep(trial.seconds(5))
+    before, seconds = trial.cluster.cpu_seconds(), trial.seconds(IDLE_SECONDS)
+    time.sleep(seconds)
+    trial.record("idle CPU, % of a core", (trial.cluster.cpu_seconds() - before) / seconds * 100)
+    trial.record("RSS, MiB", trial.cluster.memory_mib())
+    trial.record("p99 beside them, ms", trial.measure(active)["p99"])
+    replication.failover(trial)
+
+
+def churn(trial: Trial) -> None:
+    trial.topic(1)
+    before, start, count = disruptions(trial), time.monotonic(), trial.count(100)
+    topics = [Topic(f"churn-{number}", 1000) for number in range(count)]
+    for topic in topics:
+        trial.run(Load("create", topic, replicas=3))
+    for topic in topics:
+        trial.run(Load("delete", topic))
+    trial.record("create and delete, s", time.monotonic() - start)
+    record_disruptions(trial, before)
+
+
+def overload(trial: Trial) -> None:
+    topic = trial.topic(16)
+    before = disruptions(trial)
+    throughput.record(trial, trial.measure(throughput.bulk(topic, trial.seconds(600))))
+    record_disruptions(trial, before)
+
+
+GROUPS = [
+    Group("idle-partitions", {"idle-50000p": idle}, nodes=3),
+    Group("churn", {"churn-100000p": churn}, nodes=3),
+    Group("overload", {"rf3-overload": overload}, nodes=3, settings=SHORT_RETENTION),
+]
