@@ -6,6 +6,14 @@ use crate::image::{Broker, Image, Partition};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{LeaderEpoch, NodeId, Rng, Text, Uuid};
 
+/// The brokers that can take replicas, each list with alternating racks.
+struct Candidates {
+    living: Vec<NodeId>,
+    fenced: Vec<NodeId>,
+    /// The number of racks among `living`.
+    racks: usize,
+}
+
 /// Replicas of `count` partitions. Leaders go round over the living brokers, from one of those that lead least, so
 /// that they stay even; the replicas of a partition lie in as many racks as there are. Fenced brokers make up the
 /// number where the living are too few, unless only those are asked for.
@@ -37,7 +45,9 @@ pub(crate) fn place(
     }
     let start = start(image, &living, rng);
     let partitions = 0..usize::try_from(count).unwrap_or(0);
-    Ok(partitions.map(|partition| replicas(image, &living, &fenced, start + partition, wanted)).collect())
+    let racks = living.iter().map(|node| rack(image, *node)).collect::<BTreeSet<_>>().len();
+    let candidates = Candidates { living, fenced, racks };
+    Ok(partitions.map(|partition| replicas(image, &candidates, start + partition, wanted)).collect())
 }
 
 /// Whether a broker may be given replicas once it lives.
@@ -58,21 +68,20 @@ fn start(image: &Image, living: &[NodeId], rng: &mut Rng) -> usize {
 
 /// The replicas of one partition: its leader, then others from where that stands, racks that have fewest first. Each
 /// round of leaders turns the others one further, so that the leaderships of one that dies fall to all.
-fn replicas(image: &Image, living: &[NodeId], fenced: &[NodeId], leader: usize, wanted: usize) -> Vec<NodeId> {
-    let rack = |node: NodeId| image.broker(node).and_then(|broker| broker.rack.as_ref());
+fn replicas(image: &Image, candidates: &Candidates, leader: usize, wanted: usize) -> Vec<NodeId> {
+    let Candidates { living, fenced, racks } = candidates;
     let first = leader % living.len();
     let mut chosen = vec![living[first]];
-    let mut used: BTreeMap<Option<&Text>, usize> = BTreeMap::from([(rack(living[first]), 1)]);
-    let mut others: Vec<NodeId> = (first + 1..first + living.len()).map(|at| living[at % living.len()]).collect();
-    others.extend(fenced);
-    let mut taken: BTreeSet<NodeId> = chosen.iter().copied().collect();
+    let mut used: BTreeMap<Option<&Text>, usize> = BTreeMap::from([(rack(image, living[first]), 1)]);
     while chosen.len() < wanted {
-        let left = others.iter().copied().filter(|node| !taken.contains(node));
-        let is_fenced = |node: &NodeId| fenced.contains(node);
-        let best = left.min_by_key(|node| (is_fenced(node), used.get(&rack(*node)).copied().unwrap_or(0)));
-        let Some(best) = best else { break };
-        taken.insert(best);
-        *used.entry(rack(best)).or_insert(0) += 1;
+        let is_free = |node: &NodeId| !chosen.contains(node);
+        let load = |node: &NodeId| used.get(&rack(image, *node)).copied().unwrap_or(0);
+        let others = living[first..].iter().chain(&living[..first]).copied().filter(is_free);
+        // Stopping at the first broker in a least used rack keeps the cost independent of the cluster's size.
+        let least = if used.len() < *racks { 0 } else { used.values().copied().min().unwrap_or(0) };
+        let best = others.clone().find(|node| load(node) == least).or_else(|| others.min_by_key(load));
+        let Some(best) = best.or_else(|| fenced.iter().copied().filter(is_free).min_by_key(load)) else { break };
+        *used.entry(rack(image, best)).or_insert(0) += 1;
         chosen.push(best);
     }
     if let Some(followers) = chosen.get_mut(1..).filter(|followers| !followers.is_empty()) {
@@ -80,6 +89,10 @@ fn replicas(image: &Image, living: &[NodeId], fenced: &[NodeId], leader: usize, 
         followers.rotate_left(turn);
     }
     chosen
+}
+
+fn rack(image: &Image, node: NodeId) -> Option<&Text> {
+    image.broker(node)?.rack.as_ref()
 }
 
 fn alternate_racks<'a>(brokers: impl Iterator<Item = &'a Broker>) -> Vec<NodeId> {

@@ -200,7 +200,9 @@ pub(super) fn unfence(image: &Image, settings: &Settings, broker: &Broker) -> Ve
     let alive = Broker { fenced: false, ..broker.clone() };
     let rules = Rules::new(image, settings).with(&alive);
     let mut records = vec![registration_change(broker, -1, 0)];
-    records.extend(walk(&rules, |partition| partition.leader.is_none(), |_| ()));
+    if image.leaderless_count() > 0 {
+        records.extend(walk(&rules, |partition| partition.leader.is_none(), |_| ()));
+    }
     records
 }
 

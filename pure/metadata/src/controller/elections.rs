@@ -101,12 +101,13 @@ pub(super) fn balance(image: &Image, settings: &Settings) -> (Vec<Record>, bool)
     };
     let mut records = Vec::new();
     for topic in image.topics() {
-        let topic_rules = rules.topic(topic);
+        let mut topic_rules = None;
         for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| misplaced(partition)) {
             if records.len() >= MOVED_AT_ONCE_MAX {
                 return (records, true);
             }
-            let mut change = Change::new(&rules, &topic_rules, partition);
+            let topic_rules = topic_rules.get_or_insert_with(|| rules.topic(topic));
+            let mut change = Change::new(&rules, topic_rules, partition);
             change.election = Election::Preferred;
             records.extend(change.record(index));
         }

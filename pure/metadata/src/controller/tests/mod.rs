@@ -4,6 +4,7 @@ mod cluster;
 mod invariants;
 mod mixed;
 mod random;
+mod scale;
 mod upgrades;
 
 use super::*;

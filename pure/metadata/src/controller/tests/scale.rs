@@ -1,0 +1,181 @@
+//! The controller of a large simulated cluster: broker loss, a rolling restart, snapshots and controller failover.
+//!
+//! Brokers are reduced to their requests. Times cover the decision, and encoding, decoding and applying its records.
+
+#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the benchmark measures real time")]
+
+use super::*;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use types::{Offset, TopicPartition};
+
+const PARTITIONS_PER_TOPIC: i32 = 10;
+const RESTARTS: i32 = 10;
+
+struct Simulation {
+    controller: Controller,
+    committed: Image,
+    rng: Rng,
+    epoch: i64,
+    /// The time and the records since the last report, and the longest decision among them.
+    spent: (Duration, usize, Duration),
+}
+
+fn encode(records: &[Record]) -> Vec<Bytes> {
+    records.iter().map(|record| record.encode(wire_version(record))).collect()
+}
+
+fn decode(encoded: Vec<Bytes>) -> Vec<Record> {
+    encoded.into_iter().map(|bytes| Record::decode(bytes).expect("a valid record")).collect()
+}
+
+fn controller(image: Image) -> Controller {
+    Controller::new(image, Settings::read([("min.insync.replicas", "2")]).expect("valid settings"))
+}
+
+impl Simulation {
+    fn decide(&mut self, command: &Command) -> Reply {
+        // The shards hold the previous image, so that a change copies what it touches.
+        let (_published, start) = (self.committed.clone(), Instant::now());
+        let Decision { records, reply } = self.controller.decide(command, &mut self.rng);
+        self.committed.apply_all(&decode(encode(&records))).expect("consistent records");
+        let ((total, count, longest), elapsed) = (self.spent, start.elapsed());
+        self.spent = (total + elapsed, count + records.len(), longest.max(elapsed));
+        reply
+    }
+
+    fn report(&mut self, step: &str) {
+        let (total, records, longest) = std::mem::take(&mut self.spent);
+        println!("{step}: {total:.1?}, {records} records, longest decision {longest:.1?}");
+    }
+
+    fn epoch_of(&self, id: NodeId) -> i64 {
+        self.committed.broker(id).expect("a registered broker").epoch
+    }
+
+    fn heartbeat(&mut self, broker: NodeId, want_shutdown: bool) -> HeartbeatReply {
+        let heartbeat = Heartbeat {
+            broker,
+            epoch: self.epoch_of(broker),
+            metadata_offset: Offset(self.epoch),
+            want_fence: false,
+            want_shutdown,
+            offline_directories: Vec::new(),
+            cordoned_directories: None,
+            others_know: true,
+        };
+        match self.decide(&Command::Heartbeat(heartbeat)) {
+            Reply::Heartbeat(Ok(reply)) => reply,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn register(&mut self, id: i32) {
+        self.epoch += 1;
+        let registration = Broker {
+            id: NodeId(id),
+            epoch: self.epoch,
+            incarnation: Uuid::random(&mut self.rng),
+            fenced: true,
+            directories: vec![Uuid((u128::from(id.unsigned_abs()) << 64).to_be_bytes())],
+            ..broker(1, Some(["a", "b", "c"][id.unsigned_abs() as usize % 3]))
+        };
+        self.decide(&start(registration, LastStop::Clean));
+        assert!(!self.heartbeat(NodeId(id), false).is_fenced);
+    }
+
+    /// Restarts a fenced broker. Each leader adds it to its ISRs in one request, and it gets its leaderships back.
+    fn rejoin(&mut self, id: NodeId) {
+        self.register(id.0);
+        let mut requests: BTreeMap<NodeId, Vec<IsrChange>> = BTreeMap::new();
+        for topic in self.committed.topics() {
+            for (index, state) in (0..).zip(&topic.partitions).filter(|(_, state)| state.isr.len() < 3) {
+                requests.entry(state.leader.expect("a leader")).or_default().push(IsrChange {
+                    partition: TopicPartition { topic: topic.id, partition: PartitionIndex(index) },
+                    leader_epoch: state.leader_epoch,
+                    partition_epoch: state.partition_epoch,
+                    isr: state.isr.iter().chain([&id]).map(|member| (*member, None)).collect(),
+                    recovering: false,
+                });
+            }
+        }
+        for (broker, partitions) in requests {
+            self.decide(&Command::AlterPartition { broker, epoch: self.epoch_of(broker), partitions });
+        }
+        while matches!(self.decide(&Command::BalanceLeaders), Reply::BalanceLeaders { more: true, .. }) {}
+    }
+
+    /// The new controller starts from a snapshot.
+    fn fail_over(&mut self) {
+        let start = Instant::now();
+        let snapshot = encode(&self.committed.snapshot());
+        println!(
+            "encode a snapshot: {:.1?}, {} bytes",
+            start.elapsed(),
+            snapshot.iter().map(Bytes::len).sum::<usize>()
+        );
+        let (start, mut loaded) = (Instant::now(), Image::default());
+        loaded.apply_all(&decode(snapshot)).expect("a consistent snapshot");
+        println!("load a snapshot: {:.1?}", start.elapsed());
+        assert!(loaded == self.committed, "the snapshot differs from the image");
+        let start = Instant::now();
+        let successor = controller(loaded);
+        let liveness = Liveness::new(successor.image(), Offset(self.epoch), 9000, types::Instant(0));
+        println!("activate a controller: {:.1?}", start.elapsed());
+        assert_eq!(liveness.expired(successor.image(), types::Instant(0)), []);
+        self.controller = successor;
+    }
+}
+
+fn simulate(brokers: i32, topics: i32) {
+    let mut cluster = Simulation {
+        controller: controller(Image::default()),
+        committed: Image::default(),
+        rng: Rng::new(1),
+        epoch: 0,
+        spent: Default::default(),
+    };
+    (1..=brokers).for_each(|id| cluster.register(id));
+    cluster.report("register the brokers");
+    for batch in (0..topics).collect::<Vec<_>>().chunks(100) {
+        let topic = |number: &i32| NewTopic {
+            name: format!("topic-{number}").into(),
+            partitions: PARTITIONS_PER_TOPIC,
+            replication_factor: 3,
+            ..NewTopic::default()
+        };
+        cluster.decide(&Command::CreateTopics { topics: batch.iter().map(topic).collect(), validate_only: false });
+    }
+    cluster.report("create the topics, 100 per request");
+    assert_eq!(i32::try_from(cluster.committed.partition_count()), Ok(topics * PARTITIONS_PER_TOPIC));
+
+    let lost = NodeId(brokers);
+    cluster.decide(&Command::FenceBroker { broker: lost, epoch: cluster.epoch_of(lost) });
+    cluster.report("lose a broker");
+    assert_eq!((cluster.committed.leaderships(lost), cluster.committed.leaderless_count()), (0, 0));
+    cluster.fail_over();
+    cluster.rejoin(lost);
+    cluster.report("the broker returns");
+
+    for id in (1..=RESTARTS).map(NodeId) {
+        while !cluster.heartbeat(id, true).should_shut_down {}
+        assert_eq!(cluster.committed.leaderless_count(), 0);
+        cluster.rejoin(id);
+    }
+    cluster.report(&format!("restart {RESTARTS} brokers"));
+    let mut partitions = cluster.committed.topics().flat_map(|topic| &topic.partitions);
+    assert!(partitions.all(|state| state.isr.len() == 3 && state.leader == Some(state.replicas[0])));
+}
+
+#[test]
+fn a_cluster_recovers_from_broker_loss_controller_failover_and_a_rolling_restart() {
+    simulate(20, 200);
+}
+
+/// `cargo test --release -p vltava-metadata --lib million_partitions -- --ignored --nocapture`
+#[test]
+#[ignore = "a benchmark"]
+fn time_for_500_brokers_and_a_million_partitions() {
+    simulate(500, 100_000);
+}
