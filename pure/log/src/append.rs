@@ -61,6 +61,7 @@ impl<D: Disk> Log<D> {
             });
         }
         let markers = self.markers(batches)?;
+        self.delay_first_expiry(now.at);
         let stored = self.store(now, batches, epoch, bytes);
         if stored.is_err() && origin == Origin::Client {
             self.refuse(batches.iter().map(|batch| batch.header));

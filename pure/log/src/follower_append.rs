@@ -27,6 +27,7 @@ impl<D: Disk> Log<D> {
             self.truncate_fully_and_start_at(now, first.header.base_offset)?;
         }
         self.make()?;
+        self.delay_first_expiry(now.at);
         let mut rest = &pieces[..];
         while !rest.is_empty() {
             let (group, after) = rest.split_at(self.fitting(rest));

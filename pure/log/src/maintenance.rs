@@ -79,6 +79,14 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
+    /// A log without producers skips its expiry checks. The first producer must not meet an overdue one, because records with
+    /// old timestamps would lose their deduplication at once.
+    pub(crate) fn delay_first_expiry(&mut self, now: Instant) {
+        if self.producers.is_empty() {
+            self.expired_at = now;
+        }
+    }
+
     /// A reader is at the log: its files stay open for now.
     pub fn touch(&mut self, now: Instant) {
         (self.used_at, self.resting) = (now, false);

@@ -183,7 +183,8 @@ impl<D: Disk> Replica<D> {
     pub(crate) fn is_isr_settled(&self) -> bool {
         let (Ok(log), Role::Leader(leading)) = (&self.log, &self.role) else { return true };
         let is_settled = |follower: &Progress| match leading.isr.contains(&follower.id) {
-            true => follower.log_end >= log.end_offset(),
+            // A leader with a full disk keeps trying to hand over.
+            true => follower.log_end >= log.end_offset() && self.full_at.is_none(),
             false => !(follower.joining || follower.eligible && follower.log_end >= self.high_watermark),
         };
         leading.proposal.is_none()

@@ -230,6 +230,17 @@ impl<D: Disk> Replica<D> {
         self.advance();
     }
 
+    /// A fetch session no longer covers this partition, so its follower is caught up only until now.
+    pub fn leave_session(&mut self, now: Instant, session: i32) {
+        let (Ok(log), Role::Leader(leading)) = (&self.log, &mut self.role) else { return };
+        for follower in leading.followers.iter_mut().filter(|follower| follower.session == Some(session)) {
+            (follower.session, follower.polled_at) = (None, Some(now));
+            if follower.log_end >= log.end_offset() {
+                follower.caught_up_at = Some(now);
+            }
+        }
+    }
+
     /// The high watermark is the least offset that every replica in sync holds; it never goes back. With fewer than
     /// `min.insync.replicas` nothing more is committed.
     pub(crate) fn advance(&mut self) {

@@ -82,10 +82,10 @@ impl<D: Disk> Replica<D> {
     /// When `tick`, `needs_sync` or `isr_proposal` next has work, unless the replica is used or one of its jobs ends before.
     #[must_use]
     pub fn next_tick(&self, now: Now) -> Option<Instant> {
-        if self.full_at.is_some() || self.needs_sync(now.at) || !self.is_isr_settled() {
+        let log = self.log.as_ref().ok()?;
+        if self.was_full_recently(now.at) || self.needs_sync(now.at) || !self.is_isr_settled() {
             return Some(now.at);
         }
-        let log = self.log.as_ref().ok()?;
         let is_unsynced = !self.syncing && log.synced_offset() < log.end_offset();
         let flush_at = self.unsynced_since.filter(|_| is_unsynced).map(|since| since.plus_ms(log.config().flush_ms));
         log.next_tick(now).into_iter().chain(flush_at).min()

@@ -75,7 +75,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Fetc
     }
     let uses_ids = request.version >= 13;
     let parts = asked.topics.iter().flat_map(|topic| parts_of(topic, uses_ids)).collect();
-    let forgotten = asked
+    let forgotten: Vec<PartKey> = asked
         .forgotten_topics_data
         .iter()
         .flat_map(|topic| {
@@ -84,6 +84,8 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Fetc
         })
         .collect();
     let (id, epoch) = if request.version >= 7 { (asked.session_id, asked.session_epoch) } else { (0, -1) };
+    let unfollowed: Vec<_> =
+        forgotten.iter().filter_map(|key| follower.and_then(|_| resolve(shard, key).ok())).collect();
     let ask = SessionRequest { id, epoch, is_of_follower: follower.is_some(), uses_ids, parts, forgotten };
     let now = shard.context.now.at;
     let opened = match shard.fetch_sessions.open(now, &mut shard.context.rng, ask) {
@@ -124,6 +126,9 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Fetc
         caller,
         request,
     };
+    if by_changes && !unfollowed.is_empty() && is_node(shard, &fetching) {
+        shard.leave_session(opened.id, unfollowed);
+    }
     look(shard, fetching)
 }
 

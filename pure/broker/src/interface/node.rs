@@ -45,6 +45,8 @@ pub struct Node {
     /// Shard 0 runs only the control plane, and hosts no partitions.
     pub has_control_shard: bool,
     pub listeners: Vec<Listener>,
+    /// There is a separate controller listener besides those.
+    pub has_peer_listener: bool,
     /// By the listener's name what its clients are told to connect to, where it is set; else they come back to where they
     /// came.
     pub advertised: BTreeMap<Text, (Text, u16)>,

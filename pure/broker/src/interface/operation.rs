@@ -225,6 +225,10 @@ pub enum PartitionOp {
     Unsent {
         bytes: u64,
     },
+    /// A follower removed the partition from its fetch session.
+    Forgotten {
+        session: i32,
+    },
 }
 
 impl PartitionOp {
@@ -233,7 +237,10 @@ impl PartitionOp {
         match self {
             PartitionOp::Fetch(read) => !read.leader_only,
             PartitionOp::Watch { isolation, .. } => *isolation != Isolation::LogEnd,
-            PartitionOp::Producers | PartitionOp::Unsent { .. } | PartitionOp::MoveTo { .. } => true,
+            PartitionOp::Producers
+            | PartitionOp::Unsent { .. }
+            | PartitionOp::Forgotten { .. }
+            | PartitionOp::MoveTo { .. } => true,
             PartitionOp::Produce { .. }
             | PartitionOp::Deny { .. }
             | PartitionOp::Mark { .. }

@@ -18,6 +18,8 @@ pub(crate) struct ShardWatchdog {
     /// The shards with an unanswered ping, and the intervals since they last sent any message.
     silent: BTreeMap<ShardId, u64>,
     wants_fence: bool,
+    /// The probes until the data shards count as responsive again.
+    lag_probes: u8,
 }
 
 impl ShardWatchdog {
@@ -32,6 +34,15 @@ impl ShardWatchdog {
         self.silent.remove(&shard);
     }
 
+    pub fn is_stuck(&self, shard: ShardId) -> bool {
+        self.silent.get(&shard).is_some_and(|intervals| *intervals >= INTERVALS_MAX)
+    }
+
+    /// Whether a data shard missed a ping recently, so that requests may still wait for it.
+    pub fn is_lagging(&self) -> bool {
+        self.lag_probes > 0
+    }
+
     pub fn wants_fence(&self) -> bool {
         self.wants_fence
     }
@@ -44,6 +55,7 @@ impl<D: Disk> Membership<D> {
         }
         let watchdog = &mut self.shard_watchdog;
         watchdog.silent.values_mut().for_each(|intervals| *intervals += 1);
+        watchdog.lag_probes = if watchdog.silent.is_empty() { watchdog.lag_probes.saturating_sub(1) } else { 2 };
         for shard in context.node.data_shards() {
             watchdog.silent.entry(shard).or_insert_with(|| {
                 context.send_to_shard(shard, Message::Ping);
@@ -52,8 +64,7 @@ impl<D: Disk> Membership<D> {
         }
         // Without another broker, fencing would only take the other shards' partitions offline too.
         let has_others = context.image.alive_brokers().any(|broker| broker.id != context.node.id);
-        let stuck = watchdog.silent.iter().find(|(_, intervals)| has_others && **intervals >= INTERVALS_MAX);
-        let stuck = stuck.map(|(shard, _)| *shard);
+        let stuck = context.node.data_shards().find(|shard| has_others && watchdog.is_stuck(*shard));
         if std::mem::replace(&mut watchdog.wants_fence, stuck.is_some()) != stuck.is_some() {
             match stuck {
                 Some(shard) => context.log(
@@ -69,6 +80,7 @@ impl<D: Disk> Membership<D> {
             }
             self.tick_lifecycle_in(context, 0);
         }
+        self.answer_seen(context);
         let interval_ms = context.settings.unsigned("broker.session.timeout.ms").div_ceil(INTERVALS_MAX).max(1);
         context.set_timer(context.now.at.plus_ms(interval_ms), Deadline::ShardProbe);
     }

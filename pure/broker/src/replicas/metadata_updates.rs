@@ -43,7 +43,8 @@ impl<D: Disk> Replicas<D> {
         self.set_throttles(context);
         if !delta.brokers.is_empty() {
             // A follower that is already caught up may have become eligible for the ISR.
-            self.followed.extend(&self.degraded.under_replicated);
+            let active = self.active_leaders();
+            self.followed.extend(self.degraded.under_replicated.iter().chain(&active));
         }
         let mut deleted = Vec::new();
         for (id, change) in &delta.topics {

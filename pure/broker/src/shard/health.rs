@@ -45,6 +45,7 @@ impl<D: Disk> Shard<D> {
         let metrics = &self.context.metrics;
         let named = |(topic, traffic)| Some((image.topic(topic)?.name.clone(), traffic));
         let is_first = self.context.me == ShardId(0);
+        let reads_disks = self.context.me == self.context.node.first_data_shard();
         MetricsSnapshot {
             keys: metrics.keys.clone(),
             errors: metrics.errors.clone(),
@@ -52,7 +53,7 @@ impl<D: Disk> Shard<D> {
             waiting_requests: self.calls.count(),
             cluster: if is_first { self.membership.cluster_metrics(&self.context) } else { ClusterMetrics::default() },
             ailments,
-            directories: if is_first { self.replicas.directory_metrics() } else { Vec::new() },
+            directories: if reads_disks { self.replicas.directory_metrics() } else { Vec::new() },
             traffic: metrics.traffic.iter().map(|(topic, traffic)| (*topic, *traffic)).filter_map(named).collect(),
             isr_shrinks: metrics.isr_shrinks,
             isr_growths: metrics.isr_growths,

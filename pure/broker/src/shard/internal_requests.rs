@@ -24,21 +24,16 @@ impl<D: Disk> Shard<D> {
     }
 
     pub(crate) fn checkpoint_once(&mut self) {
-        // No partition is known yet: the checkpoints would come out empty.
-        if !self.membership.knows_image() {
-            return;
-        }
         let shard_ops = self.context.node.data_shards().map(|shard| ShardOp::Checkpoint { shard }).collect();
         let step = Step::all(shard_ops, |shard: &mut Shard<D>, outcomes| {
-            // Shard 0 writes the final checkpoints, which these rows must not overwrite.
-            if shard.context.stopping {
-                return Step::Silent;
-            }
-            let rows = outcomes.into_iter().filter_map(|outcome| match outcome {
+            let rows = outcomes.into_iter().map(|outcome| match outcome {
                 Outcome::Checkpoint(rows) => Some(rows),
                 _ => None,
             });
-            shard.replicas.write_checkpoints(&mut shard.context, &rows.flatten().collect::<Vec<_>>());
+            // A shard without an image would lose its entries. Shard 0 writes the final checkpoints, which must stay.
+            if let Some(rows) = rows.collect::<Option<Vec<_>>>().filter(|_| !shard.context.stopping) {
+                shard.replicas.write_checkpoints(&mut shard.context, &rows.into_iter().flatten().collect::<Vec<_>>());
+            }
             Step::Silent
         });
         self.run(INTERNAL, step);
@@ -80,6 +75,12 @@ impl<D: Disk> Shard<D> {
         }
         let shard_op = |(partition, bytes)| ShardOp::Partition { partition, op: PartitionOp::Unsent { bytes } };
         self.run(INTERNAL, Step::all(unsent.into_iter().map(shard_op).collect(), |_, _| Step::Silent));
+    }
+
+    /// A follower's fetch session no longer shows that it follows these partitions.
+    pub(crate) fn leave_session(&mut self, session: i32, partitions: Vec<TopicPartition>) {
+        let shard_op = |partition| ShardOp::Partition { partition, op: PartitionOp::Forgotten { session } };
+        self.run(INTERNAL, Step::all(partitions.into_iter().map(shard_op).collect(), |_, _| Step::Silent));
     }
 
     /// Has the controller told where replicas are.

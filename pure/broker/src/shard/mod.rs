@@ -42,7 +42,7 @@ use metadata::acl::Authorizer;
 use metadata::config::Settings;
 use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use std::sync::Arc;
-use types::{Instant, Now, PartitionIndex, Rng, ShardId, TopicPartition};
+use types::{ErrorCode, Instant, Now, PartitionIndex, Rng, ShardId, TopicPartition};
 
 pub struct Shard<D: Disk> {
     pub(crate) context: Context<D>,
@@ -288,7 +288,7 @@ impl<D: Disk> Shard<D> {
                 self.apply_image(image, &delta);
                 self.context.send_to_shard(from, Message::ImageSeen { number });
             }
-            Message::ImageSeen { number } => self.membership.image_seen(&mut self.context, number),
+            Message::ImageSeen { number } => self.membership.image_seen(&mut self.context, from, number),
             Message::CheckpointSoon => self.replicas.checkpoint_soon(&mut self.context),
             Message::Recovered => self.replicas.shard_recovered(&mut self.context),
             Message::Closed { rows, recovered } => self.replicas.shard_closed(&mut self.context, rows, recovered),
@@ -346,6 +346,9 @@ impl<D: Disk> Shard<D> {
             ShardOp::Quorum(request) => self.membership.perform_quorum(&mut self.context, *request, to),
             ShardOp::DescribeQuorum => Some(self.membership.describe_quorum(&self.context)),
             ShardOp::Sizes { .. } => Some(Outcome::Sizes(self.replicas.partition_sizes())),
+            ShardOp::Checkpoint { .. } if !self.membership.knows_image() => {
+                Some(Outcome::refused(ErrorCode::BROKER_NOT_AVAILABLE, "the shard has no metadata yet"))
+            }
             ShardOp::Checkpoint { .. } => Some(Outcome::Checkpoint(self.replicas.checkpoint_rows())),
             ShardOp::Changes { since, follower_session, .. } => {
                 if let Some(session) = follower_session {

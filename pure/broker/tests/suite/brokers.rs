@@ -372,8 +372,10 @@ impl Brokers {
                     let reason = "refused".to_owned();
                     return self.plan(LATENCY_US, Event::Input(place, Input::LinkClosed { link, reason }));
                 }
-                let connection =
-                    self.open((node, usize::try_from(link.0).expect("few links") % self.shards[node].len()), port);
+                // As in a server without a controller listener.
+                let first = usize::from(self.has_control_shard);
+                let shard = first + usize::try_from(link.0).expect("few links") % (self.shards[node].len() - first);
+                let connection = self.open((node, shard), port);
                 self.connections.get_mut(&connection).expect("just opened").caller = Some((place, link));
                 self.links.insert((place, link), connection);
                 self.plan(

@@ -2,13 +2,22 @@
 
 use crate::brokers::Brokers;
 use crate::idle_partitions::{create, leadership, write};
+use types::ErrorCode;
+use wire::create_topics_request::CreatableTopic;
+use wire::{CreateTopicsRequest, DescribeClusterRequest};
 
-/// Three brokers with one control shard and one data shard each. Broker 2 leads the only partition.
-fn cluster() -> Brokers {
+/// Brokers with one control shard and one data shard each. Broker 1 is the active controller.
+fn start(count: usize) -> Brokers {
     let mut brokers = Brokers::start(0, 1, 1, &[]);
     brokers.has_control_shard = true;
-    (0..3).for_each(|_| brokers.add(1));
+    (0..count).for_each(|_| brokers.add(1));
     brokers.sleep_ms(5000);
+    brokers
+}
+
+/// Broker 2 of three leads the only partition.
+fn cluster() -> Brokers {
+    let mut brokers = start(3);
     create(&mut brokers, &[]);
     write(&mut brokers, 2, -1);
     brokers.lines.clear();
@@ -49,4 +58,20 @@ fn a_pause_of_the_whole_process_is_not_a_stuck_shard() {
     brokers.sleep_ms(25_000);
     assert_eq!(leadership(&mut brokers).1, [1, 2, 3]);
     assert!(brokers.lines.iter().all(|line| !line.contains("has not responded")), "{:?}", brokers.lines);
+}
+
+#[test]
+fn a_controller_with_a_stuck_data_shard_fences_only_itself_and_still_responds() {
+    let mut brokers = start(2);
+    brokers.block_shard(1, 1);
+    brokers.sleep_ms(20_000);
+    let unfenced = brokers.ask(1, 0, &DescribeClusterRequest::default()).brokers;
+    assert_eq!(unfenced.iter().map(|broker| broker.broker_id).collect::<Vec<_>>(), [2]);
+    let topic = CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
+    assert_eq!(brokers.ask(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    brokers.unblock_shard();
+    brokers.sleep_ms(5000);
+    assert_eq!(brokers.ask(1, 0, &DescribeClusterRequest::default()).brokers.len(), 2);
+    assert!(brokers.lines.iter().all(|line| !line.contains("fencing broker 2")), "{:?}", brokers.lines);
 }

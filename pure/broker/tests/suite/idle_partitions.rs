@@ -138,3 +138,43 @@ fn followers_report_a_new_log_start_offset_without_a_write() {
     followers.sort_unstable();
     assert_eq!(followers, [1, 3]);
 }
+
+/// The fence and the unfencing fall between two maintenance runs, at every phase of the timers.
+#[test]
+fn a_follower_that_restarts_at_once_rejoins_the_isr_without_a_write() {
+    let mut brokers = idle_cluster(&[]);
+    for down_ms in (0..20).map(|step| 50 * step) {
+        brokers.kill(3);
+        brokers.sleep_ms(down_ms);
+        brokers.restart(3, &[0]);
+        brokers.sleep_ms(5130);
+        assert_eq!(leadership(&mut brokers), (2, vec![1, 2, 3]), "after {down_ms} ms");
+    }
+}
+
+/// Kafka does that with a replica that has failed, without telling the controller.
+#[test]
+fn a_follower_that_drops_the_partition_from_its_session_leaves_the_isr_at_the_next_write() {
+    let mut brokers = Brokers::start(3, 1, 2, SETTINGS);
+    create(&mut brokers, &[]);
+    let topic_id = brokers.ask(1, 12, &MetadataRequest { topics: None, ..Default::default() }).topics[0].topic_id;
+    // The test fetches in the place of broker 3.
+    brokers.hold(3, 10 * LAG_MS);
+    brokers.sleep_ms(1000);
+    let partition =
+        fetch_request::FetchPartition { current_leader_epoch: -1, partition_max_bytes: 1000, ..Default::default() };
+    let topics = vec![fetch_request::FetchTopic { topic_id, partitions: vec![partition], ..Default::default() }];
+    let forgotten = fetch_request::ForgottenTopic { topic_id, partitions: vec![0], ..Default::default() };
+    let mut request = FetchRequest { replica_id: 3, session_epoch: 0, topics, ..Default::default() };
+    for epoch in 0..30 {
+        request.session_epoch = epoch;
+        request.forgotten_topics_data = Vec::from_iter((epoch == 3).then(|| forgotten.clone()));
+        let response = brokers.ask(2, 13, &request);
+        assert_eq!(response.error_code, ErrorCode::NONE);
+        (request.session_id, request.topics) = (response.session_id, Vec::new());
+        brokers.sleep_ms(500);
+    }
+    write(&mut brokers, 2, 1);
+    brokers.sleep_ms(1500);
+    assert_eq!(leadership(&mut brokers), (2, vec![1, 2]));
+}

@@ -81,6 +81,16 @@ fn config() -> impl Strategy<Value = Config> {
     )
 }
 
+#[test]
+fn a_backfill_after_a_long_sleep_keeps_its_producer_for_a_whole_interval() {
+    let mut subject = Subject::new(&Config { producer_id_expiration_ms: 1000, ..Config::default() });
+    subject.append(at(10_000), 0, 60_000);
+    subject.tick(at(10_001));
+    assert_eq!(subject.log.producers().count(), 1);
+    subject.tick(at(10_600));
+    assert_eq!(subject.log.producers().count(), 0);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 

@@ -33,7 +33,9 @@ impl<D: Disk> Membership<D> {
             return;
         };
         controller_host.sessions_at = None;
-        let expired = match &mut controller_host.active {
+        // Without a controller listener, heartbeats arrive through the data shards and may be waiting there.
+        let is_delayed = !context.node.has_peer_listener && self.shard_watchdog.is_lagging();
+        let expired = match controller_host.active.as_mut().filter(|_| !is_delayed) {
             Some(active) => {
                 active.liveness.is_here(context.node.id, now);
                 active.liveness.expired(active.machine.image(), now)

@@ -1,5 +1,5 @@
 //! Publishes committed metadata to all shards. A client gets its response only after every shard has the new image, so
-//! that its next request sees the change.
+//! that its next request sees the change. A stuck shard is not waited for.
 
 use crate::context::Context;
 use crate::interface::operation::{Outcome, ReplyTo};
@@ -10,13 +10,14 @@ use log::Disk;
 use metadata::controller::Reply;
 use metadata::{Image, upgrade};
 use std::sync::Arc;
+use types::ShardId;
 
 /// Replies to who may ask any shard at once for what was changed.
 pub(super) struct Unseen {
     /// Which image it is.
     pub number: u64,
     /// Shards that have not seen it.
-    pub missing: u16,
+    pub missing: Vec<ShardId>,
     pub replies: Vec<(ReplyTo, Reply)>,
 }
 
@@ -58,7 +59,7 @@ impl<D: Disk> Membership<D> {
         let number = controller_host.shown;
         let (delta, image) =
             (Arc::new(std::mem::take(&mut controller_host.delta)), Arc::new(controller_host.published_image()));
-        let missing = context.node.shards - 1;
+        let missing = (1..context.node.shards).map(ShardId).collect();
         controller_host.unseen.push_back(Unseen { number, missing, replies });
         context.broadcast(|| Message::Image { image: image.clone(), delta: delta.clone(), number });
         self.events.push_back(Event::Image { image, delta });
@@ -68,18 +69,20 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Another shard has seen an image.
-    pub(crate) fn image_seen(&mut self, context: &mut Context<D>, number: u64) {
+    pub(crate) fn image_seen(&mut self, context: &mut Context<D>, shard: ShardId, number: u64) {
         let controller_host = self.controller_host.as_mut();
         if let Some(unseen) = controller_host.and_then(|it| it.unseen.iter_mut().find(|unseen| unseen.number == number))
         {
-            unseen.missing -= 1;
+            unseen.missing.retain(|other| *other != shard);
         }
         self.answer_seen(context);
     }
 
-    fn answer_seen(&mut self, context: &mut Context<D>) {
+    pub(crate) fn answer_seen(&mut self, context: &mut Context<D>) {
         while let Some(controller_host) = &mut self.controller_host
-            && let Some(seen) = controller_host.unseen.pop_front_if(|unseen| unseen.missing == 0)
+            && let Some(seen) = controller_host
+                .unseen
+                .pop_front_if(|unseen| unseen.missing.iter().all(|shard| self.shard_watchdog.is_stuck(*shard)))
         {
             self.reply_for_controller(context, seen.replies);
         }

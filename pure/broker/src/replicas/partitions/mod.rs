@@ -196,6 +196,10 @@ impl<D: Disk> Replicas<D> {
                 let producers = replica.log().map(|log| log.producers().map(|(id, p)| (id, p.clone())).collect());
                 Ok(Outcome::Producers(producers.unwrap_or_default()))
             }
+            PartitionOp::Forgotten { session } => {
+                replica.leave_session(context.now.at, session);
+                Ok(Outcome::Changed)
+            }
             PartitionOp::Unsent { bytes } => {
                 self.take_back(partition, bytes);
                 Ok(Outcome::Changed)
