@@ -1,8 +1,9 @@
 //! Runs seeds, and reports a panic in the simulator or the broker as a failure.
 
 use crate::scenario::{self, Kind, Outcome};
+use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::{Mutex, Once};
+use std::sync::Once;
 
 /// Seeds that ever failed, each with a word why; lines of `SEED[:KIND] why`.
 const KNOWN: &str = include_str!("../seeds.txt");
@@ -24,29 +25,37 @@ impl Failed {
 }
 
 static HOOK: Once = Once::new();
-static LAST: Mutex<String> = Mutex::new(String::new());
+
+thread_local! {
+    /// While this thread runs a seed: the message of its panic. Other panics, such as a test's, are printed as usual.
+    static CAPTURED: RefCell<Option<String>> = const { RefCell::new(None) };
+}
 
 /// Runs one seed; twice where asked to, for the same seed must come to the same end.
 pub fn attempt(seed: u64, kind: Option<Kind>, twice: bool, print: bool) -> Result<Outcome, Failed> {
-    HOOK.call_once(|| panic::set_hook(Box::new(|info| keep(&info.to_string()))));
+    HOOK.call_once(capture_panics);
     let failed = |reason: String| Failed { seed, kind, reason };
-    let caught = || panic::catch_unwind(AssertUnwindSafe(|| scenario::run(seed, kind, print)));
-    let first = caught().map_err(|_| failed(kept()))?;
-    if twice && caught().map_err(|_| failed(kept()))? != first {
+    let run = || {
+        CAPTURED.set(Some(String::new()));
+        let outcome = panic::catch_unwind(AssertUnwindSafe(|| scenario::run(seed, kind, print)));
+        let reason = CAPTURED.take().unwrap_or_default();
+        outcome.map_err(|_| failed(reason))
+    };
+    let first = run()?;
+    if twice && run()? != first {
         return Err(failed("the same seed came to another end the second time".to_owned()));
     }
     Ok(first)
 }
 
-fn keep(text: &str) {
-    let line = text.lines().map(str::trim).collect::<Vec<_>>().join(" ");
-    if let Ok(mut last) = LAST.lock() {
-        *last = line;
-    }
-}
-
-fn kept() -> String {
-    LAST.lock().map(|last| last.clone()).unwrap_or_default()
+fn capture_panics() {
+    let print = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        CAPTURED.with_borrow_mut(|captured| match captured {
+            Some(line) => *line = info.to_string().lines().map(str::trim).collect::<Vec<_>>().join(" "),
+            None => print(info),
+        });
+    }));
 }
 
 /// The seeds that ever failed.
