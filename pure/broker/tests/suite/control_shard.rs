@@ -4,7 +4,8 @@ use crate::brokers::Brokers;
 use crate::idle_partitions::{create, leadership, write};
 use types::ErrorCode;
 use wire::create_topics_request::CreatableTopic;
-use wire::{CreateTopicsRequest, DescribeClusterRequest};
+use wire::metadata_request::MetadataRequestTopic;
+use wire::{CreateTopicsRequest, MetadataRequest};
 
 /// Brokers with one control shard and one data shard each. Broker 1 is the active controller.
 fn start(count: usize) -> Brokers {
@@ -60,18 +61,26 @@ fn a_pause_of_the_whole_process_is_not_a_stuck_shard() {
     assert!(brokers.lines.iter().all(|line| !line.contains("has not responded")), "{:?}", brokers.lines);
 }
 
+/// Only unfenced brokers get leaderships.
+fn leaders_of_new_topic(brokers: &mut Brokers, name: &'static str) -> Vec<i32> {
+    let topic = CreatableTopic { name: name.into(), num_partitions: 2, replication_factor: 1, ..Default::default() };
+    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
+    assert_eq!(brokers.ask(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    let topic = MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
+    let response = brokers.ask(1, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
+    let mut leaders: Vec<i32> = response.topics[0].partitions.iter().map(|partition| partition.leader_id).collect();
+    leaders.sort_unstable();
+    leaders
+}
+
 #[test]
 fn a_controller_with_a_stuck_data_shard_fences_only_itself_and_still_responds() {
     let mut brokers = start(2);
     brokers.block_shard(1, 1);
     brokers.sleep_ms(20_000);
-    let unfenced = brokers.ask(1, 0, &DescribeClusterRequest::default()).brokers;
-    assert_eq!(unfenced.iter().map(|broker| broker.broker_id).collect::<Vec<_>>(), [2]);
-    let topic = CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(leaders_of_new_topic(&mut brokers, "during"), [2, 2]);
     brokers.unblock_shard();
     brokers.sleep_ms(5000);
-    assert_eq!(brokers.ask(1, 0, &DescribeClusterRequest::default()).brokers.len(), 2);
+    assert_eq!(leaders_of_new_topic(&mut brokers, "after"), [1, 2]);
     assert!(brokers.lines.iter().all(|line| !line.contains("fencing broker 2")), "{:?}", brokers.lines);
 }
