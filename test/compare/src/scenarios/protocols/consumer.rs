@@ -2,7 +2,7 @@
 //!
 //! Groups use the range assignor, because the uniform assignor's choices depend on hash order in Kafka.
 
-use super::{Committer, administer, delete_group, use_offsets, with_short_session};
+use super::{Committer, administer, delete_group, publish_to_coordinators, use_offsets, with_short_session};
 use crate::random::Dice;
 use crate::scenarios::{drop_topic, make_topic, wait_for_coordinator, wait_for_topic};
 use crate::side::Side;
@@ -49,6 +49,7 @@ impl Group {
         let (name, topics) = (side.name(label), ["a", "b"].map(|topic| side.name(&format!("{label}-{topic}"))));
         make_topic(side, &topics[0], 3, &[]);
         make_topic(side, &topics[1], dice.pick(&[1, 3, 4]), &[]);
+        publish_to_coordinators(side);
         wait_for_coordinator(side, &name);
         let member = |at| Member {
             id: Text::from(format!("member-{at}")),
@@ -230,8 +231,7 @@ impl Group {
             vec![message!(create_partitions_request::CreatePartitionsTopic { name, count: 5, assignments: None })];
         side.ask(3, &message!(CreatePartitionsRequest { topics, timeout_ms: 10_000 }));
         wait_for_topic(side, &self.topics[0], 5);
-        // Kafka's coordinator learns of the change after the rest of the broker.
-        std::thread::sleep(std::time::Duration::from_millis(200));
+        publish_to_coordinators(side);
         self.converge(side);
     }
 

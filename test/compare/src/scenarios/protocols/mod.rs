@@ -60,6 +60,15 @@ fn configure(side: &mut Side, resource_type: i8, resource: &Text, configs: &[(&s
     std::thread::sleep(std::time::Duration::from_millis(30));
 }
 
+/// Kafka serves a new partition before it tells its coordinators of it. It publishes metadata changes one at a time, so they
+/// have been told once a later change is visible.
+fn publish_to_coordinators(side: &mut Side) {
+    let group = side.name("barrier");
+    for value in [Some("50000"), None] {
+        configure(side, GROUP, &group, &[("consumer.session.timeout.ms", value)]);
+    }
+}
+
 /// Runs `heartbeat` under a short session timeout, so that only the member who sends it expires.
 fn with_short_session(side: &mut Side, group: &Text, protocol: &str, heartbeat: impl FnOnce(&mut Side)) {
     let [session, interval] = SHORT_SESSION.map(|(name, _)| format!("{protocol}.{name}"));

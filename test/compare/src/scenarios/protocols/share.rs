@@ -1,6 +1,6 @@
 //! Share groups: sessions, acquisition, every acknowledgement type, lock expiry, lag and offset administration.
 
-use super::{GROUP, administer, configure, delete_group, with_short_session};
+use super::{GROUP, administer, configure, delete_group, publish_to_coordinators, with_short_session};
 use crate::batches::{Batch, Record};
 use crate::random::Dice;
 use crate::scenarios::{PAST_MS, drop_topic, make_topic, wait_for_coordinator};
@@ -49,6 +49,7 @@ impl Group {
     pub(super) fn start(side: &mut Side, dice: &mut Dice, label: &str) -> Group {
         let (name, topic) = (side.name(label), side.name(&format!("{label}-t")));
         make_topic(side, &topic, 1, &[]);
+        publish_to_coordinators(side);
         wait_for_coordinator(side, &name);
         let configs = [
             ("share.auto.offset.reset", Some("earliest")),

@@ -2,7 +2,9 @@
 //!
 //! Which tasks a member gets depends on hash order in Kafka, so only their number is compared.
 
-use super::{Committer, GROUP, administer, configure, delete_group, use_offsets, with_short_session};
+use super::{
+    Committer, GROUP, administer, configure, delete_group, publish_to_coordinators, use_offsets, with_short_session,
+};
 use crate::random::Dice;
 use crate::scenarios::{drop_topic, make_topic, wait_for_coordinator, wait_for_topic};
 use crate::side::Side;
@@ -47,6 +49,7 @@ impl Group {
     pub(super) fn start(side: &mut Side, dice: &mut Dice, label: &str) -> Group {
         let [name, source, changelog] = ["", "-source", "-changelog"].map(|end| side.name(&format!("{label}{end}")));
         [&source, &changelog].into_iter().for_each(|topic| make_topic(side, topic, PARTITIONS, &[]));
+        publish_to_coordinators(side);
         wait_for_coordinator(side, &name);
         configure(side, GROUP, &name, &[("streams.num.standby.replicas", Some(dice.pick(&["0", "2"])))]);
         let members = [0, 1, 2].map(|at| Member { id: Text::from(format!("member-{at}")), ..Member::default() });
@@ -208,6 +211,7 @@ impl Group {
             0 => topology.subtopologies[0].source_topics.push(side.name("missing")),
             1 => {
                 make_topic(side, &internal, 2, &[]);
+                publish_to_coordinators(side);
                 topology.subtopologies[0].state_changelog_topics.push(info);
             }
             2 => topology.subtopologies[0].state_changelog_topics.push(info),
@@ -225,8 +229,7 @@ impl Group {
         other.send(side, 0, &StreamsGroupHeartbeatRequest { topology: Some(topology), ..other.request(0) });
         if variant >= 2 {
             wait_for_topic(side, &internal, PARTITIONS);
-            // Kafka's coordinator learns of the topic after the rest of the broker.
-            std::thread::sleep(std::time::Duration::from_millis(200));
+            publish_to_coordinators(side);
         }
         other.converge(side);
         other.send(side, 0, &StreamsGroupHeartbeatRequest { member_epoch: -1, ..other.request(0) });
