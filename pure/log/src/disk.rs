@@ -84,6 +84,10 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn files_too_many(&self) -> usize {
         0
     }
+    /// Whether so much data awaits write-back that appends should wait, before the kernel blocks the writing thread.
+    fn is_congested(&self) -> bool {
+        false
+    }
     /// The same disk for whom others must make way: its files are opened also where no more should be.
     #[must_use]
     fn preferred(&self) -> Self {

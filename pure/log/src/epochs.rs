@@ -91,6 +91,11 @@ impl Epochs {
         self.entries.drain(..gone).len() > 0
     }
 
+    /// Whether `truncate_start` would remove an epoch.
+    pub(crate) fn has_ended_before(&self, start: Offset) -> bool {
+        self.entries.get(1).is_some_and(|(_, known)| *known <= start)
+    }
+
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
     }

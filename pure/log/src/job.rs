@@ -38,6 +38,17 @@ impl<D: Disk> Job<D> {
         }
     }
 
+    /// The log directory that it accesses.
+    #[must_use]
+    pub fn disk(&self) -> &D {
+        match self {
+            Job::Sync(job) => &job.disk,
+            Job::Remove(job) => &job.disk,
+            Job::Verify(job) => &job.disk,
+            Job::Clean(job) => &job.disk,
+        }
+    }
+
     #[must_use]
     pub fn run(self) -> JobDone {
         match self {
@@ -53,18 +64,23 @@ impl<D: Disk> Job<D> {
 #[derive(Debug)]
 pub struct RemoveJob<D> {
     disk: D,
-    folder: String,
+    /// Synced first, so that the files that replace these are durable.
+    folder: Option<String>,
     paths: Vec<String>,
 }
 
 impl<D: Disk> RemoveJob<D> {
     pub(crate) fn files(disk: D, folder: &str, paths: Vec<String>) -> RemoveJob<D> {
-        RemoveJob { disk, folder: folder.to_owned(), paths }
+        RemoveJob { disk, folder: Some(folder.to_owned()), paths }
+    }
+
+    /// For files that no recovery needs.
+    pub(crate) fn obsolete(disk: D, paths: Vec<String>) -> RemoveJob<D> {
+        RemoveJob { disk, folder: None, paths }
     }
 
     fn run(self) -> Result<(), DiskError> {
-        // What took the place of the files must be durable before they go.
-        self.disk.sync_folder(&self.folder)?;
+        self.folder.iter().try_for_each(|folder| self.disk.sync_folder(folder))?;
         self.paths.iter().try_for_each(|path| self.disk.remove(path))
     }
 }

@@ -5,7 +5,7 @@ use crate::epochs::Epochs;
 use crate::producers::{Admission, Producers};
 use crate::retention::PendingDeletion;
 use crate::segment::{PartitionDir, Segment};
-use crate::{Config, Disk, Error, Open, checkpoint, names, producer_snapshot};
+use crate::{Config, Disk, Error, ErrorKind, Open, checkpoint, names, producer_snapshot};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, Now, Offset, Timestamp, Uuid};
@@ -73,7 +73,9 @@ pub struct Log<D: Disk> {
     pub(crate) high_watermark: Offset,
     /// Files that are removed later.
     pub(crate) deletions: VecDeque<PendingDeletion>,
-    /// A sealed segment has files that are not durable.
+    /// Files that are removed at the next tick.
+    pub(crate) obsolete: Vec<String>,
+    /// A sealed segment has files that are not durable, or a deletion of segments is not.
     pub(crate) sealed_unsynced: bool,
     /// The end at the last tick, and when something was last appended or read by then.
     pub(crate) ticked_end: Offset,
@@ -117,6 +119,7 @@ impl<D: Disk> Log<D> {
             cleaned_synced: Offset::ZERO,
             high_watermark: Offset::ZERO,
             deletions: VecDeque::new(),
+            obsolete: Vec::new(),
             sealed_unsynced: false,
             ticked_end: Offset::ZERO,
             used_at: now.at,
@@ -369,7 +372,14 @@ impl<D: Disk> Log<D> {
         let before = std::mem::replace(&mut self.snapshot_at, self.end);
         self.unsnapshotted_bytes = 0;
         if before < self.end && !self.segments.iter().any(|segment| segment.base == before) {
-            self.disk.remove(&names::path(folder, before, names::SNAPSHOT))?;
+            // After a truncation the name may be used again.
+            let path = names::path(folder, before, names::SNAPSHOT);
+            let deleted = format!("{path}{}", names::DELETED);
+            match self.disk.rename(&path, &deleted) {
+                Ok(()) => self.remove_later(deleted),
+                Err(error) if error.kind == ErrorKind::NotFound => {}
+                Err(error) => return Err(error.into()),
+            }
         }
         Ok(())
     }

@@ -39,6 +39,7 @@ impl<D: Disk> Log<D> {
             || self.unsnapshotted_bytes >= SNAPSHOT_BYTES
             || self.start_unwritten
             || self.unverified.is_some()
+            || !self.obsolete.is_empty()
         {
             return Some(now.at);
         }
@@ -136,7 +137,7 @@ impl<D: Disk> Log<D> {
         if self.snapshot_at < self.end {
             self.take_snapshot()?;
         }
-        Ok(())
+        Ok(std::mem::take(&mut self.obsolete).iter().try_for_each(|path| self.disk.remove(path))?)
     }
 
     pub(crate) fn write_indexes(&mut self) -> Result<(), Error> {

@@ -85,9 +85,12 @@ struct State {
     pending: Vec<NameChange>,
     files: BTreeMap<u64, Content>,
     next_file: u64,
+    /// A sweep visits every file, so it waits for as many changes.
+    unswept_changes: usize,
     boot: u64,
     capacity_bytes: u64,
     open_files_max: usize,
+    is_congested: bool,
     faults: Vec<Fault>,
     counts: Counts,
     rng: Rng,
@@ -157,14 +160,23 @@ impl State {
         named.map(|content| content.live.len() as u64).sum()
     }
 
+    fn free_bytes(&self) -> u64 {
+        // Counting visits every file.
+        if self.capacity_bytes == u64::MAX { u64::MAX } else { self.capacity_bytes.saturating_sub(self.used_bytes()) }
+    }
+
     fn change(&mut self, after: Vec<(String, Option<Name>)>) {
         apply(&mut self.names, &after);
         self.pending.push(NameChange { after });
-        self.sweep();
+        self.unswept_changes += 1;
+        if self.unswept_changes > self.files.len() {
+            self.sweep();
+        }
     }
 
     /// Forgets the content of files that nothing names and nobody holds open.
     fn sweep(&mut self) {
+        self.unswept_changes = 0;
         let mut reachable: BTreeSet<u64> = BTreeSet::new();
         let pending = self.pending.iter().flat_map(|change| change.after.iter().filter_map(|(_, name)| name.as_ref()));
         for name in self.names.values().chain(self.durable_names.values()).chain(pending) {
@@ -208,6 +220,7 @@ impl State {
     }
 
     fn lose_power(&mut self) {
+        self.sweep();
         self.boot += 1;
         let keep = index(self.rng.below(self.pending.len() as u64 + 1));
         for change in std::mem::take(&mut self.pending).into_iter().take(keep) {
@@ -302,9 +315,11 @@ impl MemoryDisk {
             pending: Vec::new(),
             files: BTreeMap::new(),
             next_file: 0,
+            unswept_changes: 0,
             boot: 1,
             capacity_bytes: u64::MAX,
             open_files_max: usize::MAX,
+            is_congested: false,
             faults: Vec::new(),
             counts: Counts::default(),
             rng: Rng::new(seed),
@@ -331,6 +346,10 @@ impl MemoryDisk {
     /// Sets the open file limit that `files_too_many` reports against.
     pub fn set_open_files_max(&self, count: usize) {
         with(&self.shared, |state| state.open_files_max = count);
+    }
+
+    pub fn set_congested(&self, is_congested: bool) {
+        with(&self.shared, |state| state.is_congested = is_congested);
     }
 
     #[must_use]
@@ -509,7 +528,7 @@ impl Disk for MemoryDisk {
     fn write_small(&self, path: &str, bytes: &[u8], durable: bool) -> DiskResult<()> {
         with(&self.shared, |state| {
             state.check(Operation::Change, path)?;
-            if state.used_bytes() + bytes.len() as u64 > state.capacity_bytes {
+            if state.capacity_bytes < u64::MAX && state.used_bytes() + bytes.len() as u64 > state.capacity_bytes {
                 return Err(error(ErrorKind::Full, path, "No space left on device"));
             }
             let temporary = format!("{path}.tmp");
@@ -544,6 +563,10 @@ impl Disk for MemoryDisk {
         })
     }
 
+    fn is_congested(&self) -> bool {
+        with(&self.shared, |state| state.is_congested)
+    }
+
     fn files_too_many(&self) -> usize {
         match with(&self.shared, |state| state.open_files_max) {
             usize::MAX => 0,
@@ -568,7 +591,7 @@ impl DiskFile for MemoryFile {
                 return Err(error);
             }
             let grows = (at + bytes.len()).saturating_sub(state.file(self.id).live.len()) as u64;
-            let room = state.capacity_bytes.saturating_sub(state.used_bytes());
+            let room = state.free_bytes();
             if grows > room {
                 let fits = bytes.len() - index(grows - room);
                 state.file(self.id).write(at, &bytes[..fits]);
@@ -628,7 +651,7 @@ impl DiskFile for MemoryFile {
         with(&self.shared, |state| {
             state.check(Operation::Change, &self.path)?;
             let grows = length.saturating_sub(state.file(self.id).live.len() as u64);
-            if grows > state.capacity_bytes.saturating_sub(state.used_bytes()) {
+            if grows > state.free_bytes() {
                 return Err(error(ErrorKind::Full, &self.path, "No space left on device"));
             }
             Ok(())

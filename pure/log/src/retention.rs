@@ -38,12 +38,8 @@ impl<D: Disk> Log<D> {
         self.synced = self.synced.max(self.segments[0].base);
         self.cleaned_to = self.cleaned_to.max(self.start);
         self.schedule_deletion(now, &deletions, &names::SEGMENT_SUFFIXES)?;
-        // A start within the segment is not durable yet: what is below it may be back after a kill.
-        if self.epochs.truncate_start(self.segments[0].base) {
-            // Nor may a power loss bring back records whose epochs nobody knows.
-            self.disk.sync_folder(&self.identity.folder)?;
-            self.write_epochs()?;
-        }
+        // A power loss must not bring back records whose epochs are forgotten, so those are truncated after a sync.
+        self.sealed_unsynced |= self.epochs.has_ended_before(self.segments[0].base);
         Ok(())
     }
 
@@ -105,8 +101,16 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
+    /// Has the next tick start a job that removes a file. An unlink may wait for the disk.
+    pub fn remove_later(&mut self, path: String) {
+        self.obsolete.push(path);
+    }
+
     /// Hands out the removal of files whose delay is over.
     pub(crate) fn remove_due_files(&mut self, now: Now, jobs: &mut Vec<Job<D>>) {
+        if !self.obsolete.is_empty() {
+            jobs.push(Job::Remove(RemoveJob::obsolete(self.disk.clone(), std::mem::take(&mut self.obsolete))));
+        }
         while self.deletions.front().is_some_and(|deletions| deletions.due <= now.at) {
             let deletions = self.deletions.pop_front().expect("there is one at the front");
             jobs.push(Job::Remove(RemoveJob::files(self.disk.clone(), &self.identity.folder, deletions.paths)));

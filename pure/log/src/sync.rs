@@ -5,13 +5,15 @@ use types::Offset;
 
 /// Makes everything that was appended before it was made durable. Waits for the disk.
 pub struct SyncJob<D: Disk> {
-    disk: D,
+    pub(crate) disk: D,
     files: Vec<D::File>,
     /// Files that are not open; one that does not exist needs no sync.
     paths: Vec<String>,
     folders: Vec<String>,
     up_to: Offset,
     cleaned_to: Offset,
+    /// The segments below are durably deleted afterwards.
+    deleted_to: Option<Offset>,
     truncations: u32,
 }
 
@@ -20,6 +22,8 @@ pub struct SyncJob<D: Disk> {
 pub struct Synced {
     up_to: Offset,
     cleaned_to: Offset,
+    /// The segments below are durably deleted afterwards.
+    deleted_to: Option<Offset>,
     truncations: u32,
     result: Result<(), DiskError>,
 }
@@ -35,7 +39,8 @@ impl Synced {
 impl<D: Disk> SyncJob<D> {
     #[must_use]
     pub fn run(self) -> Synced {
-        Synced { up_to: self.up_to, cleaned_to: self.cleaned_to, truncations: self.truncations, result: self.sync() }
+        let SyncJob { up_to, cleaned_to, deleted_to, truncations, .. } = self;
+        Synced { up_to, cleaned_to, deleted_to, truncations, result: self.sync() }
     }
 
     fn sync(&self) -> Result<(), DiskError> {
@@ -78,12 +83,13 @@ impl<D: Disk> Log<D> {
             folders: Vec::new(),
             up_to: if with_active { self.end } else { self.active_ref().base },
             cleaned_to: self.cleaned_to,
+            deleted_to: Some(self.segments[0].base).filter(|base| self.epochs.has_ended_before(*base)),
             truncations: self.truncations,
         };
         self.sealed_unsynced = false;
         let folder = &self.identity.folder;
         let last = self.segments.len() - 1;
-        let mut names_changed = false;
+        let mut names_changed = job.deleted_to.is_some();
         for (at, segment) in self.segments.iter_mut().enumerate() {
             let sealed = at < last;
             if segment.bytes == 0 || (sealed && segment.sealed_synced) || (!sealed && !with_active) {
@@ -140,6 +146,13 @@ impl<D: Disk> Log<D> {
         if synced.truncations == self.truncations {
             self.synced = self.synced.max(synced.up_to);
             self.cleaned_synced = self.cleaned_synced.max(synced.cleaned_to);
+            if synced.deleted_to.is_some_and(|base| self.epochs.truncate_start(base)) {
+                match self.write_epochs() {
+                    // Recovery ignores the epochs of deleted segments.
+                    Ok(()) | Err(Error::Full(_)) => {}
+                    Err(error) => return Err(error),
+                }
+            }
         }
         if self.resting {
             self.rest();

@@ -8,7 +8,7 @@ use types::Offset;
 
 /// Reads batches and compares their checksums.
 pub struct VerifyJob<D> {
-    disk: D,
+    pub(crate) disk: D,
     identity: Identity,
     /// Segments with the bytes that are to be read of each.
     segments: Vec<(Offset, u32)>,
