@@ -4,7 +4,7 @@
 //! With this checkpoint a restarted survivor stops instead of following it. Any lower value is true too, so it is not synced.
 
 use crate::storage::FOLDER;
-use log::{Disk, DiskResult};
+use log::{Disk, DiskFile, DiskResult, Open};
 use types::Offset;
 
 const NAME: &str = ".vltava_committed";
@@ -14,6 +14,7 @@ pub(crate) fn load<D: Disk>(disk: &D) -> Offset {
     Offset(String::from_utf8_lossy(&bytes).parse().unwrap_or(0))
 }
 
+/// Overwrites a fixed width in place. Replacing the file would wait for a busy disk, on the thread that runs elections.
 pub(crate) fn store<D: Disk>(disk: &D, offset: Offset) -> DiskResult<()> {
-    disk.write_small(&format!("{FOLDER}/{NAME}"), offset.0.to_string().as_bytes(), false)
+    disk.open(&format!("{FOLDER}/{NAME}"), Open::Create)?.write_at(0, &[format!("{:020}", offset.0).as_bytes()])
 }

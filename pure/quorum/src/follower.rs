@@ -11,7 +11,7 @@ use crate::role::{Download, FollowerState, Role};
 use crate::snapshot;
 use crate::storage::StorageError;
 use log::Disk;
-use types::{ErrorCode, NodeId, Now, Offset};
+use types::{ErrorCode, Instant, NodeId, Now, Offset};
 
 /// A closed link makes a node doubt its leader at most so often.
 const HINT_PAUSE_MS: u64 = 300;
@@ -29,9 +29,12 @@ impl<D: Disk> Quorum<D> {
     }
 
     pub(crate) fn drive_follower(&mut self, now: Now) {
-        // What was fetched last counts only when it is durable.
-        if self.failed || self.storage.synced() < self.storage.end() {
+        if self.failed {
             return;
+        }
+        // What was fetched last counts only when it is durable.
+        if self.storage.synced() < self.storage.end() {
+            return self.keep_alive(now);
         }
         let endpoint = self.view().endpoint;
         let (Some(following), Some(endpoint)) = (self.following(), endpoint) else { return };
@@ -56,11 +59,46 @@ impl<D: Disk> Quorum<D> {
         // A failed fetch starts a pre-vote, so silence must not fail it before the fetch timeout.
         let timeout_ms =
             (self.config.fetch_max_wait_ms + self.config.request_timeout_ms).max(self.config.fetch_timeout_ms);
+        let keepalive = match &call {
+            Call::Fetch(fetch) if self.unverified.is_none() => {
+                Some((self.next_keepalive(now), Fetch { max_wait_ms: 0, max_bytes: 1, ..fetch.clone() }))
+            }
+            _ => None,
+        };
         let token = self.send(now, to.clone(), call, purpose, timeout_ms);
         if let Some(following) = self.following() {
-            following.fetching = Some(token);
+            (following.fetching, following.keepalive) = (Some(token), keepalive);
         }
         self.update_voter(now, to);
+    }
+
+    /// Repeats the last fetch, which acknowledges nothing new. Without fetches the leader would resign during a slow fsync, and
+    /// an election needs the same disks.
+    fn keep_alive(&mut self, now: Now) {
+        let (endpoint, next) = (self.view().endpoint, self.next_keepalive(now));
+        let Some(following) = self.following() else { return };
+        let Some((at, fetch)) = following.keepalive.as_mut().filter(|(at, _)| *at <= now.at) else { return };
+        *at = next;
+        let (call, node) = (Call::Fetch(fetch.clone()), Some(following.leader));
+        if let Some(endpoint) = endpoint {
+            let timeout_ms = self.config.request_timeout_ms;
+            self.send(now, Peer { node, endpoint }, call, Purpose::Probe, timeout_ms);
+        }
+    }
+
+    fn next_keepalive(&self, now: Now) -> Instant {
+        now.at.plus_ms(self.config.fetch_timeout_ms.div_ceil(2).max(1))
+    }
+
+    /// The response to a fetch whose records are not used.
+    pub(crate) fn on_probed(&mut self, now: Now, sent: Sent, fetched: &FetchResponse) {
+        self.observe(now, &fetched.leader);
+        let is_from_leader = fetched.error.is_ok() && sent.epoch == self.epoch;
+        if let Some(following) =
+            self.following().filter(|following| is_from_leader && sent.node == Some(following.leader))
+        {
+            following.heard_at = following.heard_at.and(Some(now.at));
+        }
     }
 
     pub(crate) fn next_fetch(&self) -> Fetch {

@@ -4,7 +4,7 @@ use crate::control::{self, Control};
 use crate::interface::{AppendError, Output, Peer};
 use crate::message::{
     BeginQuorumEpoch, Call, EndQuorumEpoch, EpochEnd, Fetch, FetchResponse, FetchSnapshot, FetchSnapshotResponse,
-    ReplicaKey, Response, SnapshotId,
+    ReplicaKey, Response,
 };
 use crate::quorum::{Purpose, Quorum};
 use crate::role::{LeaderState, Parked, Progress, Role, Waiting};
@@ -485,7 +485,8 @@ impl<D: Disk> Quorum<D> {
                 let may_fetch = following.fetching.is_none() && self.storage.synced() >= self.storage.end();
                 let fetch_at = (may_fetch && self.view().endpoint.is_some()).then_some(following.fetch_at);
                 let durable = self.storage.synced() >= self.storage.end();
-                fetch_at.into_iter().chain(durable.then_some(following.deadline)).min()
+                let keepalive_at = following.keepalive.as_ref().map(|(at, _)| *at);
+                fetch_at.into_iter().chain(if durable { Some(following.deadline) } else { keepalive_at }).min()
             }
             Role::Leader(leading) => {
                 let me = self.config.node;
@@ -496,28 +497,5 @@ impl<D: Disk> Quorum<D> {
                 [begin, parked, change, self.quorum_deadline()].into_iter().flatten().min()
             }
         }
-    }
-
-    /// Writes a snapshot of everything below `end_offset`, which must be applied: where a `Committed` ended. The log
-    /// below it is let go. Waits for the disk.
-    pub fn snapshot(
-        &mut self,
-        now: Now,
-        end_offset: Offset,
-        records: impl IntoIterator<Item = Bytes>,
-    ) -> Result<SnapshotId, String> {
-        if self.failed || end_offset > self.applied || end_offset <= self.storage.start() {
-            return Err(format!(
-                "cannot create a metadata snapshot at offset {end_offset}: it is outside the applied log, or the \
-                 log has failed"
-            ));
-        }
-        self.storage.write_snapshot(now, end_offset, records).map_err(|failure| match failure {
-            StorageError::Retriable(why) => why,
-            StorageError::Fatal(why) => {
-                self.fatal(format!("the metadata log cannot be used: {why}"));
-                why
-            }
-        })
     }
 }

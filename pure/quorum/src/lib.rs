@@ -21,6 +21,7 @@ mod repair;
 mod reserved_space;
 mod role;
 mod snapshot;
+mod snapshotting;
 mod state_file;
 mod storage;
 mod view;
@@ -37,7 +38,7 @@ pub use message::{
 pub use offline::{Stored, begin_at, begin_with, read_at_rest, read_stored, remove};
 pub use quorum::{CATCHING_UP, Quorum};
 pub use repair::{force_voter, recorded_listener, rename_listener, voter_ids};
-pub use snapshot::snapshot_records;
+pub use snapshot::{SnapshotWriter, WrittenSnapshot, snapshot_records};
 pub use storage::Entry;
 pub use view::{Description, ReplicaView};
 pub use voters::{DEFAULT_LISTENER, Voter, VoterSet};

@@ -22,7 +22,7 @@ pub(crate) enum Purpose {
     End,
     Fetch,
     Snapshot,
-    /// A fetch of a node that looks for the leader.
+    /// A fetch of a node that looks for the leader, or that waits for its fsync.
     Probe,
     Update,
     /// A fetch in place of a pre-vote, to a voter that has none (Kafka 3.9).
@@ -252,7 +252,7 @@ impl<D: Disk> Quorum<D> {
             Response::Vote(vote) => self.on_voted(now, sent, &vote),
             Response::BeginQuorumEpoch(told) | Response::EndQuorumEpoch(told) => self.observe(now, &told.leader),
             // A node that looks for the leader follows what it is told, and fetches then.
-            Response::Fetch(fetched) if sent.purpose == Purpose::Probe => self.observe(now, &fetched.leader),
+            Response::Fetch(fetched) if sent.purpose == Purpose::Probe => self.on_probed(now, sent, &fetched),
             Response::Fetch(fetched) => self.on_fetched(now, token, sent, &fetched),
             Response::FetchSnapshot(piece) => self.on_snapshot_chunk(now, token, sent, &piece),
             Response::UpdateVoter(changed) | Response::AddVoter(changed) | Response::RemoveVoter(changed) => {

@@ -49,6 +49,8 @@ pub(crate) struct FollowerState {
     pub fetch_at: Instant,
     /// The fetch that was sent.
     pub fetching: Option<u64>,
+    /// The last fetch, and when it is repeated if its records are not durable by then.
+    pub keepalive: Option<(Instant, Fetch)>,
     /// A snapshot that is being fetched.
     pub download: Option<Download>,
     /// When the leader may be told again where this voter is reached.
@@ -142,6 +144,7 @@ impl FollowerState {
             deadline: now.plus_ms(fetch_timeout_ms),
             fetch_at: now,
             fetching: None,
+            keepalive: None,
             download: None,
             update_at: now,
         }

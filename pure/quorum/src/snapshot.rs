@@ -3,9 +3,10 @@
 
 use crate::control::{self, Control};
 use crate::message::SnapshotId;
+use crate::storage::FOLDER;
 use crate::voters::VoterSet;
 use bytes::Bytes;
-use log::{Disk, ErrorKind};
+use log::{Disk, DiskResult, ErrorKind};
 use record::{Batches, Builder, ControlType, Template};
 use types::{LeaderEpoch, Offset, Text, Timestamp};
 
@@ -22,6 +23,37 @@ pub(crate) struct Content {
     pub voters: Option<VoterSet>,
     /// The controller's records.
     pub records: Vec<Bytes>,
+}
+
+/// Writes a snapshot on any thread. `Quorum::finish_snapshot` takes the result.
+pub struct SnapshotWriter<D> {
+    pub(crate) disk: D,
+    pub(crate) id: SnapshotId,
+    /// Empty for a static quorum.
+    pub(crate) voters: VoterSet,
+    pub(crate) timestamp: Timestamp,
+}
+
+/// The result of a `SnapshotWriter`.
+#[derive(Debug)]
+pub struct WrittenSnapshot {
+    pub(crate) id: SnapshotId,
+    pub(crate) names_voters: bool,
+    pub(crate) result: DiskResult<()>,
+}
+
+impl<D: Disk> SnapshotWriter<D> {
+    #[must_use]
+    pub fn disk(&self) -> &D {
+        &self.disk
+    }
+
+    /// Waits for the disk.
+    pub fn write(self, records: impl IntoIterator<Item = Bytes>) -> WrittenSnapshot {
+        let bytes = encode(self.id, &self.voters, self.timestamp, records);
+        let result = self.disk.write_small(&path(FOLDER, self.id), &bytes, true);
+        WrittenSnapshot { id: self.id, names_voters: !self.voters.is_empty(), result }
+    }
 }
 
 pub(crate) fn path(folder: &str, id: SnapshotId) -> String {

@@ -7,7 +7,7 @@ use crate::lineage::BatchId;
 use crate::message::{EpochEnd, SnapshotId};
 use crate::offline::IMPORTED;
 use crate::reserved_space::Reserve;
-use crate::snapshot::{self, Content};
+use crate::snapshot::{self, Content, SnapshotWriter, WrittenSnapshot};
 use crate::voters::{History, VoterSet};
 use bytes::Bytes;
 use log::{Disk, DiskFile, Identity, Job, JobDone, Log, Open, Origin, Range, Recovery, Trust};
@@ -413,13 +413,8 @@ impl<D: Disk> Storage<D> {
         Ok(self.log.stop()?)
     }
 
-    /// Writes a snapshot of everything below `end` and lets go of the log below it. Waits for the disk.
-    pub fn write_snapshot(
-        &mut self,
-        now: Now,
-        end: Offset,
-        records: impl IntoIterator<Item = Bytes>,
-    ) -> Result<SnapshotId, StorageError> {
+    /// Prepares a snapshot of everything below `end`.
+    pub fn start_snapshot(&mut self, now: Now, end: Offset) -> Result<SnapshotWriter<D>, StorageError> {
         let begins_batch =
             end == self.end() || whole(&self.read(end, self.end(), 1)?).any(|(header, _)| header.base_offset == end);
         let epoch = self.log.epoch_at(end.plus(-1)).filter(|_| begins_batch);
@@ -430,11 +425,30 @@ impl<D: Disk> Storage<D> {
         // Voters in a snapshot would raise a static quorum to `kraft.version` 1.
         let is_dynamic = self.names_voters || self.voters.changed_below(end);
         let voters = if is_dynamic { self.voters.below(end).clone() } else { VoterSet::default() };
-        let bytes = snapshot::encode(id, &voters, now.wall, records);
-        self.disk.write_small(&snapshot::path(FOLDER, id), &bytes, true)?;
-        self.adopt(id);
-        self.names_voters = is_dynamic;
-        Ok(id)
+        Ok(SnapshotWriter { disk: self.disk.clone(), id, voters, timestamp: now.wall })
+    }
+
+    /// Deletes the log below a written snapshot, unless a newer one arrived from the leader meanwhile.
+    pub fn finish_snapshot(&mut self, written: WrittenSnapshot) -> Result<SnapshotId, StorageError> {
+        written.result?;
+        if written.id.end_offset > self.start() {
+            self.adopt(written.id);
+            self.names_voters = written.names_voters;
+        }
+        // One that cannot be removed now is at the next snapshot.
+        for id in snapshot::list(&self.disk, FOLDER).unwrap_or_default() {
+            if self.snapshot.is_some_and(|newest| id < newest) {
+                self.log.remove_later(snapshot::path(FOLDER, id));
+            }
+        }
+        Ok(written.id)
+    }
+
+    pub fn remove_older_snapshots(&self) {
+        if let Some(id) = self.snapshot {
+            // One that cannot be removed now is at the next snapshot.
+            drop(snapshot::remove_others(&self.disk, FOLDER, id));
+        }
     }
 
     /// Takes a snapshot of the leader in place of the whole log.
@@ -445,6 +459,7 @@ impl<D: Disk> Storage<D> {
         let base = content.voters.clone().unwrap_or_else(|| self.voters.below(Offset::ZERO).clone());
         self.voters = History::new(base);
         self.adopt(id);
+        self.remove_older_snapshots();
         self.names_voters = content.voters.is_some();
         Ok(())
     }
@@ -453,8 +468,6 @@ impl<D: Disk> Storage<D> {
         self.snapshot = Some(id);
         self.voters.fold(id.end_offset);
         self.log.set_start_offset(id.end_offset);
-        // One that cannot be removed now is at the next snapshot.
-        drop(snapshot::remove_others(&self.disk, FOLDER, id));
     }
 
     /// A piece of the snapshot with its whole size; none where this is not the snapshot any more.

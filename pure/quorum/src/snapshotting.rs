@@ -1,0 +1,47 @@
+//! Takes snapshots of the applied metadata log, so that the log below them can be deleted.
+
+use crate::message::SnapshotId;
+use crate::quorum::Quorum;
+use crate::snapshot::{SnapshotWriter, WrittenSnapshot};
+use crate::storage::StorageError;
+use bytes::Bytes;
+use log::Disk;
+use types::{Now, Offset};
+
+impl<D: Disk> Quorum<D> {
+    /// Prepares a snapshot of everything below `end_offset`, which must be where a `Committed` ended.
+    pub fn start_snapshot(&mut self, now: Now, end_offset: Offset) -> Result<SnapshotWriter<D>, String> {
+        if self.failed || end_offset > self.applied || end_offset <= self.storage.start() {
+            return Err(format!(
+                "cannot create a metadata snapshot at offset {end_offset}: it is outside the applied log, or the \
+                 log has failed"
+            ));
+        }
+        self.storage.start_snapshot(now, end_offset).map_err(|failure| self.snapshot_failed(failure))
+    }
+
+    pub fn finish_snapshot(&mut self, written: WrittenSnapshot) -> Result<SnapshotId, String> {
+        self.storage.finish_snapshot(written).map_err(|failure| self.snapshot_failed(failure))
+    }
+
+    /// Starts, writes and finishes a snapshot. Waits for the disk.
+    pub fn snapshot(
+        &mut self,
+        now: Now,
+        end_offset: Offset,
+        records: impl IntoIterator<Item = Bytes>,
+    ) -> Result<SnapshotId, String> {
+        let written = self.start_snapshot(now, end_offset)?.write(records);
+        self.finish_snapshot(written).inspect(|_| self.storage.remove_older_snapshots())
+    }
+
+    fn snapshot_failed(&mut self, failure: StorageError) -> String {
+        match failure {
+            StorageError::Retriable(why) => why,
+            StorageError::Fatal(why) => {
+                self.fatal(format!("the metadata log cannot be used: {why}"));
+                why
+            }
+        }
+    }
+}
