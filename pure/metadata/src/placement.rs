@@ -6,48 +6,62 @@ use crate::image::{Broker, Image, Partition};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{LeaderEpoch, NodeId, Rng, Text, Uuid};
 
-/// The brokers that can take replicas, each list with alternating racks.
-struct Candidates {
+/// Places the new partitions of one request, so that each topic accounts for those before it.
+pub(crate) struct Placer<'a> {
+    image: &'a Image,
+    /// The brokers that can take replicas, each list with alternating racks.
     living: Vec<NodeId>,
     fenced: Vec<NodeId>,
     /// The number of racks among `living`.
     racks: usize,
+    /// How many partitions each of `living` leads.
+    leaderships: Vec<usize>,
 }
 
-/// Replicas of `count` partitions. Leaders go round over the living brokers, from one of those that lead least, so
-/// that they stay even; the replicas of a partition lie in as many racks as there are. Fenced brokers make up the
-/// number where the living are too few, unless only those are asked for.
-pub(crate) fn place(
-    image: &Image,
-    count: i32,
-    replication_factor: i16,
-    living_only: bool,
-    rng: &mut Rng,
-) -> Result<Vec<Vec<NodeId>>, Refused> {
-    let refuse = |reason: String| {
-        refuse!(INVALID_REPLICATION_FACTOR, "Unable to replicate the partition {replication_factor} time(s): {reason}")
-    };
-    let living = alternate_racks(image.brokers().filter(|broker| is_usable(broker) && !broker.fenced));
-    let fenced = alternate_racks(image.brokers().filter(|broker| is_usable(broker) && broker.fenced));
-    let wanted = usize::try_from(replication_factor).unwrap_or(0);
-    if living.is_empty() {
-        return refuse("All brokers are currently fenced.".to_owned());
+impl<'a> Placer<'a> {
+    pub fn new(image: &'a Image) -> Placer<'a> {
+        let living = alternate_racks(image.brokers().filter(|broker| is_usable(broker) && !broker.fenced));
+        let fenced = alternate_racks(image.brokers().filter(|broker| is_usable(broker) && broker.fenced));
+        let racks = living.iter().map(|node| rack(image, *node)).collect::<BTreeSet<_>>().len();
+        let leaderships = living.iter().map(|node| image.leaderships(*node)).collect();
+        Placer { image, living, fenced, racks, leaderships }
     }
-    if living_only && wanted > living.len() {
-        return refuse(format!("Only {} broker(s) are alive.", living.len()));
+
+    /// Replicas of `count` partitions. Leaders go round over the living brokers, from one of those that lead least, so
+    /// that they stay even; the replicas of a partition lie in as many racks as there are. Fenced brokers make up the
+    /// number where the living are too few, unless only those are asked for.
+    pub fn place(
+        &mut self,
+        count: i32,
+        replication_factor: i16,
+        living_only: bool,
+        rng: &mut Rng,
+    ) -> Result<Vec<Vec<NodeId>>, Refused> {
+        let refuse = |reason: String| {
+            refuse!(
+                INVALID_REPLICATION_FACTOR,
+                "Unable to replicate the partition {replication_factor} time(s): {reason}"
+            )
+        };
+        let (wanted, living) = (usize::try_from(replication_factor).unwrap_or(0), self.living.len());
+        if living == 0 {
+            return refuse("All brokers are currently fenced.".to_owned());
+        }
+        if living_only && wanted > living {
+            return refuse(format!("Only {living} broker(s) are alive."));
+        }
+        if wanted > living + self.fenced.len() {
+            let registered = self.image.brokers().count();
+            return refuse(format!(
+                "The target replication factor of {replication_factor} cannot be reached because only {registered} \
+                 broker(s) are registered."
+            ));
+        }
+        let start = start(&self.leaderships, rng);
+        let leaders = start..start + usize::try_from(count).unwrap_or(0);
+        leaders.clone().for_each(|leader| self.leaderships[leader % living] += 1);
+        Ok(leaders.map(|leader| replicas(self, leader, wanted)).collect())
     }
-    if wanted > living.len() + fenced.len() {
-        let registered = image.brokers().count();
-        return refuse(format!(
-            "The target replication factor of {replication_factor} cannot be reached because only {registered} \
-             broker(s) are registered."
-        ));
-    }
-    let start = start(image, &living, rng);
-    let partitions = 0..usize::try_from(count).unwrap_or(0);
-    let racks = living.iter().map(|node| rack(image, *node)).collect::<BTreeSet<_>>().len();
-    let candidates = Candidates { living, fenced, racks };
-    Ok(partitions.map(|partition| replicas(image, &candidates, start + partition, wanted)).collect())
 }
 
 /// Whether a broker may be given replicas once it lives.
@@ -58,18 +72,17 @@ pub(crate) fn is_usable(broker: &Broker) -> bool {
 }
 
 /// Any one of those that lead least.
-fn start(image: &Image, living: &[NodeId], rng: &mut Rng) -> usize {
-    let leads = |position: &usize| image.leaderships(living[*position]);
-    let least = (0..living.len()).map(|position| leads(&position)).min().unwrap_or(0);
-    let candidates: Vec<usize> = (0..living.len()).filter(|position| leads(position) == least).collect();
+fn start(leaderships: &[usize], rng: &mut Rng) -> usize {
+    let least = leaderships.iter().copied().min().unwrap_or(0);
+    let candidates: Vec<usize> = (0..leaderships.len()).filter(|position| leaderships[*position] == least).collect();
     let chosen = usize::try_from(rng.below(candidates.len() as u64)).expect("below a length");
     candidates.get(chosen).copied().unwrap_or(0)
 }
 
 /// The replicas of one partition: its leader, then others from where that stands, racks that have fewest first. Each
 /// round of leaders turns the others one further, so that the leaderships of one that dies fall to all.
-fn replicas(image: &Image, candidates: &Candidates, leader: usize, wanted: usize) -> Vec<NodeId> {
-    let Candidates { living, fenced, racks } = candidates;
+fn replicas(placer: &Placer<'_>, leader: usize, wanted: usize) -> Vec<NodeId> {
+    let Placer { image, living, fenced, racks, .. } = placer;
     let first = leader % living.len();
     let mut chosen = vec![living[first]];
     let mut used: BTreeMap<Option<&Text>, usize> = BTreeMap::from([(rack(image, living[first]), 1)]);

@@ -7,38 +7,45 @@ use crate::generated::{
     RegisterBrokerRecord, TopicRecord,
 };
 use crate::image::{Broker, Image, Partition, Topic};
+use crate::wire_version;
+use bytes::Bytes;
 use types::{LeaderEpoch, NodeId, ProducerId};
 
 impl Image {
     /// Applied in order to an empty image, these make an equal one.
     #[must_use]
     pub fn snapshot(&self) -> Vec<Record> {
+        self.snapshot_records().collect()
+    }
+
+    /// The records of `snapshot`, encoded one at a time.
+    pub fn encoded_snapshot(&self) -> impl Iterator<Item = Bytes> {
+        self.snapshot_records().map(|record| record.encode(wire_version(&record)))
+    }
+
+    fn snapshot_records(&self) -> impl Iterator<Item = Record> {
         // metadata.version comes first: it says how to read what follows.
-        let mut records: Vec<Record> = self.features().map(|(name, level)| feature_record(name, level)).collect();
-        records.sort_by_key(|record| !matches!(record, Record::FeatureLevel(level) if level.name == METADATA_VERSION));
-        records.extend(self.brokers().map(broker_record));
-        for topic in self.topics() {
-            records.extend(topic_records(topic));
-        }
-        for (resource, overrides) in self.configured() {
-            records.extend(
-                overrides.iter().map(|(name, value)| config_record(resource.kind, &resource.name, name, Some(value))),
-            );
-        }
+        let mut head: Vec<Record> = self.features().map(|(name, level)| feature_record(name, level)).collect();
+        head.sort_by_key(|record| !matches!(record, Record::FeatureLevel(level) if level.name == METADATA_VERSION));
+        head.extend(self.brokers().map(broker_record));
+        let configs = self.configured().flat_map(|(resource, overrides)| {
+            overrides.iter().map(|(name, value)| config_record(resource.kind, &resource.name, name, Some(value)))
+        });
+        let mut tail = Vec::new();
         if self.next_producer_id() != ProducerId::default() {
             let next_producer_id = self.next_producer_id().0;
             let record = ProducerIdsRecord { broker_id: -1, broker_epoch: -1, next_producer_id, ..Default::default() };
-            records.push(Record::ProducerIds(record));
+            tail.push(Record::ProducerIds(record));
         }
-        records.extend(self.rules().iter().cloned().map(Record::AccessControlEntry));
-        records.extend(self.users().records());
-        records.extend(self.quotas().records());
-        records.extend(self.preserved());
+        tail.extend(self.rules().iter().cloned().map(Record::AccessControlEntry));
+        tail.extend(self.users().records());
+        tail.extend(self.quotas().records());
+        tail.extend(self.preserved());
         if let Some(open_transaction) = self.open_transaction() {
-            records.push(Record::BeginTransaction(BeginTransactionRecord::default()));
-            records.extend_from_slice(open_transaction);
+            tail.push(Record::BeginTransaction(BeginTransactionRecord::default()));
+            tail.extend_from_slice(open_transaction);
         }
-        records
+        head.into_iter().chain(self.topics().flat_map(|topic| topic_records(topic))).chain(configs).chain(tail)
     }
 }
 

@@ -5,7 +5,7 @@ use super::definition::{Definition, Status, UpdateMode, Value};
 use super::{Overrides, Resource, ResourceKind, Source, consistency, definitions, find, listener, nearest};
 use crate::image::Image;
 use std::collections::BTreeMap;
-use types::{NodeId, Text};
+use types::{HashMap, NodeId, Text};
 
 /// The order in which values win.
 const LAYERS: [Source; 3] = [Source::DynamicBroker, Source::DynamicDefaultBroker, Source::StaticBroker];
@@ -18,13 +18,14 @@ pub struct Settings {
     /// Values whose names have a listener prefix, by layer. Dynamic ones are kept even if they are invalid, so that a listener
     /// fails instead of falling back to weaker settings.
     of_listeners: [Overrides; 3],
-    effective: BTreeMap<&'static str, Option<Value>>,
+    /// Read on the data path.
+    effective: HashMap<&'static str, Option<Value>>,
 }
 
 impl Default for Settings {
     fn default() -> Settings {
         let mut settings =
-            Settings { layers: Default::default(), of_listeners: Default::default(), effective: BTreeMap::new() };
+            Settings { layers: Default::default(), of_listeners: Default::default(), effective: HashMap::default() };
         settings.resolve();
         settings
     }
@@ -70,7 +71,9 @@ impl Settings {
         for (layer, overrides) in [(0, own), (1, all)] {
             settings.set_layer(layer, overrides);
         }
-        settings.resolve();
+        if settings.layers != self.layers {
+            settings.resolve();
+        }
         settings
     }
 

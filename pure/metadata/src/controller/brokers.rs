@@ -1,6 +1,6 @@
 //! Broker registration, fencing and unregistration, and the allocation of producer id blocks.
 
-use super::partition_change::{Change, Rules, walk};
+use super::partition_change::{Change, Rules, walk, walk_broker};
 use super::{
     LastStop, ProducerIds, Registration, after, features, finalize, internal_replication, min_isr, repeated, users,
 };
@@ -152,8 +152,9 @@ fn restart(image: &Image, settings: &Settings, broker: &Broker, last_stop: LastS
     let id = broker.id;
     let was_fenced = image.broker(id).is_none_or(|previous| previous.fenced);
     let rules = Rules::new(image, settings).without(id);
-    walk(
+    walk_broker(
         &rules,
+        id,
         |partition| holds(partition, id) || partition.leader == Some(id) || partition.last_known_elr.contains(&id),
         |change| {
             note_losses(image, change, broker, last_stop);
@@ -201,7 +202,7 @@ pub(super) fn unfence(image: &Image, settings: &Settings, broker: &Broker) -> Ve
     let rules = Rules::new(image, settings).with(&alive);
     let mut records = vec![registration_change(broker, -1, 0)];
     if image.leaderless_count() > 0 {
-        records.extend(walk(&rules, |partition| partition.leader.is_none(), |_| ()));
+        records.extend(walk_broker(&rules, broker.id, |partition| partition.leader.is_none(), |_| ()));
     }
     records
 }
@@ -225,14 +226,14 @@ pub(super) fn fence_all(image: &Image, settings: &Settings) -> Vec<Record> {
 fn leave(image: &Image, settings: &Settings, id: NodeId) -> Vec<Record> {
     let rules = Rules::new(image, settings).without(id);
     let concerns = |partition: &Partition| partition.isr.contains(&id) || partition.leader == Some(id);
-    walk(&rules, concerns, |change| change.leave_isr(id))
+    walk_broker(&rules, id, concerns, |change| change.leave_isr(id))
 }
 
 /// Moves away what others can lead, and leaves ISRs where others remain.
 pub(super) fn hand_over(image: &Image, settings: &Settings, id: NodeId) -> Vec<Record> {
     let rules = Rules::new(image, settings).without(id);
     let concerns = |partition: &Partition| partition.isr.contains(&id) && partition.isr.len() > 1;
-    walk(&rules, concerns, |change| {
+    walk_broker(&rules, id, concerns, |change| {
         change.stays_led = true;
         change.leave_isr(id);
     })

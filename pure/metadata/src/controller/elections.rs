@@ -1,7 +1,7 @@
 //! ElectLeaders, preferred leader rebalancing, and new elections after a config or feature change.
 
 use super::ElectionKind;
-use super::partition_change::{Change, Election, Rules, walk};
+use super::partition_change::{Change, Election, Rules, walk, walk_topics};
 use crate::Refused;
 use crate::config::Settings;
 use crate::generated::Record;
@@ -99,20 +99,11 @@ pub(super) fn balance(image: &Image, settings: &Settings) -> (Vec<Record>, bool)
                 && rules.may_lead(partition, *preferred)
         })
     };
-    let mut records = Vec::new();
-    for topic in image.topics() {
-        let mut topic_rules = None;
-        for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| misplaced(partition)) {
-            if records.len() >= MOVED_AT_ONCE_MAX {
-                return (records, true);
-            }
-            let topic_rules = topic_rules.get_or_insert_with(|| rules.topic(topic));
-            let mut change = Change::new(&rules, topic_rules, partition);
-            change.election = Election::Preferred;
-            records.extend(change.record(index));
-        }
-    }
-    (records, false)
+    let prefer = |change: &mut Change<'_>| change.election = Election::Preferred;
+    let mut records = walk_topics(&rules, &mut image.topics(), MOVED_AT_ONCE_MAX + 1, misplaced, prefer);
+    let more = records.len() > MOVED_AT_ONCE_MAX;
+    records.truncate(MOVED_AT_ONCE_MAX);
+    (records, more)
 }
 
 /// Looks again at partitions without a leader, and at replicas that are eligible under a min.insync.replicas that

@@ -3,7 +3,7 @@
 //! Most heartbeats change nothing. Those read one registration and no partitions.
 
 use super::brokers::{fence, hand_over, registered, registration_change, unfence};
-use super::partition_change::{Rules, walk};
+use super::partition_change::{Rules, walk_broker};
 use super::{Heartbeat, HeartbeatReply};
 use crate::config::Settings;
 use crate::generated::{BrokerRegistrationChangeRecord, Record};
@@ -89,5 +89,5 @@ pub(super) fn leave_directories(image: &Image, settings: &Settings, broker: &Bro
         let holds = partition.isr.contains(&broker.id) || partition.leader == Some(broker.id);
         holds && partition.directory(broker.id).is_some_and(|directory| failed.contains(&directory))
     };
-    walk(&rules, is_lost, |change| change.leave_isr(broker.id))
+    walk_broker(&rules, broker.id, is_lost, |change| change.leave_isr(broker.id))
 }

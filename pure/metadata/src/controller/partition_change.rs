@@ -8,6 +8,7 @@ use crate::MetadataVersion;
 use crate::config::{Overrides, Resource, Settings, TopicConfig};
 use crate::generated::{PartitionChangeRecord, Record};
 use crate::image::{Broker, Image, LEADER_STAYS, Partition, Topic};
+use std::sync::Arc;
 use types::{NodeId, TopicId};
 
 /// The feature that keeps replicas eligible outside the ISR.
@@ -293,14 +294,38 @@ pub(super) fn walk<'a>(
     concerns: impl Fn(&Partition) -> bool,
     prepare: impl Fn(&mut Change<'_>),
 ) -> Vec<Record> {
+    walk_topics(rules, &mut rules.image.topics(), usize::MAX, concerns, prepare)
+}
+
+/// As `walk`, if only partitions with a replica on `broker` are concerned.
+pub(super) fn walk_broker<'a>(
+    rules: &'a Rules<'a>,
+    broker: NodeId,
+    concerns: impl Fn(&Partition) -> bool,
+    prepare: impl Fn(&mut Change<'_>),
+) -> Vec<Record> {
+    walk_topics(rules, &mut rules.image.topics_of(broker), usize::MAX, concerns, prepare)
+}
+
+/// Stops after `records_max` changes.
+pub(super) fn walk_topics<'a>(
+    rules: &'a Rules<'a>,
+    topics: &mut dyn Iterator<Item = &'a Arc<Topic>>,
+    records_max: usize,
+    concerns: impl Fn(&Partition) -> bool,
+    prepare: impl Fn(&mut Change<'_>),
+) -> Vec<Record> {
     let mut records = Vec::new();
-    for topic in rules.image.topics() {
+    for topic in topics {
         let mut topic_rules = None;
         for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| concerns(partition)) {
             let topic_rules = topic_rules.get_or_insert_with(|| rules.topic(topic));
             let mut change = Change::new(rules, topic_rules, partition);
             prepare(&mut change);
             records.extend(change.record(index));
+            if records.len() == records_max {
+                return records;
+            }
         }
     }
     records

@@ -6,7 +6,7 @@ use crate::Refused;
 use crate::api_error::refuse;
 use crate::generated::Record;
 use crate::image::{Image, Partition};
-use crate::placement::{new_partition, place};
+use crate::placement::{Placer, new_partition};
 use crate::snapshot::partition_record;
 use std::collections::BTreeSet;
 use types::{ErrorCode, PartitionIndex, Rng, Text};
@@ -17,13 +17,14 @@ pub(super) fn create(image: &Image, topics: &[NewPartitions], rng: &mut Rng) -> 
     let repeated = repeated(topics.iter().map(|topic| &topic.topic));
     let mut answered = BTreeSet::new();
     let mut budget = PartitionBudget::default();
+    let mut placer = Placer::new(image);
     let mut records = Vec::new();
     let mut created = Created::new();
     for topic in topics.iter().filter(|topic| answered.insert(&topic.topic)) {
         let result = if repeated.contains(&topic.topic) {
             Err(Refused::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name."))
         } else {
-            grow(image, topic, &mut budget, rng).map(|added| records.extend(added))
+            grow(image, topic, &mut budget, &mut placer, rng).map(|added| records.extend(added))
         };
         created.push((topic.topic.clone(), result));
     }
@@ -34,6 +35,7 @@ fn grow(
     image: &Image,
     asked: &NewPartitions,
     budget: &mut PartitionBudget,
+    placer: &mut Placer<'_>,
     rng: &mut Rng,
 ) -> Result<Vec<Record>, Refused> {
     let (name, count) = (&asked.topic, asked.count);
@@ -64,7 +66,8 @@ fn grow(
             .zip(chosen)
             .map(|(index, chosen)| assign(image, PartitionIndex(index), chosen, replicas))
             .collect::<Result<_, _>>()?,
-        None => place(image, added, i16::try_from(replicas).unwrap_or(i16::MAX), false, rng)?
+        None => placer
+            .place(added, i16::try_from(replicas).unwrap_or(i16::MAX), false, rng)?
             .into_iter()
             .map(|replicas| new_partition(image, replicas).expect("each is given a living broker"))
             .collect(),

@@ -6,7 +6,7 @@ use crate::config::{Overrides, Resource, Settings, replace, topic_entries};
 use crate::generated::{Record, TopicRecord};
 use crate::image::{Image, Partition};
 use crate::names::{self, collision_key};
-use crate::placement::{new_partition, place};
+use crate::placement::{Placer, new_partition};
 use crate::snapshot::partition_record;
 use crate::upgrade;
 use crate::{KafkaRelease, Refused};
@@ -30,6 +30,7 @@ pub(super) fn create(
         repeated: repeated(topics.iter().map(|topic| &topic.name)),
         taken: BTreeMap::new(),
         budget: PartitionBudget::default(),
+        placer: Placer::new(image),
         records: Vec::new(),
     };
     let mut answered = BTreeSet::new();
@@ -154,6 +155,7 @@ struct Batch<'a> {
     /// The topics that this request creates, by their collision keys.
     taken: BTreeMap<Text, Text>,
     budget: PartitionBudget,
+    placer: Placer<'a>,
     records: Vec<Record>,
 }
 
@@ -233,7 +235,7 @@ impl Batch<'_> {
             }
         };
         self.budget.take(count, count)?;
-        let placed = place(self.image, count, replication_factor, topic.living_only, rng)?;
+        let placed = self.placer.place(count, replication_factor, topic.living_only, rng)?;
         let partitions = placed.into_iter().map(|replicas| new_partition(self.image, replicas));
         Ok(partitions.map(|partition| partition.expect("each is given a living broker")).collect())
     }

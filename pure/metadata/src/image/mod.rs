@@ -4,6 +4,7 @@
 //! changes only by replaying records.
 
 mod broker;
+mod broker_index;
 mod directories;
 mod replay;
 mod topic;
@@ -20,6 +21,7 @@ use crate::names::collision_key;
 use crate::preserved::PreservedRecords;
 use crate::quotas::Quotas;
 use crate::users::Users;
+use broker_index::BrokerIndex;
 use imbl::OrdMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -57,6 +59,7 @@ pub struct Image {
     /// How many partitions each node leads; follows from the topics. None is not kept.
     leaderships: OrdMap<NodeId, usize>,
     partition_count: usize,
+    by_broker: BrokerIndex,
 }
 
 impl Image {
@@ -73,6 +76,11 @@ impl Image {
     /// All topics, by name.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
         self.names.values().filter_map(|id| self.topics.get(id))
+    }
+
+    /// By id, every topic with a replica on this broker, and possibly others.
+    pub(crate) fn topics_of(&self, broker: NodeId) -> impl Iterator<Item = &Arc<Topic>> {
+        self.by_broker.topics_of(broker).filter_map(|id| self.topics.get(&id))
     }
 
     /// Topics whose names come at or after `name`.

@@ -187,8 +187,9 @@ impl Image {
     }
 
     fn set_partition(&mut self, record: &PartitionRecord, delta: &mut Delta) -> Result<(), Inconsistent> {
-        let topic = self.topic_mut(record.topic_id)?;
         let mut partition = Partition::from(record);
+        self.by_broker.add(record.topic_id, &partition);
+        let topic = self.topic_mut(record.topic_id)?;
         let (after, count) = (partition.leader, topic.partitions.len());
         let index = usize::try_from(record.partition_id).unwrap_or(usize::MAX);
         let before = match topic.partitions.get_mut(index) {
@@ -224,6 +225,9 @@ impl Image {
         let partition = Arc::make_mut(partition);
         partition.merge(record);
         let after = partition.leader;
+        if let Some(moved) = record.replicas.is_some().then(|| partition.clone()) {
+            self.by_broker.add(record.topic_id, &moved);
+        }
         self.count_leader(before, after);
         delta.changed(record.topic_id, PartitionIndex(record.partition_id));
         Ok(())
@@ -253,6 +257,7 @@ impl Image {
             self.partition_count -= 1;
             self.count_leader(partition.leader, None);
         }
+        self.by_broker.remove(id);
         self.names.remove(&topic.name);
         if let Some(key) = collision_key(&topic.name) {
             self.collisions.remove(&key);

@@ -113,6 +113,10 @@ pub const TABLE: &[Definition] = &[
         .cluster_wide()
         .doc("Delay before the files of a deleted segment are removed, so that reads in progress can finish."),
     int("num.recovery.threads.per.data.dir", "2").at_least(1).cluster_wide().inactive(DISK_THREADS),
+    long("vltava.log.dirty.bytes.max", "0").at_least(0).doc(
+        "The data per log directory that may await write-back before appends to it are delayed. 0 adapts it to \
+         the speed of the disk.",
+    ),
     long("vltava.log.free.bytes.min", "0").at_least(0).cluster_wide().doc(
         "Produce requests are rejected while a log directory has less free space than this, so that reads \
          and deletions keep working. 0 disables the check.",

@@ -109,7 +109,7 @@ impl Simulation {
     /// The new controller starts from a snapshot.
     fn fail_over(&mut self) {
         let start = Instant::now();
-        let snapshot = encode(&self.committed.snapshot());
+        let snapshot = self.committed.encoded_snapshot().collect::<Vec<_>>();
         println!(
             "encode a snapshot: {:.1?}, {} bytes",
             start.elapsed(),
