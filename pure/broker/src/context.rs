@@ -62,6 +62,8 @@ pub(crate) enum Deadline {
     Quiescent,
     /// Checks of the whole shard: free space, logs to reopen, expired verifications.
     Maintenance,
+    /// Appends that wait for a congested disk.
+    Backpressure,
     /// Checkpoint files of the log directory.
     Checkpoint,
     /// The same, once more than usual.

@@ -32,7 +32,7 @@ pub use boot::{BootError, Booted, Start, between_brokers, boot, controller_liste
 #[doc(hidden)]
 pub use compat::*;
 pub use interface::audit::{AuditAction, AuditEvent, Details as AuditDetails, Field as AuditField, LOG as AUDIT_LOG};
-pub use interface::job::{Job, JobDone};
+pub use interface::job::{Job, JobClass, JobDone, JobTarget};
 pub use interface::log_swap::Swap;
 pub use interface::loggers::{LogLevel, Loggers};
 pub use interface::metrics::{

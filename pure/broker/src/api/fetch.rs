@@ -85,7 +85,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Fetc
         .collect();
     let (id, epoch) = if request.version >= 7 { (asked.session_id, asked.session_epoch) } else { (0, -1) };
     let unfollowed: Vec<_> =
-        forgotten.iter().filter_map(|key| follower.and_then(|_| resolve(shard, key).ok())).collect();
+        follower.iter().flat_map(|_| &forgotten).filter_map(|key| resolve(shard, key).ok()).collect();
     let ask = SessionRequest { id, epoch, is_of_follower: follower.is_some(), uses_ids, parts, forgotten };
     let now = shard.context.now.at;
     let opened = match shard.fetch_sessions.open(now, &mut shard.context.rng, ask) {

@@ -116,7 +116,7 @@ pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
         rack: settings.text("broker.rack").filter(|rack| !rack.is_empty()).cloned(),
         peer_name: Text::from(format!("vltava-node-{}", identity.node_id)),
         listeners: start.listeners.clone(),
-        has_peer_listener: start.peer.is_some(),
+        has_controller_listener: start.peer.is_some(),
         loggers: start.loggers.clone(),
         node_credentials: node_credentials::accepted(&start.security, &start.settings)?,
         security: start.security.clone(),

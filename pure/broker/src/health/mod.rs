@@ -28,6 +28,7 @@ const LOGGED_KINDS: &[(&str, &str)] = &[
     ("internal_topics_blocked", "the internal topics can be created now"),
     ("leaderless", "all partitions have leaders again"),
     ("under_replicated", "no partition led by this broker is under-replicated any more"),
+    ("congested_disk", "appends no longer wait for a disk"),
     ("open_transactions", "no long-running transaction blocks read_committed consumers any more"),
     ("dead_letters", "share groups can write their dead letters again"),
     ("share_state", "share groups can load and store their state again"),

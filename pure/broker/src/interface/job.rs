@@ -1,8 +1,11 @@
 //! Jobs: slow or blocking disk work that a shard hands to another thread, and their results.
 
+use crate::interface::checkpoint::Checkpoint;
 use crate::interface::log_swap::{Swap, Swapping};
 use bytes::Bytes;
 use log::{Disk, DiskError, DiskFile, FileRange, Log, Recovery, Report, Synced};
+use metadata::Image;
+use quorum::{SnapshotWriter, WrittenSnapshot};
 use types::TopicPartition;
 
 /// A job, to be run on another thread or by the simulator.
@@ -19,6 +22,27 @@ pub enum Job<D: Disk> {
     RemoveFolder { disk: D, path: String },
     /// Puts the copy of a log in the place of the log.
     Swap(Box<Swap<D>>),
+    /// Writes the checkpoint files of a log directory.
+    Checkpoint(Checkpoint<D>),
+    /// Writes a snapshot of the metadata.
+    Snapshot(Box<(SnapshotWriter<D>, Image)>),
+}
+
+/// Jobs of different classes must not wait for each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum JobClass {
+    /// Requests may wait for it.
+    Foreground,
+    /// It may take long.
+    Background,
+    /// Truncations, deletions and shutdown rely on it being prompt.
+    Checkpoint,
+}
+
+/// What a job accesses first, which tells its log directory.
+pub enum JobTarget<'a, D: Disk> {
+    Disk(&'a D),
+    File(&'a D::File),
 }
 
 /// The outcome of a job.
@@ -29,6 +53,8 @@ pub enum JobDone<D: Disk> {
     Read(Result<Bytes, DiskError>),
     Removed(Result<(), DiskError>),
     Swapped(Result<Synced, DiskError>),
+    Checkpointed(Vec<DiskError>),
+    Snapshot(WrittenSnapshot),
 }
 
 /// Whom a running job is for.
@@ -48,6 +74,9 @@ pub(crate) enum JobFor {
         id: u64,
     },
     Swap(Box<Swapping>),
+    Checkpoint {
+        directory: usize,
+    },
     Nobody,
 }
 
@@ -77,6 +106,8 @@ impl<D: Disk> std::fmt::Debug for JobDone<D> {
             JobDone::Read(_) => "read",
             JobDone::Removed(_) => "removed",
             JobDone::Swapped(_) => "swapped",
+            JobDone::Checkpointed(_) => "checkpointed",
+            JobDone::Snapshot(_) => "snapshot",
         })
     }
 }
@@ -91,6 +122,37 @@ impl<D: Disk> Job<D> {
             Job::Read(_) => "read",
             Job::RemoveFolder { .. } => "remove folder",
             Job::Swap(_) => "swap",
+            Job::Checkpoint(_) => "checkpoint",
+            Job::Snapshot(_) => "snapshot",
+        }
+    }
+
+    /// None if it accesses nothing.
+    #[must_use]
+    pub fn target(&self) -> Option<JobTarget<'_, D>> {
+        Some(JobTarget::Disk(match self {
+            Job::Warm(ranges) | Job::Read(ranges) => return ranges.first().map(|range| JobTarget::File(&range.file)),
+            Job::Recover(recovery) => &recovery.disk,
+            Job::Log(job) => job.disk(),
+            Job::RemoveFolder { disk, .. } => disk,
+            Job::Swap(swap) => &swap.to,
+            Job::Checkpoint(checkpoint) => &checkpoint.disk,
+            Job::Snapshot(snapshot) => snapshot.0.disk(),
+        }))
+    }
+
+    #[must_use]
+    pub fn class(&self) -> JobClass {
+        match self {
+            Job::Log(log::Job::Clean(_) | log::Job::Verify(_)) | Job::RemoveFolder { .. } | Job::Snapshot(_) => {
+                JobClass::Background
+            }
+            Job::Checkpoint(_) => JobClass::Checkpoint,
+            Job::Log(log::Job::Sync(_) | log::Job::Remove(_))
+            | Job::Recover(_)
+            | Job::Warm(_)
+            | Job::Read(_)
+            | Job::Swap(_) => JobClass::Foreground,
         }
     }
 
@@ -107,6 +169,11 @@ impl<D: Disk> Job<D> {
             Job::Read(ranges) => JobDone::Read(read_ranges(&ranges)),
             Job::RemoveFolder { disk, path } => JobDone::Removed(disk.remove_folder(&path)),
             Job::Swap(swap) => JobDone::Swapped(swap.run()),
+            Job::Checkpoint(checkpoint) => JobDone::Checkpointed(checkpoint.run()),
+            Job::Snapshot(snapshot) => {
+                let (writer, image) = *snapshot;
+                JobDone::Snapshot(writer.write(image.encoded_snapshot()))
+            }
         }
     }
 }

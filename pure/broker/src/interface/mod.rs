@@ -4,6 +4,7 @@
 //! here blocks, sleeps or reads the clock.
 
 pub(crate) mod audit;
+pub(crate) mod checkpoint;
 pub(crate) mod delayed;
 pub(crate) mod job;
 pub(crate) mod log_swap;
@@ -101,6 +102,10 @@ pub enum Input<D: Disk> {
     },
     /// Requests metrics, which `Output::Observed` returns with the same ticket.
     Observe {
+        ticket: Ticket,
+    },
+    /// As `Observe`, for the health issues alone. Its cost does not depend on the number of partitions.
+    ObserveHealth {
         ticket: Ticket,
     },
     /// Stop cleanly: write down what a quick start needs, then say `Output::Stopped`.
@@ -310,6 +315,10 @@ pub enum Message<D: Disk> {
     Pong,
     /// A start offset has moved: write checkpoints soon.
     CheckpointSoon,
+    /// The sender's partitions may have changed since the last checkpoint.
+    CheckpointOutdated,
+    /// To the sender itself: apply the next slice of a metadata change.
+    ApplySlice,
     /// Every partition that the sender found at its start has been recovered.
     Recovered,
     /// The sender has stopped; what checkpoints are to say of its partitions.

@@ -46,7 +46,7 @@ pub struct Node {
     pub has_control_shard: bool,
     pub listeners: Vec<Listener>,
     /// There is a separate controller listener besides those.
-    pub has_peer_listener: bool,
+    pub has_controller_listener: bool,
     /// By the listener's name what its clients are told to connect to, where it is set; else they come back to where they
     /// came.
     pub advertised: BTreeMap<Text, (Text, u16)>,

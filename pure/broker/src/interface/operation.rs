@@ -147,6 +147,8 @@ pub struct Acknowledge {
     /// makes that its promise.
     pub all: bool,
     pub by: Instant,
+    /// The size of the whole request, which stays in memory until the response.
+    pub request_bytes: usize,
 }
 
 /// What a reader was told of a partition: where that has changed since, it need not wait.

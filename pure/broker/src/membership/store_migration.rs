@@ -102,7 +102,9 @@ impl<D: Disk> Membership<D> {
     pub(crate) fn consider_moving(&mut self, context: &mut Context<D>) {
         self.update_local_copy(context);
         let Some(controller_host) = &mut self.controller_host else { return };
-        if let Err(why) = controller_host.store.remove_old_log() {
+        if !controller_host.is_snapshotting
+            && let Err(why) = controller_host.store.remove_old_log()
+        {
             context
                 .log(Level::Warn, format!("failed to remove the metadata log after moving back to ZooKeeper: {why}"));
         }

@@ -1,26 +1,39 @@
-//! Writes Kafka's checkpoint files (recovery points, log start offsets, high watermarks) and the clean shutdown marker.
-//! The first data shard writes them for all shards, and shard 0 the final ones.
+//! Schedules Kafka's checkpoint files (recovery points, log start offsets, high watermarks) and the clean shutdown marker.
+//! The first data shard starts the jobs for all shards, and shard 0 writes the final ones.
 
 use crate::context::{Context, Deadline};
+use crate::interface::checkpoint::Checkpoint;
+use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::CheckpointRow;
 use crate::interface::{Level, Message, Output};
 use crate::replicas::partitions::{Hosted, State};
-use crate::replicas::{
-    CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, RECOVERY_POINTS, Replicas, START_OFFSETS, TOPICS, clean_mark, encode_ids,
-};
-use log::checkpoint::{Offsets, encode_offsets};
-use log::{Disk, ErrorKind};
-use types::{Offset, TopicPartition};
+use crate::replicas::{CLEAN_SHUTDOWN, Replicas, clean_mark};
+use log::{Disk, DiskError, ErrorKind};
+use std::collections::BTreeMap;
+use types::{ShardId, TopicPartition};
 
 /// How soon a moved start offset is written down.
 const SOON_MS: u64 = 10;
-/// How far a clean stop has come, on shard 0.
+
+/// The progress of a clean shutdown. Shard 0 collects that of all shards.
 #[derive(Debug, Default)]
 pub(crate) struct Closing {
+    /// This shard waits for a checkpoint job.
+    is_pending: bool,
     broker_epoch: Option<i64>,
     rows: Vec<CheckpointRow>,
     shards: u16,
     unrecovered: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Checkpoints {
+    /// This shard has reported a change since its rows were gathered.
+    is_reported: bool,
+    /// No shard has reported a change since the last periodic checkpoint.
+    is_current: bool,
+    /// The directories that a job writes to, and the newer rows that wait for it.
+    running: BTreeMap<usize, Option<Vec<CheckpointRow>>>,
 }
 
 impl<D: Disk> Replicas<D> {
@@ -34,35 +47,96 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    pub(crate) fn write_checkpoints(&mut self, context: &mut Context<D>, rows: &[CheckpointRow]) {
-        for directory in self.online_directories().collect::<Vec<_>>() {
-            self.write_checkpoints_in(context, directory, rows);
+    /// Tells the writing shard, once, that the rows of this one may have changed.
+    pub(crate) fn report_outdated_checkpoints(&mut self, context: &mut Context<D>) {
+        if !self.partitions.schedule.take_changed() || std::mem::replace(&mut self.checkpoints.is_reported, true) {
+            return;
+        }
+        match context.node.first_data_shard() {
+            writer if writer == context.me => self.outdate_checkpoints(),
+            writer => context.send_to_shard(writer, Message::CheckpointOutdated),
         }
     }
 
-    fn write_checkpoints_in(&mut self, context: &mut Context<D>, directory: usize, rows: &[CheckpointRow]) {
-        let above = |floor: Offset, of: fn(&CheckpointRow) -> Offset| -> Offsets {
-            let own = rows.iter().filter(|row| row.directory == directory && of(row) > floor);
-            own.map(|row| ((row.topic.clone(), row.partition.partition), of(row))).collect()
-        };
-        let all = Offset(i64::MIN);
-        let own = rows.iter().filter(|row| row.directory == directory);
-        let topics = own.map(|row| (row.topic.clone(), row.partition.topic)).collect();
-        // Whose the offsets are comes last: with an older one a new topic's offsets are not believed, which is safe.
-        let files = [
-            (RECOVERY_POINTS, encode_offsets(&above(all, |row| row.recovery_point))),
-            (START_OFFSETS, encode_offsets(&above(Offset::ZERO, |row| row.log_start_offset))),
-            (CLEANED, encode_offsets(&above(Offset::ZERO, |row| row.cleaned_to))),
-            (HIGH_WATERMARKS, encode_offsets(&above(all, |row| row.high_watermark))),
-            (TOPICS, encode_ids(&topics)),
-        ];
-        for (name, bytes) in files {
-            if let Err(error) = self.disk(directory).write_small(name, &bytes, false) {
-                context.log(Level::Warn, format!("failed to write a checkpoint: {error}"));
-                if error.kind == ErrorKind::Failed {
-                    return self.disk_failed(context, directory, &error.message);
-                }
+    pub(crate) fn outdate_checkpoints(&mut self) {
+        self.checkpoints.is_current = false;
+    }
+
+    /// Whether the rows of all shards must be gathered. If not, it only checks that the disks work.
+    pub(crate) fn begin_checkpoint(&mut self, context: &mut Context<D>) -> bool {
+        let was_current = std::mem::replace(&mut self.checkpoints.is_current, true);
+        if was_current {
+            for directory in self.online_directories().collect::<Vec<_>>() {
+                self.start_checkpoint(context, directory, None);
             }
+        }
+        !was_current
+    }
+
+    pub(crate) fn write_checkpoints(&mut self, context: &mut Context<D>, rows: impl Iterator<Item = CheckpointRow>) {
+        for (directory, rows) in self.by_directory(rows) {
+            self.start_checkpoint(context, directory, Some(rows));
+        }
+    }
+
+    fn by_directory(&self, rows: impl Iterator<Item = CheckpointRow>) -> BTreeMap<usize, Vec<CheckpointRow>> {
+        let mut all: BTreeMap<_, _> = self.online_directories().map(|directory| (directory, Vec::new())).collect();
+        for row in rows {
+            if let Some(own) = all.get_mut(&row.directory) {
+                own.push(row);
+            }
+        }
+        all
+    }
+
+    fn start_checkpoint(&mut self, context: &mut Context<D>, directory: usize, rows: Option<Vec<CheckpointRow>>) {
+        if let Some(next) = self.checkpoints.running.get_mut(&directory) {
+            *next = rows.or(next.take());
+        } else if !context.stopping && self.is_online(directory) {
+            self.checkpoints.running.insert(directory, None);
+            let checkpoint = Checkpoint { disk: self.disk(directory).clone(), rows };
+            context.start_job(JobFor::Checkpoint { directory }, Job::Checkpoint(checkpoint));
+        }
+    }
+
+    pub(crate) fn checkpoint_done(&mut self, context: &mut Context<D>, directory: usize, errors: &[DiskError]) {
+        self.checkpoint_failed(context, directory, errors);
+        if let Some(Some(rows)) = self.checkpoints.running.remove(&directory) {
+            self.start_checkpoint(context, directory, Some(rows));
+        }
+        self.finish_closing(context);
+    }
+
+    fn checkpoint_failed(&mut self, context: &mut Context<D>, directory: usize, errors: &[DiskError]) {
+        for error in errors {
+            self.outdate_checkpoints();
+            context.log(Level::Warn, format!("failed to write a checkpoint: {error}"));
+            if error.kind == ErrorKind::Failed {
+                self.disk_failed(context, directory, &error.message);
+            }
+        }
+    }
+
+    /// Closes the logs and hands their rows to shard 0, once no job can overwrite the final checkpoints.
+    pub(crate) fn close(&mut self, context: &mut Context<D>) {
+        self.closing.is_pending = true;
+        self.finish_closing(context);
+    }
+
+    pub(super) fn finish_closing(&mut self, context: &mut Context<D>) {
+        let is_writing = self.checkpoints.running.keys().any(|directory| self.is_online(*directory));
+        if is_writing || !std::mem::take(&mut self.closing.is_pending) {
+            return;
+        }
+        self.apply_removals(context);
+        self.close_partitions(context);
+        // A log in the last step of a move is closed in one place and opened in another.
+        let (rows, recovered) = (self.checkpoint_rows(), self.has_recovered() && !self.is_swapping());
+        if context.me == ShardId(0) {
+            self.shard_closed(context, rows, recovered);
+        } else {
+            context.send_to_shard(ShardId(0), Message::Closed { rows, recovered });
+            context.out.push(Output::Stopped);
         }
     }
 
@@ -82,7 +156,10 @@ impl<D: Disk> Replicas<D> {
         }
         let rows = std::mem::take(&mut self.closing.rows);
         if self.has_image {
-            self.write_checkpoints(context, &rows);
+            for (directory, rows) in self.by_directory(rows.into_iter()) {
+                let errors = Checkpoint { disk: self.disk(directory).clone(), rows: Some(rows) }.run();
+                self.checkpoint_failed(context, directory, &errors);
+            }
         }
         let clean = !self.closing.unrecovered;
         let mark = clean_mark(self.closing.broker_epoch.unwrap_or(-1));
@@ -94,7 +171,8 @@ impl<D: Disk> Replicas<D> {
         context.out.push(Output::Stopped);
     }
 
-    pub(crate) fn checkpoint_rows(&self) -> Vec<CheckpointRow> {
+    pub(crate) fn checkpoint_rows(&mut self) -> Vec<CheckpointRow> {
+        self.checkpoints.is_reported = false;
         let mut rows = self.future_rows();
         let row = |(partition, hosted): (&TopicPartition, &Hosted<D>)| {
             let State::Open(replica) = &hosted.state else { return None };
@@ -113,6 +191,8 @@ impl<D: Disk> Replicas<D> {
             self.directories[hosted.directory].last_run.row(hosted.directory, &hosted.topic, *partition)
         };
         rows.extend(open.chain(closed.map(kept)));
+        // The files name topics, and a new topic of the same name must not inherit these offsets.
+        rows.retain(|row| !self.awaits_removal(row.partition));
         rows
     }
 }

@@ -9,33 +9,17 @@ use crate::replicas::metadata_updates::folder;
 use crate::replicas::partitions::State;
 use crate::replicas::{Event, Replicas};
 use log::Disk;
-use metadata::Topic;
 use metadata::names;
-use types::{ErrorCode, PartitionIndex, Text, TopicPartition};
+use types::{ErrorCode, TopicPartition};
 
 impl<D: Disk> Replicas<D> {
-    pub(super) fn topic_deleted(&mut self, context: &mut Context<D>, topic: &Topic) {
-        self.partitions.configs.remove(&topic.id);
-        for index in (0..topic.partition_count()).map(PartitionIndex) {
-            let partition = TopicPartition { topic: topic.id, partition: index };
-            self.preferred.remove(&partition);
-            self.drop_partition(context, partition, &topic.name, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-        }
-        self.note_recovered(context);
-    }
-
     /// The partition lives here no longer: everyone who waits is told `code`, and its files go.
-    pub(super) fn drop_partition(
-        &mut self,
-        context: &mut Context<D>,
-        partition: TopicPartition,
-        topic: &Text,
-        code: ErrorCode,
-    ) {
-        let Some(hosted) = self.partitions.hosted.remove(&partition) else {
+    pub(super) fn drop_partition(&mut self, context: &mut Context<D>, partition: TopicPartition, code: ErrorCode) {
+        let Some(hosted) = self.partitions.remove(partition) else {
             return;
         };
-        self.partitions.schedule.remove(partition, &hosted.activity);
+        let topic = &hosted.topic;
+        self.backpressure.note_role_change();
         self.refresh_health(context, partition);
         self.unrecovered.remove(&partition);
         self.preferred.remove(&partition);

@@ -106,7 +106,7 @@ impl<D: Disk> Replicas<D> {
     fn emptiest(&self, context: &Context<D>) -> usize {
         let count = self.directories.len();
         let load = |directory: &usize| {
-            let hosted = self.partitions.hosted.values().filter(|hosted| hosted.directory == *directory).count();
+            let hosted = self.partitions.count_in(*directory);
             (hosted, (directory + count - usize::from(context.me.0) % count) % count)
         };
         let usable = self.online_directories().filter(|directory| self.takes_replicas(*directory));
@@ -147,6 +147,7 @@ impl<D: Disk> Replicas<D> {
             self.touch(partition);
         }
         self.events.push(Event::DirectoryFailed);
+        self.finish_closing(context);
     }
 
     /// What a directory answers for as a whole.

@@ -176,7 +176,8 @@ impl<D: Disk> Replicas<D> {
 
     /// Does what is next for a move.
     pub(crate) fn step_move(&mut self, context: &mut Context<D>, partition: TopicPartition) {
-        let pace = self.throttles.moves.left_at(context.now.at);
+        let is_congested = self.moves.get(&partition).is_some_and(|entry| self.is_congested(entry.directory));
+        let pace = if is_congested { 0 } else { self.throttles.moves.left_at(context.now.at) };
         let working = context.is_worked_on(partition);
         let (now, stopping) = (context.now, context.stopping);
         let (Some(entry), Some(replica)) = (self.moves.get_mut(&partition), self.partitions.replica(partition)) else {
@@ -363,21 +364,17 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The future replica is the replica.
-    fn take_place(&mut self, context: &mut Context<D>, swap: &Swapping, mut log: Log<D>, synced: Synced) {
+    fn take_place(&mut self, context: &mut Context<D>, swap: &Swapping, log: Log<D>, synced: Synced) {
         let (partition, now) = (swap.partition, context.now);
-        let Some(Hosted { directory, state: State::Open(replica), .. }) = self.partitions.hosted.get_mut(&partition)
-        else {
-            return;
-        };
-        *directory = swap.to;
-        match log.sync_done(synced) {
-            Ok(()) => replica.replace_log(now.at, log, &swap.folder),
-            Err(error) => {
-                let reason = error.to_string();
-                replica.go_offline(reason.clone());
-                self.note_offline(context, partition);
-                return self.disk_failed(context, swap.to, &reason);
-            }
+        if self.partitions.peek(partition).is_some() {
+            self.partitions.set_directory(partition, swap.to);
+        }
+        let Some(replica) = self.partitions.replica(partition) else { return };
+        // The end of a sync may write to the log's directory, so the log must know its new name first.
+        replica.replace_log(now.at, log, &swap.folder);
+        replica.sync_done(now, synced);
+        if replica.has_disk_failed() && self.is_online(swap.from) {
+            return self.note_offline(context, partition);
         }
         let text = format!("moved {} to log directory {}", context.title(partition), self.directories[swap.to].path);
         context.log_about(context.about(partition), Level::Info, text);

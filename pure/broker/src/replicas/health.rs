@@ -7,18 +7,22 @@ use log::Disk;
 use std::collections::BTreeSet;
 use types::{ShardId, TopicPartition};
 
-/// The led partitions that lack in-sync replicas. Entries of active partitions may be outdated.
+/// The leaders that lack in-sync replicas, and the followers on a full disk. Entries of active partitions may be outdated.
 #[derive(Default)]
 pub(crate) struct Degraded {
+    full_followers: BTreeSet<TopicPartition>,
     under_min_isr: BTreeSet<TopicPartition>,
     pub under_replicated: BTreeSet<TopicPartition>,
 }
 
 impl<D: Disk> Replicas<D> {
     pub(super) fn refresh_health(&mut self, context: &Context<D>, partition: TopicPartition) {
-        let leader = self.partitions.peek(partition).filter(|replica| replica.is_leader());
+        let replica = self.partitions.peek(partition);
+        let leader = replica.filter(|replica| replica.is_leader());
+        let is_full = replica.is_some_and(|replica| !replica.is_leader() && replica.was_full_recently(context.now.at));
         let known = leader.and_then(|_| context.image.partition(partition));
         for (set, is_member) in [
+            (&mut self.degraded.full_followers, is_full),
             (&mut self.degraded.under_min_isr, leader.is_some_and(|replica| replica.has_too_few_in_sync())),
             (&mut self.degraded.under_replicated, known.is_some_and(|known| known.isr.len() < known.replicas.len())),
         ] {
@@ -32,8 +36,10 @@ impl<D: Disk> Replicas<D> {
 
     /// What keeps partitions of this shard from being served.
     pub(crate) fn health_issues(&mut self, context: &Context<D>) -> Vec<HealthIssue> {
-        for partition in self.partitions.schedule.active().to_vec() {
-            self.refresh_health(context, partition);
+        if !self.partitions.schedule.is_crowded() {
+            for partition in self.partitions.schedule.active().clone() {
+                self.refresh_health(context, partition);
+            }
         }
         let mut found = Vec::new();
         let mut add = |kind, text: String| found.push(HealthIssue::hinders(kind, text));
@@ -49,7 +55,7 @@ impl<D: Disk> Replicas<D> {
                 ),
             );
         }
-        if self.refusing_writes || self.has_full_follower(context) {
+        if self.refusing_writes || !self.degraded.full_followers.is_empty() {
             add("refused_writes", "writes are failing because a disk is full or faulty".to_owned());
         }
         let offline: Vec<TopicPartition> = self.offline.iter().copied().collect();
@@ -66,13 +72,8 @@ impl<D: Disk> Replicas<D> {
             let text = format!("under-replicated partitions: {}", context.titles(&behind));
             found.push(HealthIssue::note("under_replicated", text));
         }
+        found.extend(self.congestion_warnings(context.now.at));
         found.extend(self.stray_warning());
         found
-    }
-
-    fn has_full_follower(&self, context: &Context<D>) -> bool {
-        self.partitions
-            .active_replicas()
-            .any(|(_, replica)| !replica.is_leader() && replica.was_full_recently(context.now.at))
     }
 }

@@ -1,5 +1,8 @@
 //! Reads a log directory's checkpoints and shutdown markers, which determine how much log recovery is needed.
 
+pub(crate) use crate::interface::checkpoint::{
+    CLEANED, HIGH_WATERMARKS, RECOVERY_POINTS, SMALL_FILE_BYTES_MAX, START_OFFSETS, TOPICS, encode_ids,
+};
 use crate::interface::operation::CheckpointRow;
 use crate::replicas::kafka_detection;
 use log::checkpoint::{Offsets, decode_offsets};
@@ -19,14 +22,6 @@ const CLEAN: &[u8] = b"{\"version\":0}";
 const CLEAN_SINCE: &[u8] = b"{\"version\":0, ";
 /// The run of the operating system that this directory was last used in.
 pub(crate) const LAST_BOOT: &str = ".vltava_boot";
-pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
-pub(crate) const START_OFFSETS: &str = "log-start-offset-checkpoint";
-pub(crate) const CLEANED: &str = "cleaner-offset-checkpoint";
-pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
-/// The ids of the topics that the checkpoints are of, which name them only: a deleted topic's name may be another's now.
-pub(crate) const TOPICS: &str = ".vltava_topics";
-/// A checkpoint of 100,000 partitions with the longest names fits.
-pub(crate) const SMALL_FILE_BYTES_MAX: usize = 64 << 20;
 
 /// What the last run left behind in one directory.
 #[derive(Clone, Debug)]
@@ -157,10 +152,6 @@ pub(crate) fn read_ids<D: Disk>(disk: &D, name: &str) -> Option<BTreeMap<Text, U
         Some((Text::from(name), Uuid::parse(id)?))
     });
     Some(pairs.collect())
-}
-
-pub(crate) fn encode_ids(ids: &BTreeMap<Text, Uuid>) -> Vec<u8> {
-    ids.iter().map(|(name, id)| format!("{id} {name}\n")).collect::<String>().into_bytes()
 }
 
 #[cfg(test)]

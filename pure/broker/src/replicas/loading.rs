@@ -137,7 +137,7 @@ impl<D: Disk> Replicas<D> {
             Err(lost) => (lost, Replica::offline(self.offline_reason(lost), context.node.id)),
         };
         let hosted = Hosted::new(place.topic, directory, State::Open(Box::new(replica)));
-        self.partitions.hosted.insert(place.partition, hosted);
+        self.partitions.insert(place.partition, hosted);
         self.preferred.remove(&place.partition);
         self.note_offline(context, place.partition);
         self.take_role(context, place.partition);
@@ -172,7 +172,7 @@ impl<D: Disk> Replicas<D> {
         let identity = Identity { folder: folder(&place.topic, index).into(), topic: place.partition.topic };
         let recovery = self.recovery(context, directory, (&place.topic, place.partition), identity, config);
         let state = State::Opening { parked: Vec::new() };
-        self.partitions.hosted.insert(place.partition, Hosted::new(place.topic, directory, state));
+        self.partitions.insert(place.partition, Hosted::new(place.topic, directory, state));
         self.opening += 1;
         context.start_job(JobFor::Partition(place.partition), Job::Recover(Box::new(recovery)));
     }

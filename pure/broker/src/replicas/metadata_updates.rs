@@ -1,5 +1,7 @@
 //! Applies a metadata delta to this shard's replicas: creates and deletes them, and makes them leaders or followers.
-//! Only partitions in the delta are touched.
+//!
+//! Active replicas change their role at once. Everything else follows in slices, or at a partition's next operation, so that a
+//! change of many idle partitions does not delay the busy ones. Until then a replica acts as if the metadata had arrived later.
 
 use crate::context::Context;
 use crate::replicas::{Event, Replicas};
@@ -16,6 +18,17 @@ use types::{ErrorCode, PartitionEpoch, PartitionIndex, Text, TopicId, TopicParti
 /// The file that ties a folder to its topic, and its size at the most.
 const PARTITION_METADATA: &str = "partition.metadata";
 const PARTITION_METADATA_BYTES_MAX: usize = 4 << 10;
+
+/// The most partitions that are updated before other inputs get a turn.
+const SLICE: usize = 256;
+
+/// The partitions whose replicas do not match the image yet.
+#[derive(Default)]
+pub(crate) struct Unapplied {
+    /// These come first, because a new partition may need the name of their directory.
+    removals: BTreeSet<TopicPartition>,
+    updates: BTreeSet<TopicPartition>,
+}
 
 /// A partition of this shard as the image has it.
 pub(super) struct Placed {
@@ -47,17 +60,78 @@ impl<D: Disk> Replicas<D> {
             self.followed.extend(self.degraded.under_replicated.iter().chain(&active));
         }
         let mut deleted = Vec::new();
-        for (id, change) in &delta.topics {
+        let image = context.image.clone();
+        for (&id, change) in &delta.topics {
+            let all = |topic: &Topic| (0..topic.partition_count()).map(PartitionIndex);
+            let topic = image.topic(id).map(AsRef::as_ref);
             match change {
-                TopicChange::Created => self.topic_created(context, *id),
-                TopicChange::Changed(partitions) => self.topic_changed(context, *id, partitions),
+                TopicChange::Created => self.note_changed(context, id, topic, topic.into_iter().flat_map(all)),
+                TopicChange::Changed(indexes) => self.note_changed(context, id, topic, indexes.iter().copied()),
                 TopicChange::Deleted(topic) => {
-                    self.topic_deleted(context, topic);
-                    deleted.push(DeletedTopic { name: topic.name.clone(), id: topic.id });
+                    self.partitions.configs.remove(&id);
+                    self.preferred.retain(|partition, _| partition.topic != id);
+                    self.note_changed(context, id, None, all(topic));
+                    deleted.push(DeletedTopic { name: topic.name.clone(), id });
                 }
             }
         }
         deleted
+    }
+
+    fn note_changed(
+        &mut self,
+        context: &mut Context<D>,
+        id: TopicId,
+        topic: Option<&Topic>,
+        indexes: impl Iterator<Item = PartitionIndex>,
+    ) {
+        let is_internal = topic.is_some_and(|topic| names::is_internal(&topic.name));
+        for partition in indexes.map(|partition| TopicPartition { topic: id, partition }) {
+            if context.node.shard_of(partition) != context.me {
+                continue;
+            }
+            let state = topic.and_then(|topic| topic.partition(partition.partition));
+            let is_placed = state.is_some_and(|state| state.replicas.contains(&context.node.id));
+            let is_active = self.partitions.hosted.get(&partition).map(|hosted| hosted.activity.is_active());
+            match (is_placed, is_active) {
+                (true, Some(is_active)) if is_active || is_internal => self.reconcile(context, partition),
+                (true, _) => drop(self.unapplied.updates.insert(partition)),
+                (false, Some(_)) => drop(self.unapplied.removals.insert(partition)),
+                (false, None) => {}
+            }
+        }
+    }
+
+    pub(crate) fn has_unapplied(&self) -> bool {
+        !self.unapplied.removals.is_empty() || !self.unapplied.updates.is_empty()
+    }
+
+    pub(crate) fn apply_slice(&mut self, context: &mut Context<D>) {
+        for _ in 0..SLICE {
+            let next = self.unapplied.removals.pop_first().or_else(|| self.unapplied.updates.pop_first());
+            let Some(partition) = next else { return };
+            self.reconcile(context, partition);
+        }
+    }
+
+    pub(super) fn awaits_removal(&self, partition: TopicPartition) -> bool {
+        self.unapplied.removals.contains(&partition)
+    }
+
+    /// The next start would keep these replicas as strays.
+    pub(super) fn apply_removals(&mut self, context: &mut Context<D>) {
+        while let Some(partition) = self.unapplied.removals.pop_first() {
+            self.reconcile(context, partition);
+        }
+    }
+
+    /// Updates a replica ahead of its slice.
+    pub(super) fn apply_now(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+        let Unapplied { removals, updates } = &mut self.unapplied;
+        let may_update = removals.is_empty() || self.partitions.hosted.contains_key(&partition);
+        if removals.remove(&partition) || may_update && updates.remove(&partition) {
+            self.reconcile(context, partition);
+        }
     }
 
     /// The partitions of a topic that this shard has a replica of.
@@ -73,38 +147,22 @@ impl<D: Disk> Replicas<D> {
         is_here.then(|| Placed { partition, topic: topic.name.clone() })
     }
 
-    fn topic_created(&mut self, context: &mut Context<D>, id: TopicId) {
-        let Some(topic) = context.image.topic(id).cloned() else {
-            return;
-        };
-        for place in self.placed(context, &topic) {
-            // What is open has records that are not in its checkpoints, and others wait for it.
-            let is_open = self.partitions.hosted.contains_key(&place.partition);
-            debug_assert!(!is_open, "a topic is made once");
-            if is_open {
-                self.take_role(context, place.partition);
-            } else {
-                self.open_partition(context, place);
+    /// Makes a partition match the current image.
+    fn reconcile(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+        let topic = context.image.topic(partition.topic);
+        let place = topic.and_then(|topic| self.placed_one(context, topic, partition.partition));
+        match (place, self.partitions.hosted.contains_key(&partition)) {
+            (Some(_), true) => self.take_role(context, partition),
+            (Some(place), false) => self.open_partition(context, place),
+            (None, true) => {
+                let code = match topic {
+                    Some(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+                    None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                };
+                self.drop_partition(context, partition, code);
+                self.note_recovered(context);
             }
-        }
-    }
-
-    fn topic_changed(&mut self, context: &mut Context<D>, id: TopicId, changed: &BTreeSet<PartitionIndex>) {
-        let Some(topic) = context.image.topic(id).cloned() else {
-            return;
-        };
-        for index in changed {
-            let partition = TopicPartition { topic: id, partition: *index };
-            if context.node.shard_of(partition) != context.me {
-                continue;
-            }
-            match (self.placed_one(context, &topic, *index), self.partitions.hosted.contains_key(&partition)) {
-                (Some(_), true) => self.take_role(context, partition),
-                (Some(place), false) => self.open_partition(context, place),
-                // Reassigned: what it held others hold now.
-                (None, true) => self.drop_partition(context, partition, &topic.name, ErrorCode::NOT_LEADER_OR_FOLLOWER),
-                (None, false) => {}
-            }
+            (None, false) => {}
         }
     }
 
@@ -114,6 +172,7 @@ impl<D: Disk> Replicas<D> {
             // It is taken when the replica is in its new place.
             return;
         }
+        self.backpressure.note_role_change();
         let now = context.now.at;
         let image = context.image.clone();
         let Some(state) = image.partition(partition) else {

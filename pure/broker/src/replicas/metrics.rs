@@ -58,13 +58,13 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// How often replicas left or joined the ISR of what is led here.
-    pub(crate) fn count_isr_changes(&mut self, context: &mut Context<D>, last: &Image, delta: &Delta) {
+    pub(crate) fn count_isr_changes(&self, context: &mut Context<D>, last: &Image, delta: &Delta) {
         for (topic, change) in &delta.topics {
             let TopicChange::Changed(partitions) = change else { continue };
             for partition in partitions {
                 let of = TopicPartition { topic: *topic, partition: *partition };
                 let Some((before, after)) = last.partition(of).zip(context.image.partition(of)) else { continue };
-                if after.leader != Some(context.node.id) || self.get(of).is_none() {
+                if after.leader != Some(context.node.id) || self.partitions.peek(of).is_none() {
                     continue;
                 }
                 let metrics = &mut context.metrics;

@@ -2,6 +2,7 @@
 //!
 //! Must not depend on connections, requests or other nodes. It notifies other modules through [`Event`].
 
+mod backpressure;
 mod change_tracking;
 mod checkpoint;
 mod deletion;
@@ -28,8 +29,9 @@ pub(crate) use last_run::*;
 pub(crate) use metadata_updates::topic_of_folder;
 pub(crate) use strays::put_aside;
 
+use backpressure::Backpressure;
 use change_tracking::Changes;
-use checkpoint::Closing;
+use checkpoint::{Checkpoints, Closing};
 use directory_assignments::Assignments;
 use directory_moves::Found;
 use directory_moves::Move;
@@ -37,6 +39,7 @@ use disk_space::DiskSpace;
 use follower_sessions::FollowerSessions;
 use health::Degraded;
 use log::Disk;
+use metadata_updates::Unapplied;
 use partitions::Partitions;
 use replica::Replica;
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,7 +94,10 @@ pub(crate) struct Replicas<D: Disk> {
     unnamed: BTreeMap<TopicPartition, Instant>,
     /// When the last early checkpoint was or is due. It covers all changes before then.
     checkpoint_due: Option<Instant>,
+    checkpoints: Checkpoints,
     closing: Closing,
+    backpressure: Backpressure,
+    unapplied: Unapplied,
     events: Vec<Event>,
 }
 
@@ -100,8 +106,8 @@ pub(crate) struct Replicas<D: Disk> {
 pub(crate) enum Event {
     /// It follows this leader from now on, or nobody.
     Follows { partition: TopicPartition, leader: Option<NodeId> },
-    /// A follower made durable what it had not acknowledged before.
-    Synced(TopicPartition),
+    /// A follower may fetch again: it has synced what it must acknowledge, or its disk is no longer congested.
+    MayFetch(TopicPartition),
     /// This shard leads a partition of coordinators' records now, or no longer.
     Coordinates { partition: TopicPartition, leads: bool },
     /// A marker ended the transaction of a producer in a partition of groups' offsets.
@@ -143,7 +149,10 @@ impl<D: Disk> Replicas<D> {
             deleting: BTreeMap::new(),
             unnamed: BTreeMap::new(),
             checkpoint_due: None,
+            checkpoints: Checkpoints::default(),
             closing: Closing::default(),
+            backpressure: Backpressure::default(),
+            unapplied: Unapplied::default(),
             events: Vec::new(),
         }
     }
@@ -162,6 +171,11 @@ impl<D: Disk> Replicas<D> {
     pub fn active_leaders(&self) -> Vec<TopicPartition> {
         let leaders = self.partitions.active_replicas().filter(|(_, replica)| replica.is_leader());
         leaders.map(|(partition, _)| partition).collect()
+    }
+
+    /// As `active_leaders`, for the periodic check. If there are too many, maintenance passes them to `take_followed`.
+    pub fn leaders_to_check(&self) -> Vec<TopicPartition> {
+        if self.partitions.schedule.is_crowded() { Vec::new() } else { self.active_leaders() }
     }
 
     /// As `get`, with the current activity of the followers' fetch sessions.

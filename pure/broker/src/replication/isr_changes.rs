@@ -56,7 +56,7 @@ impl Replication {
     pub(crate) fn consider_all_isrs<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) {
         let lag_max_ms = context.settings.unsigned("replica.lag.time.max.ms");
         replicas.follower_sessions.expire(context.now.at, lag_max_ms);
-        for partition in replicas.active_leaders() {
+        for partition in replicas.leaders_to_check() {
             self.consider_isr(context, replicas, partition);
         }
         let after_ms = (lag_max_ms / 4).clamp(100, 1_000);

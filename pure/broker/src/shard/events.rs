@@ -24,7 +24,7 @@ impl<D: Disk> Shard<D> {
                     self.replication.follow(partition, leader)
                 }
                 replicas::Event::Follows { partition, leader: None } => self.replication.stop_following(partition),
-                replicas::Event::Synced(partition) => self.replication.synced_follower(&mut self.replicas, partition),
+                replicas::Event::MayFetch(partition) => self.replication.resume_follower(&mut self.replicas, partition),
                 replicas::Event::Coordinates { partition, leads } => self.coordinate(partition, leads),
                 replicas::Event::Marked { partition, producer, commit } => {
                     self.groups.end_transaction(partition.partition, producer, commit)

@@ -12,7 +12,7 @@ impl<D: Disk> Shard<D> {
     }
 
     /// Empty if the shard is healthy.
-    fn health_issues(&mut self) -> Vec<HealthIssue> {
+    pub(super) fn health_issues(&mut self) -> Vec<HealthIssue> {
         if self.context.stopping {
             return vec![HealthIssue::hinders("stopping", "the broker is stopping")];
         }

@@ -1,8 +1,8 @@
 //! Passes a new metadata image to the shard's modules, in order.
 
 use crate::health;
-use crate::interface::Output;
 use crate::interface::rpc::RpcChannel;
+use crate::interface::{Message, Output};
 use crate::shard::Shard;
 use log::Disk;
 use metadata::config::ResourceKind;
@@ -43,6 +43,11 @@ impl<D: Disk> Shard<D> {
         }
         self.replicas.count_isr_changes(&mut self.context, &last, delta);
         let deleted = self.replicas.apply(&mut self.context, delta);
+        // Shard 0 responds to the request that made the change without waiting for itself.
+        while self.context.me == ShardId(0) && self.replicas.has_unapplied() {
+            self.replicas.apply_slice(&mut self.context);
+        }
+        self.plan_slice();
         self.route_replica_events();
         for broker in &delta.brokers {
             if self.replication.note_leaving(&mut self.context, *broker, &last)
@@ -63,6 +68,32 @@ impl<D: Disk> Shard<D> {
         self.groups_image_changed(&last, delta);
         self.share_state_image_changed(&last, delta);
         self.shares.image_changed(&mut self.context, &mut self.replicas, delta);
+    }
+
+    fn plan_slice(&mut self) {
+        if self.replicas.has_unapplied() && !std::mem::replace(&mut self.is_slice_planned, true) {
+            self.context.send_to_shard(self.context.me, Message::ApplySlice);
+        }
+    }
+
+    pub(super) fn apply_slice(&mut self) {
+        self.is_slice_planned = false;
+        self.replicas.apply_slice(&mut self.context);
+        self.route_replica_events();
+        if !self.replicas.has_unapplied() {
+            self.shares.advance_all(&mut self.context, &mut self.replicas);
+        }
+        self.plan_slice();
+        self.acknowledge_images();
+    }
+
+    pub(super) fn acknowledge_images(&mut self) {
+        if self.is_slice_planned {
+            return;
+        }
+        for number in self.unacknowledged_images.drain(..) {
+            self.context.send_to_shard(ShardId(0), Message::ImageSeen { number });
+        }
     }
 
     /// The settings under the dynamic configurations of the image.

@@ -2,7 +2,7 @@
 
 use crate::context::Deadline;
 use crate::interface::operation::{ControllerOp, Outcome, PartitionOp, ShardOp};
-use crate::interface::{ConnId, Message, Output};
+use crate::interface::{ConnId, Message};
 use crate::membership::producer_ids;
 use crate::replication::Range;
 use crate::requests::SlotId;
@@ -10,7 +10,7 @@ use crate::shard::Shard;
 use crate::shard::requests::Step;
 use log::Disk;
 use metadata::controller::Reply;
-use types::{Offset, ShardId, TopicPartition};
+use types::{Offset, TopicPartition};
 
 /// The slot of operations that belong to no client request.
 pub(crate) const INTERNAL: SlotId = SlotId { connection: ConnId(u64::MAX), number: 0 };
@@ -20,7 +20,9 @@ impl<D: Disk> Shard<D> {
     pub(crate) fn checkpoint(&mut self) {
         let at = self.context.now.at.plus_ms(self.context.settings.checkpoint_ms());
         self.context.set_timer(at, Deadline::Checkpoint);
-        self.checkpoint_once();
+        if self.replicas.begin_checkpoint(&mut self.context) {
+            self.checkpoint_once();
+        }
     }
 
     pub(crate) fn checkpoint_once(&mut self) {
@@ -30,9 +32,10 @@ impl<D: Disk> Shard<D> {
                 Outcome::Checkpoint(rows) => Some(rows),
                 _ => None,
             });
-            // A shard without an image would lose its entries. Shard 0 writes the final checkpoints, which must stay.
-            if let Some(rows) = rows.collect::<Option<Vec<_>>>().filter(|_| !shard.context.stopping) {
-                shard.replicas.write_checkpoints(&mut shard.context, &rows.into_iter().flatten().collect::<Vec<_>>());
+            match rows.collect::<Option<Vec<_>>>() {
+                Some(rows) => shard.replicas.write_checkpoints(&mut shard.context, rows.into_iter().flatten()),
+                // A shard without an image would lose its entries.
+                None => shard.replicas.outdate_checkpoints(),
             }
             Step::Silent
         });
@@ -52,20 +55,11 @@ impl<D: Disk> Shard<D> {
         if std::mem::replace(&mut self.context.stopping, true) {
             return;
         }
-        self.replicas.close_partitions(&mut self.context);
+        self.replicas.release_delayed(&mut self.context);
         self.membership.close(&mut self.context);
         self.route_membership_events();
-        let rows = self.replicas.checkpoint_rows();
-        // A log in the last step of a move is closed in one place and opened in another.
-        let recovered = self.replicas.has_recovered() && !self.replicas.is_swapping();
-        if self.context.me == ShardId(0) {
-            self.replicas.set_broker_epoch(self.membership.last_broker_epoch());
-            self.replicas.shard_closed(&mut self.context, rows, recovered);
-        } else {
-            let message = Message::Closed { rows, recovered };
-            self.context.send_to_shard(ShardId(0), message);
-            self.context.out.push(Output::Stopped);
-        }
+        self.replicas.set_broker_epoch(self.membership.last_broker_epoch());
+        self.replicas.close(&mut self.context);
     }
 
     /// An answer to a follower had no room for these bytes, which their partitions' shards have counted as sent.

@@ -19,6 +19,12 @@ impl<D: Disk> Shard<D> {
                 self.replicas.partition_job_done(&mut self.context, partition, done)
             }
             (JobFor::MetadataLog, JobDone::Log(done)) => self.membership.quorum_job_done(&mut self.context, done),
+            (JobFor::MetadataLog, JobDone::Snapshot(written)) => {
+                self.membership.snapshot_written(&mut self.context, written)
+            }
+            (JobFor::Checkpoint { directory }, JobDone::Checkpointed(errors)) => {
+                self.replicas.checkpoint_done(&mut self.context, directory, &errors)
+            }
             (JobFor::Warm { waiter }, JobDone::Warmed(result)) => {
                 self.replicas.warmed(&mut self.context, waiter, result)
             }

@@ -19,6 +19,7 @@ use crate::coordinators::share_state::ShareState;
 use crate::coordinators::{Groups, Transactions};
 use crate::health::Health;
 use crate::interface::audit::AuditFilter;
+use crate::interface::metrics::MetricsSnapshot;
 use crate::interface::node::Node;
 use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
 use crate::interface::{Input, Message, Outbox, Output};
@@ -66,6 +67,9 @@ pub struct Shard<D: Disk> {
     pub(crate) shares: Shares,
     pub(crate) membership: Membership<D>,
     pub(crate) health: Health,
+    /// The images that shard 0 is told of once all their slices are applied.
+    unacknowledged_images: Vec<u64>,
+    is_slice_planned: bool,
 }
 
 /// What a shard is made of.
@@ -109,6 +113,8 @@ impl<D: Disk> Shard<D> {
             shares: Shares::default(),
             membership: parts.membership,
             health: Health::default(),
+            unacknowledged_images: Vec::new(),
+            is_slice_planned: false,
         }
     }
 
@@ -164,11 +170,16 @@ impl<D: Disk> Shard<D> {
                 let observation = Box::new(self.observe());
                 self.context.out.push(Output::Observed { ticket, observation });
             }
+            Input::ObserveHealth { ticket } => {
+                let observation = Box::new(MetricsSnapshot { ailments: self.health_issues(), ..Default::default() });
+                self.context.out.push(Output::Observed { ticket, observation });
+            }
             Input::Stop => self.membership.stop_asked(&mut self.context),
         }
         self.settle();
         self.replicas.close_files(&mut self.context);
         self.replicas.schedule_maintenance(&mut self.context);
+        self.replicas.report_outdated_checkpoints(&mut self.context);
         self.authorization.flush_logs(&mut self.context);
         std::mem::swap(&mut self.context.out, out);
     }
@@ -218,7 +229,8 @@ impl<D: Disk> Shard<D> {
                 }
                 Deadline::Flush => self.replicas.maintain_active(&mut self.context),
                 Deadline::Quiescent => self.replicas.maintain_due(&mut self.context),
-                Deadline::Maintenance => self.replicas.tick_partitions(&mut self.context),
+                Deadline::Maintenance => self.replicas.check_shard(&mut self.context),
+                Deadline::Backpressure => self.replicas.release_delayed(&mut self.context),
                 Deadline::Checkpoint => self.checkpoint(),
                 Deadline::CheckpointOnce => self.checkpoint_once(),
                 Deadline::Groups => self.groups.host().tick(&mut self.context, &mut self.replicas),
@@ -286,10 +298,13 @@ impl<D: Disk> Shard<D> {
             Message::Cancel { call } => self.replicas.forget_waits_of(&mut self.context, from, call),
             Message::Image { image, delta, number } => {
                 self.apply_image(image, &delta);
-                self.context.send_to_shard(from, Message::ImageSeen { number });
+                self.unacknowledged_images.push(number);
+                self.acknowledge_images();
             }
+            Message::ApplySlice => self.apply_slice(),
             Message::ImageSeen { number } => self.membership.image_seen(&mut self.context, from, number),
             Message::CheckpointSoon => self.replicas.checkpoint_soon(&mut self.context),
+            Message::CheckpointOutdated => self.replicas.outdate_checkpoints(),
             Message::Recovered => self.replicas.shard_recovered(&mut self.context),
             Message::Closed { rows, recovered } => self.replicas.shard_closed(&mut self.context, rows, recovered),
             Message::DynamicQuorum => self.membership.has_dynamic_quorum = true,
@@ -331,9 +346,7 @@ impl<D: Disk> Shard<D> {
     /// Does an operation of this shard; `None` where its outcome comes later.
     pub(crate) fn perform(&mut self, shard_op: ShardOp, to: ReplyTo) -> Option<Outcome<D>> {
         match shard_op {
-            ShardOp::Partition { partition, op } => {
-                self.replicas.perform_partition(&mut self.context, partition, op, to)
-            }
+            ShardOp::Partition { partition, op } => self.replicas.submit(&mut self.context, partition, op, to),
             ShardOp::Group { partition, command, verified } => {
                 self.groups.perform(&mut self.context, &mut self.replicas, partition, *command, verified, to)
             }

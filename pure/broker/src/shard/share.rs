@@ -66,7 +66,8 @@ impl<D: Disk> Shard<D> {
         let leader = self.context.image.partition(partition).and_then(|state| state.leader);
         if leader == Some(self.context.node.id) {
             self.replicas.check_min_free_bytes(&mut self.context);
-            let acknowledge = Some(Acknowledge { all: true, by: self.context.now.at.plus_ms(COMMIT_MS.into()) });
+            let acknowledge =
+                Some(Acknowledge { all: true, by: self.context.now.at.plus_ms(COMMIT_MS.into()), request_bytes: 0 });
             let op = PartitionOp::Produce { records, acknowledge, claim: Claim::None };
             return self.run_for_dead_letters(id, ShardOp::Partition { partition, op });
         }

@@ -223,6 +223,13 @@ impl Shares {
         }
     }
 
+    /// Follows the role changes of replicas that came after `image_changed`.
+    pub fn advance_all<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) {
+        for id in self.ids.values().copied().collect::<Vec<_>>() {
+            self.advance(context, replicas, id);
+        }
+    }
+
     /// Finds or begins to load the share partition, and registers the session with it.
     fn join<D: Disk>(
         &mut self,

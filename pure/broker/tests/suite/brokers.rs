@@ -43,6 +43,8 @@ pub struct Brokers {
     pub has_control_shard: bool,
     /// A shard that handles no input, and the inputs that wait for it.
     stuck: Option<(Place, Vec<Input<MemoryDisk>>)>,
+    /// While present, it collects the checkpoint jobs instead of running them.
+    held_checkpoints: Option<Vec<(Place, Ticket, broker::Job<MemoryDisk>)>>,
     cluster_id: Option<Text>,
     schedule: BTreeMap<(Instant, u64), Event>,
     next: u64,
@@ -92,6 +94,7 @@ impl Brokers {
             shard_count: shards,
             has_control_shard: false,
             stuck: None,
+            held_checkpoints: None,
             cluster_id: None,
             schedule: BTreeMap::new(),
             next: 0,
@@ -197,9 +200,7 @@ impl Brokers {
     /// Stops a broker, numbered from 1, as by SIGTERM, and says how many milliseconds that took.
     pub fn stop(&mut self, node: i32) -> u64 {
         let (at, begun) = (usize::try_from(node).expect("a node") - 1, self.now.at);
-        for shard in 0..self.shards[at].len() {
-            self.plan(0, Event::Input((at, shard), Input::Stop));
-        }
+        self.begin_stop(node);
         while !(0..self.shards[at].len()).all(|shard| self.stopped.contains(&(at, shard))) {
             self.sleep_ms(1);
         }
@@ -219,6 +220,26 @@ impl Brokers {
     pub fn unblock_shard(&mut self) {
         let (place, inputs) = self.stuck.take().expect("a shard is blocked");
         inputs.into_iter().for_each(|input| self.input(place, input));
+    }
+
+    pub fn hold_checkpoints(&mut self) {
+        self.held_checkpoints = Some(Vec::new());
+    }
+
+    /// Runs the held checkpoint jobs, and returns their number.
+    pub fn release_checkpoints(&mut self) -> usize {
+        let jobs = self.held_checkpoints.take().unwrap_or_default();
+        let count = jobs.len();
+        jobs.into_iter().for_each(|(place, ticket, job)| self.input(place, Input::JobDone { ticket, done: job.run() }));
+        count
+    }
+
+    /// Starts a clean shutdown of a broker, numbered from 1.
+    pub fn begin_stop(&mut self, node: i32) {
+        let at = usize::try_from(node).expect("a node") - 1;
+        for shard in 0..self.shards[at].len() {
+            self.plan(0, Event::Input((at, shard), Input::Stop));
+        }
     }
 
     /// Completes the oldest read job of the `slow_reader`. Returns false if there is none.
@@ -347,6 +368,11 @@ impl Brokers {
                         if self.slow_reader == Some(place.0 + 1) =>
                     {
                         self.pending_reads.push_back((place, Input::JobDone { ticket, done: job.run() }));
+                    }
+                    Output::Job { ticket, job: job @ broker::Job::Checkpoint(_) }
+                        if self.held_checkpoints.is_some() =>
+                    {
+                        self.held_checkpoints.get_or_insert_default().push((place, ticket, job));
                     }
                     Output::Job { ticket, job } => queue.push_back((place, Input::JobDone { ticket, done: job.run() })),
                     Output::ToShard { to, message } => {

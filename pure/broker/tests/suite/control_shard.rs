@@ -8,7 +8,7 @@ use wire::metadata_request::MetadataRequestTopic;
 use wire::{CreateTopicsRequest, MetadataRequest};
 
 /// Brokers with one control shard and one data shard each. Broker 1 is the active controller.
-fn start(count: usize) -> Brokers {
+pub fn start(count: usize) -> Brokers {
     let mut brokers = Brokers::start(0, 1, 1, &[]);
     brokers.has_control_shard = true;
     (0..count).for_each(|_| brokers.add(1));

@@ -637,3 +637,19 @@ fn the_free_space_minimum_applies_to_a_directory_listed_after_one_that_was_never
     let codes = [0, 1].map(|partition| produce(&mut brokers, 1, "t", partition, "value"));
     assert_eq!(codes, [ErrorCode::NONE, ErrorCode::KAFKA_STORAGE_ERROR]);
 }
+
+#[test]
+fn a_replica_moves_after_its_first_leader_epoch_was_deleted() {
+    let mut brokers = Brokers::start(1, 2, 1, &[]);
+    let (_, _, there) = with_partition(&mut brokers, 2, 10);
+    brokers.restart(1, &[0, 1]);
+    brokers.sleep_ms(1000);
+    for value in ["a", "b"] {
+        assert_eq!(produce(&mut brokers, 1, "t", 0, value), ErrorCode::NONE);
+    }
+    delete_records(&mut brokers, "t", 3);
+    assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(there)), [ErrorCode::NONE]);
+    brokers.sleep_ms(1000);
+    assert_eq!(places(&mut brokers, 1, "t", false)[&0], path(there));
+    assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 3), Ok(vec!["b".to_owned()]));
+}

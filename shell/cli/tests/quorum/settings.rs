@@ -40,3 +40,19 @@ fn configuration_files_alone_form_a_cluster() {
     assert_eq!(count("__cluster_metadata-"), [1, 1, 0, 0, 1]);
     assert_eq!([2, 3].map(|node| cluster.log(node).lines().any(|line| line.starts_with('{'))), [false, true]);
 }
+
+#[test]
+fn replicated_appends_wait_for_write_back_above_the_dirty_limit() {
+    let mut cluster = Cluster::new();
+    let flags = format!("{} --set vltava.log.dirty.bytes.max=1", cluster.voters());
+    (1..=3).for_each(|node| cluster.start(node, &flags));
+    cluster.await_health();
+    cluster.ok(1, "topic create rivers --partitions 3 --replication-factor 3");
+    let written = std::cell::Cell::new(0);
+    cluster.until(|| {
+        cluster.ok(1, "perf produce rivers --num-records 2000 --record-size 1000");
+        written.set(written.get() + 2000);
+        (1..=3).any(|node| cluster.health(node).contains("congested_disk"))
+    });
+    cluster.await_records(1, written.get());
+}

@@ -290,6 +290,7 @@ fn cut() -> io::Error {
 mod tests {
     use super::*;
     use crate::storage::disk_latency::DiskLatency;
+    use crate::storage::write_back::{PacedFile, WriteBack};
 
     #[tokio::test]
     async fn a_file_that_cannot_be_sent_is_in_doubt() {
@@ -297,7 +298,8 @@ mod tests {
         let stream = TcpStream::connect(listener.local_addr().expect("bound")).await.expect("a listener");
         stream.writable().await.expect("nothing was sent yet");
         let path = std::env::temp_dir().join(format!("vltava-unreadable-{}", std::process::id()));
-        let file = LocalFile::new(std::fs::File::create(&path).expect("made"), path.clone(), DiskLatency::new(&path));
+        let paced = PacedFile::new(std::fs::File::create(&path).expect("made"), WriteBack::new());
+        let file = LocalFile::new(paced, path.clone(), DiskLatency::new(&path));
         file.write_at(0, &[&[7; 20_000]]).expect("written");
         std::fs::remove_file(&path).expect("it was made");
         assert!(!file.is_in_doubt());

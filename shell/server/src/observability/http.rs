@@ -108,7 +108,7 @@ fn has_password(given: &str, password: &[u8]) -> bool {
 }
 
 async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
-    match observe(&sources.shards).await {
+    match observe(&sources.shards, true).await {
         Ok(mut shards) => {
             shards[0].ailments.extend(sources.watchdog.warnings());
             let mut history = sources.history.lock().unwrap_or_else(PoisonError::into_inner);
@@ -132,7 +132,7 @@ async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse 
 
 /// Readiness: lists the failed checks, then the warnings.
 async fn health_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
-    let known = match observe(&sources.shards).await {
+    let known = match observe(&sources.shards, false).await {
         Ok(shards) => shards.into_iter().flat_map(|shard| shard.ailments).collect(),
         Err(stuck) => vec![stuck],
     };
@@ -154,20 +154,20 @@ fn lines(ailments: impl IntoIterator<Item = HealthIssue>) -> String {
 
 /// Liveness: fails only if a shard is unresponsive, because a restart cannot fix external problems.
 async fn liveness_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
-    match observe(&sources.shards).await {
+    match observe(&sources.shards, false).await {
         Ok(_) => (StatusCode::OK, String::from("alive\n")),
         Err(stuck) => (StatusCode::SERVICE_UNAVAILABLE, stuck.text + "\n"),
     }
 }
 
 /// A snapshot of each shard. Fails if one does not respond in time.
-async fn observe(shards: &[Mailbox]) -> Result<Vec<MetricsSnapshot>, HealthIssue> {
+async fn observe(shards: &[Mailbox], with_metrics: bool) -> Result<Vec<MetricsSnapshot>, HealthIssue> {
     let stuck =
         || HealthIssue::hinders("stuck", format!("a shard did not respond within {} ms", RESPONSE_MAX.as_millis()));
     let mut answers = Vec::new();
     for shard in shards {
         let (reply, answer) = oneshot::channel();
-        shard.send(Mail::Observe { reply }).map_err(|_| stuck())?;
+        shard.send(Mail::Observe { reply, with_metrics }).map_err(|_| stuck())?;
         answers.push(answer);
     }
     let mut observations = Vec::new();

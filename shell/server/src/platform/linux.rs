@@ -1,11 +1,13 @@
-//! Linux system calls: sendfile, non-blocking page cache probes, preallocation, TCP keepalive and process statistics.
+//! Linux system calls: sendfile, non-blocking page cache probes, preallocation, write-back, TCP keepalive and
+//! process statistics.
 
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
-use std::os::fd::AsFd;
+use std::ops::Range;
+use std::os::fd::{AsFd, AsRawFd};
 use std::path::{Path, PathBuf};
 
 /// Whether a byte can be read without waiting for the disk.
@@ -24,6 +26,45 @@ pub fn reserve(file: &File, length: u64) -> io::Result<()> {
         Ok(()) | Err(Errno::OPNOTSUPP) => Ok(()),
         Err(error) => Err(error.into()),
     }
+}
+
+/// Starts writing a range to the disk. `await_write_back` reports any error.
+pub fn start_write_back(file: &File, range: &Range<u64>) {
+    drop(sync_file_range(file, range, libc::SYNC_FILE_RANGE_WRITE));
+}
+
+/// Waits until a range is no longer dirty. That does not make it durable.
+pub fn await_write_back(file: &File, range: &Range<u64>) -> io::Result<()> {
+    let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    sync_file_range(file, range, flags)
+}
+
+#[expect(unsafe_code, reason = "rustix lacks this system call")]
+fn sync_file_range(file: &File, range: &Range<u64>, flags: libc::c_uint) -> io::Result<()> {
+    let signed = |value: u64| i64::try_from(value).map_err(|_| Errno::INVAL);
+    let (offset, length) = (signed(range.start)?, signed(range.end - range.start)?);
+    // SAFETY: the call takes no pointers, and the file is borrowed for it.
+    let result = unsafe { libc::sync_file_range(file.as_raw_fd(), offset, length, flags) };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+/// Two thirds of the dirty data at which the kernel begins to throttle this process.
+pub fn dirty_bytes_max() -> Option<u64> {
+    let read = |path: &str| std::fs::read_to_string(path).ok();
+    let field = |text: &str, name: &str| -> Option<u64> {
+        text.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse().ok())
+    };
+    let statistics = read("/proc/vmstat")?;
+    // Throttling begins midway between the two thresholds.
+    let pages =
+        (field(&statistics, "nr_dirty_background_threshold ")? + field(&statistics, "nr_dirty_threshold ")?) / 3;
+    // A cgroup's thresholds are proportional to its memory limit.
+    let groups = read("/proc/self/cgroup").unwrap_or_default();
+    let group = Path::new(groups.lines().find_map(|line| line.strip_prefix("0::")).unwrap_or("/"));
+    let limit = |group: &Path| read(&format!("/sys/fs/cgroup{}/memory.max", group.display()))?.trim().parse().ok();
+    let machine = field(&read("/proc/meminfo")?, "MemTotal:")? << 10;
+    let memory = group.ancestors().filter_map(limit).fold(machine, u64::min);
+    Some(pages.saturating_mul(memory >> 20).checked_div(machine >> 20)? * rustix::param::page_size() as u64)
 }
 
 /// Sends the pieces; `more` says that a file range follows at once, so that both can share a packet.

@@ -3,6 +3,7 @@
 use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use std::fs::File;
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
@@ -17,6 +18,19 @@ pub fn is_cached(file: &File, position: u64) -> bool {
 /// Space cannot be reserved here without changing the file's length; a full disk shows at the write instead.
 pub fn reserve(_file: &File, _length: u64) -> io::Result<()> {
     Ok(())
+}
+
+/// `await_write_back` does all the work here.
+pub fn start_write_back(_file: &File, _range: &Range<u64>) {}
+
+/// Writes back the whole file.
+pub fn await_write_back(file: &File, _range: &Range<u64>) -> io::Result<()> {
+    Ok(rustix::fs::fsync(file)?)
+}
+
+/// The kernel's limit is unknown here.
+pub fn dirty_bytes_max() -> Option<u64> {
+    None
 }
 
 /// Sends the pieces; that more follows cannot be said here. A closed peer is an error and no signal, for Rust programs

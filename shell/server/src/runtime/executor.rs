@@ -3,8 +3,9 @@
 use std::time::Duration;
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 
-/// The maximum number of blocking I/O threads per shard. They start on demand and exit when idle.
-const JOB_THREADS: usize = 4;
+/// The maximum number of blocking threads per shard. They start on demand and exit when idle, and each log directory has a
+/// lower limit.
+const JOB_THREADS: usize = 256;
 
 const JOB_THREAD_KEPT: Duration = Duration::from_secs(5);
 

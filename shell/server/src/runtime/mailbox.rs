@@ -15,7 +15,7 @@ pub enum Mail {
     JobDone { ticket: Ticket, done: JobDone<LocalDisk> },
     JobPanicked,
     ZooKeeper(broker::zookeeper_log::Input),
-    Observe { reply: oneshot::Sender<Box<MetricsSnapshot>> },
+    Observe { reply: oneshot::Sender<Box<MetricsSnapshot>>, with_metrics: bool },
     Stop,
 }
 

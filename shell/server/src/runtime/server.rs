@@ -145,7 +145,7 @@ impl Server {
     fn is_ready(&self) -> bool {
         let (reply, observed) = tokio::sync::oneshot::channel();
         let waits = |ailment: &broker::HealthIssue| matches!(ailment.kind, "no_controller" | "fenced" | "stopping");
-        self.shards[0].send(Mail::Observe { reply }).is_ok()
+        self.shards[0].send(Mail::Observe { reply, with_metrics: false }).is_ok()
             && observed.blocking_recv().is_ok_and(|observed| !observed.ailments.iter().any(waits))
     }
 

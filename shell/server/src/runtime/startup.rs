@@ -10,6 +10,7 @@ use crate::offline::inspect::reimport;
 use crate::platform::descriptors;
 use crate::runtime::clock::Clock;
 use crate::storage::disk::{DirectoryLock, LocalDisk, Unclaimed};
+use crate::storage::write_back;
 use crate::zookeeper::metadata_store;
 use broker::types::{NodeId, SecurityProtocol, Text};
 use broker::{LogFields, Shard};
@@ -50,6 +51,7 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
         .map(|(disk, given)| disk.as_ref().map_or_else(|_| given.clone(), |disk| disk.root().to_owned()));
     let data_dirs = data_dirs.collect();
     let present: Vec<LocalDisk> = disks.iter().flatten().cloned().collect();
+    limit_dirty_bytes(config, &present);
     let import = reimport::refuse_stale(config, &present)?;
     apply_stored_security(config, &present)?;
     let has_metadata = broker::has_metadata(&present);
@@ -144,6 +146,12 @@ fn claim(path: &Path) -> Result<Result<LocalDisk, broker::Missing>, String> {
             Ok(Err(broker::Missing { path: full.display().to_string().into(), reason }))
         }
     }
+}
+
+fn limit_dirty_bytes(config: &Config, disks: &[LocalDisk]) {
+    let configured = u64::try_from(config.settings.i64(write_back::SETTING)).unwrap_or(0);
+    let limit = write_back::Limit::of(configured, disks.len().saturating_sub(config.metadata_apart.into()));
+    disks.iter().for_each(|disk| disk.limit_dirty_bytes(limit));
 }
 
 /// The first connections, also those to other nodes, already need the dynamic key and trust stores.

@@ -1,5 +1,6 @@
 //! Measures the I/O latency of each log directory, and detects slow or hung disks.
 
+use crate::storage::write_back::WriteBack;
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -37,7 +38,7 @@ pub struct CallTotals {
     pub us_sum: u64,
 }
 
-/// The I/O latency statistics of one log directory.
+/// The I/O latency statistics and the write-back backlog of one log directory.
 #[derive(Debug)]
 pub struct DiskLatency {
     root: PathBuf,
@@ -45,6 +46,7 @@ pub struct DiskLatency {
     number: usize,
     totals: [(AtomicU64, AtomicU64); CALLS.len()],
     slow: Mutex<VecDeque<(Instant, Duration)>>,
+    write_back: Arc<WriteBack>,
 }
 
 impl DiskLatency {
@@ -55,6 +57,7 @@ impl DiskLatency {
             number: LAST.fetch_add(1, Relaxed) + 1,
             totals: Default::default(),
             slow: Mutex::default(),
+            write_back: WriteBack::new(),
         })
     }
 
@@ -82,6 +85,15 @@ impl DiskLatency {
             }
             slow.push_back((Instant::now(), took));
         }
+    }
+
+    /// Identifies the directory within this process. Never 0.
+    pub fn number(&self) -> usize {
+        self.number
+    }
+
+    pub(crate) fn write_back(&self) -> &Arc<WriteBack> {
+        &self.write_back
     }
 
     pub fn root(&self) -> &Path {

@@ -4,6 +4,7 @@ use crate::platform;
 use crate::platform::descriptors::Descriptor;
 use crate::storage::disk::disk_error;
 use crate::storage::disk_latency::{Call, DiskLatency};
+use crate::storage::write_back::PacedFile;
 use broker::log::{DiskFile, DiskResult};
 use broker::types::Timestamp;
 use rustix::io::{Errno, pread, pwritev};
@@ -28,7 +29,7 @@ pub struct LocalFile {
 
 #[derive(Debug)]
 struct Inner {
-    file: File,
+    paced: Arc<PacedFile>,
     path: PathBuf,
     in_doubt: AtomicBool,
     latency: Arc<DiskLatency>,
@@ -38,16 +39,20 @@ struct Inner {
 }
 
 impl LocalFile {
-    pub(crate) fn new(file: File, path: PathBuf, latency: Arc<DiskLatency>) -> LocalFile {
+    pub(crate) fn new(paced: Arc<PacedFile>, path: PathBuf, latency: Arc<DiskLatency>) -> LocalFile {
         let (in_doubt, unsynced) = (AtomicBool::new(false), AtomicU64::new(0));
         LocalFile {
-            inner: Arc::new(Inner { file, path, in_doubt, latency, unsynced, _descriptor: Descriptor::by_file() }),
+            inner: Arc::new(Inner { paced, path, in_doubt, latency, unsynced, _descriptor: Descriptor::by_file() }),
         }
     }
 
     /// The open file itself, for sending ranges of it to a socket.
     pub(crate) fn raw(&self) -> &File {
-        &self.inner.file
+        &self.inner.paced.file
+    }
+
+    pub(crate) fn latency(&self) -> &DiskLatency {
+        &self.inner.latency
     }
 
     fn on<T>(&self, what: &str, result: io::Result<T>) -> DiskResult<T> {
@@ -55,11 +60,12 @@ impl LocalFile {
     }
 
     fn write_slices(&self, mut position: u64, mut slices: &mut [IoSlice<'_>]) -> io::Result<()> {
+        self.inner.paced.check()?;
         // Empty pieces at the front would look like a write that does not get on.
         IoSlice::advance_slices(&mut slices, 0);
         while !slices.is_empty() {
             let batch = &slices[..slices.len().min(PIECES_PER_CALL_MAX)];
-            match pwritev(&self.inner.file, batch, position) {
+            match pwritev(self.raw(), batch, position) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(written) => {
                     position += written as u64;
@@ -100,12 +106,12 @@ impl DiskFile for LocalFile {
             let mut many: Vec<IoSlice<'_>> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
             self.inner.latency.time(Call::Write, bytes, || self.write_slices(position, &mut many))
         };
+        self.inner.paced.note_written(position..position + bytes);
         self.on("write", result)
     }
 
     fn read_at(&self, position: u64, into: &mut [u8]) -> DiskResult<usize> {
-        let result =
-            self.inner.latency.time(Call::Read, into.len() as u64, || read_all(&self.inner.file, position, into));
+        let result = self.inner.latency.time(Call::Read, into.len() as u64, || read_all(self.raw(), position, into));
         self.on("read", result)
     }
 
@@ -114,7 +120,7 @@ impl DiskFile for LocalFile {
         if self.is_in_doubt() {
             return false;
         }
-        let probe = |at| platform::is_cached(&self.inner.file, at);
+        let probe = |at| platform::is_cached(self.raw(), at);
         let mut at = position;
         while at < last {
             if !probe(at) {
@@ -149,25 +155,25 @@ impl DiskFile for LocalFile {
     }
 
     fn length(&self) -> DiskResult<u64> {
-        self.on("get the size of", self.inner.file.metadata().map(|metadata| metadata.len()))
+        self.on("get the size of", self.raw().metadata().map(|metadata| metadata.len()))
     }
 
     fn modified(&self) -> Option<Timestamp> {
-        let modified = self.inner.file.metadata().ok()?.modified().ok()?;
+        let modified = self.raw().metadata().ok()?.modified().ok()?;
         i64::try_from(modified.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis()).ok().map(Timestamp)
     }
 
     fn truncate(&self, length: u64) -> DiskResult<()> {
-        self.on("truncate", self.inner.file.set_len(length))
+        self.on("truncate", self.inner.paced.truncate(length))
     }
 
     fn preallocate(&self, length: u64) -> DiskResult<()> {
-        self.on("reserve space for", platform::reserve(&self.inner.file, length))
+        self.on("reserve space for", platform::reserve(self.raw(), length))
     }
 
     fn sync(&self) -> DiskResult<()> {
         let bytes = self.inner.unsynced.swap(0, Relaxed);
-        let result = self.inner.latency.time(Call::Sync, bytes, || self.inner.file.sync_data());
+        let result = self.inner.latency.time(Call::Sync, bytes, || self.inner.paced.sync());
         self.on("sync", result)
     }
 }

@@ -3,3 +3,4 @@
 pub mod disk;
 pub(crate) mod disk_latency;
 pub(crate) mod file;
+pub(crate) mod write_back;

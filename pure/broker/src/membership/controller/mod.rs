@@ -8,6 +8,7 @@ mod commands;
 mod periodic_tasks;
 mod publisher;
 mod single_node;
+mod snapshots;
 mod voter_features;
 
 use crate::interface::operation::ReplyTo;
@@ -41,6 +42,8 @@ pub(crate) struct ControllerHost<D: Disk> {
     pub ended: Option<SnapshotId>,
     /// What was committed since the last snapshot, or since the start.
     unsnapshotted_bytes: u64,
+    /// A job is writing a snapshot.
+    pub is_snapshotting: bool,
     /// How many images the shards were shown.
     shown: u64,
     /// What is answered once all shards have seen an image.
@@ -90,6 +93,7 @@ impl<D: Disk> ControllerHost<D> {
             has_session: false,
             ended: None,
             unsnapshotted_bytes: 0,
+            is_snapshotting: false,
             shown: 0,
             unseen: VecDeque::new(),
             active: None,
@@ -143,22 +147,6 @@ impl<D: Disk> ControllerHost<D> {
         self.applied = self.ended.map_or(end_offset, |ended| ended.end_offset);
         self.unsnapshotted_bytes += entries.iter().map(|entry| entry.value.len() as u64).sum::<u64>();
         Ok(())
-    }
-
-    /// Writes down the whole image once the log behind it has grown long, so that it may be let go.
-    pub fn snapshot_if_long(&mut self, now: Now, bytes_max: u64) -> Option<String> {
-        let is_due = self.unsnapshotted_bytes >= bytes_max || self.store.wants_snapshot();
-        if !is_due || self.image.has_open_transaction() {
-            return None;
-        }
-        self.unsnapshotted_bytes = 0;
-        let records = self.image.snapshot();
-        let encoded = records.iter().map(|record| record.encode(wire_version(record)));
-        match self.store.snapshot(now, self.applied, encoded) {
-            Ok(None) => None,
-            Ok(Some(id)) => Some(format!("wrote a metadata snapshot at offset {}", id.end_offset)),
-            Err(why) => Some(format!("failed to write a metadata snapshot: {why}")),
-        }
     }
 
     /// Everything committed before its epoch was applied: from here on this node decides.

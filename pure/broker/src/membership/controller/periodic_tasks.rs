@@ -34,7 +34,7 @@ impl<D: Disk> Membership<D> {
         };
         controller_host.sessions_at = None;
         // Without a controller listener, heartbeats arrive through the data shards and may be waiting there.
-        let is_delayed = !context.node.has_peer_listener && self.shard_watchdog.is_lagging();
+        let is_delayed = !context.node.has_controller_listener && self.shard_watchdog.is_lagging();
         let expired = match controller_host.active.as_mut().filter(|_| !is_delayed) {
             Some(active) => {
                 active.liveness.is_here(context.node.id, now);

@@ -3,7 +3,7 @@
 
 use crate::context::Context;
 use crate::interface::operation::{Outcome, ReplyTo};
-use crate::interface::{Level, Message, Output};
+use crate::interface::{Message, Output};
 use crate::membership::controller::ControllerHost;
 use crate::membership::{Event, Membership, zookeeper_mirror};
 use log::Disk;
@@ -37,11 +37,7 @@ impl<D: Disk> Membership<D> {
         if controller_host.shown == 0 && !controller_host.is_current() {
             return;
         }
-        let bytes_max = context.settings.unsigned("metadata.log.max.record.bytes.between.snapshots");
-        let note = controller_host.snapshot_if_long(context.now, bytes_max);
-        if let Some(text) = note {
-            context.log(Level::Info, text);
-        }
+        controller_host.snapshot_if_due(context);
         let decided = controller_host.take_decided().into_iter();
         let (to_brokers, replies): (Vec<_>, Vec<_>) = decided.partition(|(_, reply)| is_for_broker(reply));
         if controller_host.shown > 0 && controller_host.delta.is_empty() {

@@ -292,19 +292,6 @@ impl<D: Disk> MetadataStore<D> {
         matches!(&self.backend, Backend::ZooKeeper(zookeeper_log) if zookeeper_log.wants_snapshot())
     }
 
-    /// None where it is another's to write.
-    pub fn snapshot(
-        &mut self,
-        now: Now,
-        applied: Offset,
-        records: impl IntoIterator<Item = Bytes>,
-    ) -> Result<Option<SnapshotId>, String> {
-        match &mut self.backend {
-            Backend::Quorum(quorum) => quorum.snapshot(now, applied, records).map(Some).map_err(|why| why.to_string()),
-            Backend::ZooKeeper(zookeeper_log) => Ok(zookeeper_log.snapshot(records)),
-        }
-    }
-
     /// How the quorum stands, where this node leads it.
     pub fn describe(&self, now: Now) -> Result<Option<Description>, (ErrorCode, &'static str)> {
         match &self.backend {

@@ -3,13 +3,14 @@
 //! Any mutable access makes a partition active. Active partitions are maintained at least once a second, and their ISRs
 //! and health are checked. One with nothing due soon becomes quiescent, and is not visited until its deadline.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use types::{Instant, Now, TopicPartition};
 
 /// Deadlines are rounded up to this, so that they share a timer.
 const GRANULARITY_US: u64 = 100_000;
 /// How far the wall clock may run ahead of the monotonic clock before the deadlines are computed again.
 const CLOCK_STEP_MS: i64 = 1000;
+const CHECKED_AT_ONCE_MAX: usize = 2048;
 
 /// The scheduling state of one partition.
 #[derive(Debug, Default)]
@@ -21,35 +22,65 @@ pub(crate) struct Activity {
 /// The scheduling state of a shard. It may still list a removed partition, until that entry's turn.
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
-    active: Vec<TopicPartition>,
+    active: VecDeque<TopicPartition>,
+    /// How many at the front of `active` the current round has not maintained yet.
+    round_left: usize,
+    was_crowded: bool,
     deadlines: BTreeSet<(Instant, TopicPartition)>,
     /// The least offset of the wall clock at which any of the deadlines was computed.
     clock_offset_ms: Option<i64>,
+    /// A partition was accessed or removed.
+    has_changed: bool,
 }
 
 impl Schedule {
     pub fn activate(&mut self, partition: TopicPartition, activity: &mut Activity) {
-        if !std::mem::replace(&mut activity.is_active, true) {
-            self.active.push(partition);
+        self.has_changed = true;
+        if activity.claim() {
+            self.active.push_back(partition);
         }
     }
 
-    pub fn active(&self) -> &[TopicPartition] {
+    pub fn take_changed(&mut self) -> bool {
+        std::mem::take(&mut self.has_changed)
+    }
+
+    pub fn active(&self) -> &VecDeque<TopicPartition> {
         &self.active
     }
 
-    /// The active partitions in order. Each must be passed to `plan`.
-    pub fn take_active(&mut self) -> Vec<TopicPartition> {
-        let mut active = std::mem::take(&mut self.active);
-        active.sort_unstable();
-        active.dedup();
-        active
+    /// The next active partitions of the current round, or of a new one. Each must be passed to `plan`.
+    pub fn take_active(&mut self, count_max: usize) -> Vec<TopicPartition> {
+        if self.round_left == 0 {
+            self.was_crowded = self.is_crowded();
+            let mut active = Vec::from(std::mem::take(&mut self.active));
+            active.sort_unstable();
+            active.dedup();
+            (self.round_left, self.active) = (active.len(), active.into());
+        }
+        let count = self.round_left.min(count_max);
+        self.round_left -= count;
+        self.active.drain(..count).collect()
+    }
+
+    /// Whether checking all active partitions at once would block the shard. Their checks are then left to the rounds.
+    pub fn is_crowded(&self) -> bool {
+        self.active.len() > CHECKED_AT_ONCE_MAX
+    }
+
+    /// Whether it was crowded when the current round began.
+    pub fn was_crowded(&self) -> bool {
+        self.was_crowded
+    }
+
+    pub fn is_in_round(&self) -> bool {
+        self.round_left > 0
     }
 
     /// Keeps a maintained partition active if its next work is imminent, and otherwise makes it quiescent until then.
     pub fn plan(&mut self, now: Now, partition: TopicPartition, activity: &mut Activity, next: Option<Instant>) {
         if next.is_some_and(|at| at.0 <= now.at.0 + GRANULARITY_US) {
-            return self.active.push(partition);
+            return self.active.push_back(partition);
         }
         let deadline = next.map(|at| Instant(at.0.div_ceil(GRANULARITY_US).saturating_mul(GRANULARITY_US)));
         self.remove(partition, activity);
@@ -67,6 +98,7 @@ impl Schedule {
     }
 
     pub fn remove(&mut self, partition: TopicPartition, activity: &Activity) {
+        self.has_changed = true;
         if let Some(at) = activity.deadline {
             self.deadlines.remove(&(at, partition));
         }
@@ -83,6 +115,10 @@ impl Schedule {
 }
 
 impl Activity {
+    pub fn is_active(&self) -> bool {
+        self.is_active
+    }
+
     /// Makes a quiescent partition active without listing it, for a caller that maintains it at once. False if it is active.
     pub fn claim(&mut self) -> bool {
         !std::mem::replace(&mut self.is_active, true)

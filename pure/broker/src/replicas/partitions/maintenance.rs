@@ -12,6 +12,8 @@ use types::TopicPartition;
 const FLUSH_AFTER_MS: u64 = 1000;
 /// The most quiescent partitions that are maintained before other inputs get a turn.
 const DUE_PER_TURN: usize = 256;
+/// The same for active ones.
+const ACTIVE_PER_TURN: usize = 1024;
 const TURN_MS: u64 = 1;
 
 impl<D: Disk> Replicas<D> {
@@ -53,8 +55,11 @@ impl<D: Disk> Replicas<D> {
 
     pub(crate) fn maintain_active(&mut self, context: &mut Context<D>) {
         self.partitions.flush_at = None;
-        let active = self.partitions.schedule.take_active();
+        let active = self.partitions.schedule.take_active(ACTIVE_PER_TURN);
         self.maintain(context, &active);
+        if self.partitions.schedule.is_in_round() {
+            self.flush_within(context, TURN_MS);
+        }
     }
 
     pub(crate) fn maintain_due(&mut self, context: &mut Context<D>) {
@@ -72,6 +77,7 @@ impl<D: Disk> Replicas<D> {
         partitions.iter().for_each(|partition| self.tick_partition(context, *partition));
         // Firing accesses the partitions, which would make them active again afterwards.
         self.fire_waiters(context);
+        let is_crowded = self.partitions.schedule.was_crowded();
         for &partition in partitions {
             self.refresh_health(context, partition);
             let Some(hosted) = self.partitions.hosted.get_mut(&partition) else { continue };
@@ -81,11 +87,14 @@ impl<D: Disk> Replicas<D> {
                 State::Opening { .. } => None,
             };
             self.partitions.schedule.plan(context.now, partition, &mut hosted.activity, next);
+            if is_crowded && hosted.activity.is_active() {
+                self.followed.insert(partition);
+            }
         }
     }
 
     /// The periodic checks that concern the whole shard.
-    pub(crate) fn tick_partitions(&mut self, context: &mut Context<D>) {
+    pub(crate) fn check_shard(&mut self, context: &mut Context<D>) {
         self.reopen_partitions(context);
         self.check_free_space(context);
         self.changes.tick(context.now.at);
@@ -155,7 +164,7 @@ impl<D: Disk> Replicas<D> {
             self.note_offline(context, partition);
             self.touch(partition);
             if synced {
-                self.events.push(Event::Synced(partition));
+                self.events.push(Event::MayFetch(partition));
             }
         }
         for job in jobs {

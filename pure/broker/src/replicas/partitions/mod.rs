@@ -22,6 +22,8 @@ pub(crate) struct Partitions<D: Disk> {
     pub hosted: BTreeMap<TopicPartition, Hosted<D>>,
     /// The configurations of topics that have partitions here.
     pub configs: BTreeMap<TopicId, Arc<log::Config>>,
+    /// The number of hosted partitions in each log directory.
+    counts: BTreeMap<usize, usize>,
     /// Those whose waiters may have fired or that may want a sync.
     touched: Vec<TopicPartition>,
     pub schedule: Schedule,
@@ -37,6 +39,7 @@ impl<D: Disk> Default for Partitions<D> {
         Partitions {
             hosted: BTreeMap::new(),
             configs: BTreeMap::new(),
+            counts: BTreeMap::new(),
             touched: Vec::new(),
             schedule: Schedule::default(),
             flush_at: None,
@@ -68,6 +71,30 @@ pub(crate) enum State<D: Disk> {
 }
 
 impl<D: Disk> Partitions<D> {
+    pub fn insert(&mut self, partition: TopicPartition, hosted: Hosted<D>) {
+        self.remove(partition);
+        *self.counts.entry(hosted.directory).or_default() += 1;
+        self.hosted.insert(partition, hosted);
+    }
+
+    pub fn remove(&mut self, partition: TopicPartition) -> Option<Hosted<D>> {
+        let hosted = self.hosted.remove(&partition)?;
+        self.schedule.remove(partition, &hosted.activity);
+        *self.counts.entry(hosted.directory).or_default() -= 1;
+        Some(hosted)
+    }
+
+    pub fn set_directory(&mut self, partition: TopicPartition, directory: usize) {
+        if let Some(hosted) = self.hosted.get_mut(&partition) {
+            *self.counts.entry(std::mem::replace(&mut hosted.directory, directory)).or_default() -= 1;
+            *self.counts.entry(directory).or_default() += 1;
+        }
+    }
+
+    pub fn count_in(&self, directory: usize) -> usize {
+        self.counts.get(&directory).copied().unwrap_or(0)
+    }
+
     /// The replica, whatever its role, where its log is open. The partition becomes active.
     pub fn replica(&mut self, partition: TopicPartition) -> Option<&mut Replica<D>> {
         let hosted = self.hosted.get_mut(&partition)?;
@@ -110,8 +137,21 @@ impl<D: Disk> Partitions<D> {
 }
 
 impl<D: Disk> Replicas<D> {
-    /// Does what a request wants of a partition; `None` where the outcome comes later.
-    pub(crate) fn perform_partition(
+    /// Takes a new operation. `None` if its outcome comes later.
+    pub(crate) fn submit(
+        &mut self,
+        context: &mut Context<D>,
+        partition: TopicPartition,
+        op: PartitionOp,
+        to: ReplyTo,
+    ) -> Option<Outcome<D>> {
+        self.apply_now(context, partition);
+        let op = self.delay_produce(context, partition, op, to)?;
+        self.perform_partition(context, partition, op, to)
+    }
+
+    /// As `submit`, for an operation whose turn has come.
+    pub(super) fn perform_partition(
         &mut self,
         context: &mut Context<D>,
         partition: TopicPartition,

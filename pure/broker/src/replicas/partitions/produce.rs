@@ -58,7 +58,7 @@ impl<D: Disk> Replicas<D> {
         context: &mut Context<D>,
         partition: TopicPartition,
         appended: Appended,
-        Acknowledge { all, by: deadline }: Acknowledge,
+        Acknowledge { all, by: deadline, .. }: Acknowledge,
         to: ReplyTo,
     ) -> Option<Outcome<D>> {
         let waiter = context.next_id();
@@ -135,7 +135,7 @@ impl<D: Disk> Replicas<D> {
         if committed {
             return Some(Outcome::Produced(appended));
         }
-        self.acknowledge_later(context, partition, appended, Acknowledge { all: true, by }, to)
+        self.acknowledge_later(context, partition, appended, Acknowledge { all: true, by, request_bytes: 0 }, to)
     }
 
     /// Says why the disk refuses writes: once until it takes one again, for producers try and try again.

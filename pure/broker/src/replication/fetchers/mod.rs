@@ -29,9 +29,13 @@ const PATIENCE_MS: u64 = 10_000;
 const RETRY_MS: u64 = 100;
 /// How long a leader may hold an answer back while a sync here is under way, of whose end it waits to hear.
 const SYNC_WAIT_MS: u64 = 2;
+/// The same while a partition waits for a congested disk.
+const CONGESTED_WAIT_MS: u64 = 20;
 /// A leader that does not answer is asked again after so long at the most, whatever `replica.fetch.backoff.ms` says: a
 /// broker that comes back should be in sync soon.
 const BACKOFF_MAX_MS: u64 = 200;
+/// The most partitions in a request to a leader that has not responded. Building full ones would slow down the failover.
+const PROBE_PARTITIONS: usize = 64;
 
 /// What this shard fetches from one broker.
 #[derive(Default)]
@@ -47,6 +51,8 @@ pub(crate) struct Fetcher {
     /// it comes to the last.
     turns: usize,
     retry_at: Option<Instant>,
+    /// The last request got no response.
+    has_failed: bool,
 }
 
 #[derive(Default)]
@@ -192,6 +198,10 @@ impl Replication {
             fetcher.turns = (fetcher.turns + 1) % changed.len();
             changed.rotate_left(fetcher.turns);
         }
+        if std::mem::take(&mut fetcher.has_failed) && changed.len() > PROBE_PARTITIONS {
+            fetcher.changed = changed.split_off(PROBE_PARTITIONS).into_iter().collect();
+            wait_ms = 0;
+        }
         for partition in changed {
             let Some(part) = fetcher.parts.get_mut(&partition) else { continue };
             let position = replicas.get(partition).and_then(|replica| {
@@ -200,7 +210,8 @@ impl Replication {
             });
             let in_sync = || context.image.partition(partition).is_some_and(|known| known.isr.contains(&me));
             let left = replicas.may_take(now, partition).filter(|_| !part.caught_up && !in_sync());
-            let paused = part.pause_until.is_some_and(|until| until > now) || left == Some(0);
+            let is_delayed = replicas.is_follower_delayed(partition);
+            let paused = part.pause_until.is_some_and(|until| until > now) || left == Some(0) || is_delayed;
             let max_bytes =
                 left.and_then(|left| i32::try_from(left).ok()).map_or(max_bytes, |left| left.min(max_bytes));
             // One batch is enough to see whether there is room.
@@ -208,6 +219,7 @@ impl Replication {
             match position.filter(|_| !paused) {
                 Some(position) => {
                     part.asked = Some(position);
+                    fetcher.forgotten.remove(&partition);
                     // Said again until there is room, and then taken back.
                     if position.is_full {
                         fetcher.changed.insert(partition);
@@ -218,6 +230,8 @@ impl Replication {
                     // What others have to wait for must not hold this one up when its time comes.
                     if replicas.get(partition).is_some_and(|replica| replica.owes_sync()) {
                         wait_ms = wait_ms.min(SYNC_WAIT_MS);
+                    } else if is_delayed {
+                        wait_ms = wait_ms.min(CONGESTED_WAIT_MS);
                     } else if part.pause_until.is_some_and(|until| until > now) {
                         wait_ms = wait_ms.min(RETRY_MS);
                     }
@@ -228,11 +242,11 @@ impl Replication {
                 }
             }
         }
-        let forgotten = match fetcher.session {
+        let asks = fetcher.parts.values().any(|part| part.asked.is_some());
+        let forgotten = match fetcher.session.filter(|_| asks) {
             Some(_) => forgotten_topics(&std::mem::take(&mut fetcher.forgotten)),
             None => Vec::new(),
         };
-        let asks = fetcher.parts.values().any(|part| part.asked.is_some());
         let (session_id, session_epoch) = fetcher.session.unwrap_or((0, 0));
         if !fetcher.changed.is_empty() {
             context.set_timer(now.plus_ms(RETRY_MS), Deadline::Fetchers);
@@ -267,8 +281,8 @@ impl Replication {
         }
     }
 
-    /// A follower that acknowledges only what is durable may have more to say after a sync.
-    pub(crate) fn synced_follower<D: Disk>(&mut self, replicas: &mut Replicas<D>, partition: TopicPartition) {
+    /// A follower no longer waits for its disk.
+    pub(crate) fn resume_follower<D: Disk>(&mut self, replicas: &mut Replicas<D>, partition: TopicPartition) {
         let followed = replicas.get(partition).filter(|replica| !replica.is_leader());
         if let Some(leader) = followed.and_then(|replica| replica.leader()) {
             self.ask_again(leader, partition);

@@ -30,6 +30,7 @@ impl Replication {
                 // Who merely cannot reach a leader must not deny it to clients that can.
                 let has_worked = fetcher.session.is_some();
                 fetcher.forget_session();
+                fetcher.has_failed = true;
                 if has_worked && matches!(why, RpcError::Closed(_)) {
                     self.suspect(context, leader);
                 }
@@ -139,6 +140,7 @@ impl Replication {
                 replicas.note_taken(now.at, partition, bytes as u64);
                 if bytes > 0 {
                     part.told = None;
+                    replicas.delay_follower(context, partition);
                 }
                 if bytes > 0 || has_moved {
                     self.ask_again(leader, partition);

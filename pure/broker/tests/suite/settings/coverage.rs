@@ -21,7 +21,8 @@ const ELSEWHERE: &[(&str, &str)] = &[
     (
         source!("shell/cli/tests/quorum/settings.rs"),
         "broker.id node.id listeners log.dir log.dirs metadata.log.dir process.roles controller.listener.names \
-         controller.quorum.voters controller.quorum.bootstrap.servers vltava.http.listen vltava.log.format",
+         controller.quorum.voters controller.quorum.bootstrap.servers vltava.http.listen vltava.log.format \
+         vltava.log.dirty.bytes.max",
     ),
     (source!("shell/cli/tests/commands/kafka/cases/features.txt"), "vltava.initial.features"),
     (source!("test/deploy/deployments/apache.yaml"), "vltava.cluster.id"),

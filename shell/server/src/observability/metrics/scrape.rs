@@ -5,6 +5,7 @@ use super::lag::{History, Lag};
 use crate::platform::Usage;
 use crate::security::tls;
 use crate::storage::disk_latency::{CallTotals, DiskLatency};
+use crate::storage::write_back::WriteBack;
 use broker::types::{Text, Timestamp};
 use broker::{
     ApiMetrics, ClusterMetrics, DirectoryMetrics, LeaderMetrics, MetricsSnapshot, PartitionMetrics, TopicMetrics,
@@ -89,6 +90,11 @@ impl Scrape {
             samples.extend(disk.totals().map(|(call, totals)| sample(&[&disk.root().display(), &call], value(totals))));
         }
         samples
+    }
+
+    pub fn per_write_back(&self, value: fn(&WriteBack) -> Option<u64>) -> Vec<Sample> {
+        let of = |disk: &Arc<DiskLatency>| Some(sample(&[&disk.root().display()], value(disk.write_back())?));
+        self.process.disks.iter().filter_map(of).collect()
     }
 
     pub fn per_tls_listener(&self, value: fn(&tls::TlsMetrics) -> u64) -> Vec<Sample> {

@@ -5,6 +5,7 @@ use super::*;
 use crate::platform::Usage;
 use crate::security::tls;
 use crate::storage::disk_latency::{Call, DiskLatency};
+use crate::storage::write_back::Limit;
 use broker::types::{ErrorCode, Offset, PartitionIndex, Text, Timestamp};
 use broker::{ApiMetrics, DirectoryMetrics, GroupMetrics, LeaderMetrics, TopicMetrics};
 use std::collections::BTreeSet;
@@ -46,6 +47,7 @@ fn fixture() -> (Vec<MetricsSnapshot>, Process) {
     one.keys.insert(broker::ApiKey::Produce, key);
     let disks = vec![DiskLatency::new(std::path::Path::new("/data"))];
     disks[0].time(Call::Sync, 0, || ());
+    disks[0].write_back().set_limit(Limit::Fixed(1000));
     (one.isr_growths, one.cluster.leaderless) = (8, 9);
     one.errors.insert((broker::ApiKey::Produce, ErrorCode::CLUSTER_AUTHORIZATION_FAILED), 1);
     one.directories.push(DirectoryMetrics::default());
@@ -77,6 +79,7 @@ fn values_are_summed_over_shards() {
         "vltava_oldest_transaction_age_seconds 61",
         "vltava_ready 0",
         "vltava_ailment{kind=\"under_min_isr\"} 1",
+        "vltava_directory_dirty_limit_bytes{directory=\"/data\"} 1000",
         "vltava_notice{kind=\"slow_disk\"} 1",
         "vltava_disk_calls_total{directory=\"/data\",call=\"sync\"} 1",
         "vltava_under_replicated_partitions 1",

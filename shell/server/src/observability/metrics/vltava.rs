@@ -129,6 +129,16 @@ pub const DISKS: &[Metric] = &[
     })
     .labels(&["directory", "call"])
     .help("Time spent in disk I/O calls. Divide by vltava_disk_calls_total for the mean disk latency."),
+    Metric::gauge("vltava_directory_dirty_bytes", |scrape| {
+        scrape.per_write_back(|backlog| Some(backlog.dirty_bytes()))
+    })
+    .labels(&["directory"])
+    .help("Data that awaits write-back, at most. Appends are delayed while it exceeds the limit."),
+    Metric::gauge("vltava_directory_dirty_limit_bytes", |scrape| {
+        scrape.per_write_back(|backlog| backlog.limit_bytes())
+    })
+    .labels(&["directory"])
+    .help("The current limit on data that awaits write-back (vltava.log.dirty.bytes.max)."),
 ];
 
 pub const GROUPS: &[Metric] = &[

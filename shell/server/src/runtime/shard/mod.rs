@@ -3,6 +3,7 @@
 //! All state belongs to one thread, so it uses cells instead of locks. Only `Mail` comes from other threads.
 
 mod connections;
+mod jobs;
 mod outputs;
 mod timer;
 
@@ -21,6 +22,7 @@ use crate::zookeeper::metadata_store;
 use broker::types::limits::LINK_RESPONSE_EXTRA_BYTES;
 use broker::types::{HashMap, ShardId};
 use broker::{ConnId, Input, MetricsSnapshot, Outbox, Shard, Ticket};
+use jobs::JobPools;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -70,6 +72,9 @@ pub struct ShardDriver {
     connections: RefCell<HashMap<ConnId, Rc<Connection>>>,
     links: Rc<Links>,
     handshakes: Handshakes,
+    jobs: RefCell<JobPools>,
+    /// The shard has sent itself a message, to let its connections have a turn first.
+    must_yield: Cell<bool>,
     /// Connections with something to send.
     dirty: RefCell<Vec<Rc<Connection>>>,
     /// Connections that wait for memory.
@@ -103,6 +108,8 @@ impl ShardDriver {
             connections: RefCell::default(),
             links: Rc::default(),
             handshakes: Handshakes::default(),
+            jobs: RefCell::default(),
+            must_yield: Cell::new(false),
             dirty: RefCell::default(),
             stalled: RefCell::default(),
             observers: RefCell::default(),
@@ -185,11 +192,14 @@ impl ShardDriver {
         while let Some(first) = mail.recv().await {
             self.update_time();
             self.on_mail(first);
-            for _ in 1..MAIL_PER_TURN {
+            for _ in (1..MAIL_PER_TURN).take_while(|_| !self.must_yield.get()) {
                 let Ok(next) = mail.try_recv() else { break };
                 self.on_mail(next);
             }
             self.flush();
+            if self.must_yield.take() {
+                tokio::task::yield_now().await;
+            }
         }
     }
 
@@ -202,11 +212,12 @@ impl ShardDriver {
             Mail::FromShard { from, message } => self.input(Input::FromShard { from, message }),
             Mail::JobDone { ticket, done } => self.input(Input::JobDone { ticket, done }),
             Mail::JobPanicked => self.fail(),
-            Mail::Observe { reply } => {
+            Mail::Observe { reply, with_metrics } => {
                 let ticket = self.next_observer.get();
                 self.next_observer.set(ticket + 1);
                 self.observers.borrow_mut().insert(ticket, reply);
-                self.input(Input::Observe { ticket: Ticket(ticket) });
+                let ticket = Ticket(ticket);
+                self.input(if with_metrics { Input::Observe { ticket } } else { Input::ObserveHealth { ticket } });
             }
             Mail::ZooKeeper(heard) => self.input(Input::ZooKeeper(heard)),
             Mail::Stop => self.input(Input::Stop),

@@ -8,7 +8,6 @@ use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::disk::LocalDisk;
 use broker::Output;
 use broker::types::ShardId;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -31,15 +30,9 @@ impl ShardDriver {
             }
             Output::SendLink { link, frame } => self.links.send(link, frame),
             Output::Hangup { link } => self.links.hang_up(link),
-            Output::Job { ticket, job } => {
-                let mailbox = self.mailbox(self.me).clone();
-                tokio::task::spawn_blocking(move || {
-                    let done = catch_unwind(AssertUnwindSafe(|| job.run()));
-                    // Refused only while the shard is going away, and then nobody waits for the result.
-                    mailbox.send(done.map_or(Mail::JobPanicked, |done| Mail::JobDone { ticket, done }))
-                });
-            }
+            Output::Job { ticket, job } => self.jobs.borrow_mut().start(ticket, job, self.mailbox(self.me)),
             Output::ToShard { to, message } => {
+                self.must_yield.set(self.must_yield.get() || to == self.me);
                 // A shard that has stopped needs no mail.
                 let _ = self.mailbox(to).send(Mail::FromShard { from: self.me, message });
             }

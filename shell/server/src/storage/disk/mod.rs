@@ -6,6 +6,7 @@ use crate::platform;
 use crate::platform::descriptors;
 use crate::storage::disk_latency::{Call, DiskLatency};
 use crate::storage::file::LocalFile;
+use crate::storage::write_back::{Limit, PacedFile};
 use broker::log::{Disk, DiskError, DiskResult, ErrorKind, Open, Space};
 use broker::types::{Rng, Uuid};
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
@@ -69,6 +70,10 @@ impl LocalDisk {
 
     pub(crate) fn lock(&self) -> DirectoryLock {
         DirectoryLock(Arc::downgrade(&self.inner.held))
+    }
+
+    pub(crate) fn limit_dirty_bytes(&self, limit: Limit) {
+        self.latency().write_back().set_limit(limit);
     }
 
     pub(crate) fn latency(&self) -> &Arc<DiskLatency> {
@@ -188,7 +193,11 @@ impl Disk for LocalDisk {
             true => options.open(full),
             false => Err(Errno::MFILE.into()),
         })?;
-        Ok(LocalFile::new(file, self.full(path), self.inner.latency.clone()))
+        Ok(LocalFile::new(
+            PacedFile::new(file, self.latency().write_back().clone()),
+            self.full(path),
+            self.inner.latency.clone(),
+        ))
     }
 
     fn list(&self, folder: &str) -> DiskResult<Vec<String>> {
@@ -242,6 +251,7 @@ impl Disk for LocalDisk {
 
     fn write_small(&self, path: &str, bytes: &[u8], durable: bool) -> DiskResult<()> {
         self.on("write", path, |full| {
+            self.latency().write_back().check()?;
             let mut temporary = full.as_os_str().to_owned();
             temporary.push(".tmp");
             let mode = modes::allowed(path) & 0o666;
@@ -272,6 +282,10 @@ impl Disk for LocalDisk {
 
     fn files_too_many(&self) -> usize {
         descriptors::files_too_many()
+    }
+
+    fn is_congested(&self) -> bool {
+        self.latency().write_back().is_congested()
     }
 
     fn preferred(&self) -> LocalDisk {

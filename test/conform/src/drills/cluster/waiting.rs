@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
 /// Health warnings that the test machine or the load causes.
-const TOLERATED: [&str; 2] = ["slow_disk:", "stranger:"];
+const TOLERATED: [&str; 3] = ["slow_disk:", "congested_disk:", "stranger:"];
 
 impl Cluster {
     /// Retries `check` until it succeeds. Fails at the deadline, or as soon as a node exits.

@@ -1,0 +1,53 @@
+//! Takes a snapshot of the metadata image once the log behind it has grown long.
+//!
+//! A job encodes and writes the quorum's snapshots, which takes seconds in a large cluster.
+
+use crate::context::Context;
+use crate::interface::Level;
+use crate::interface::job::{Job, JobFor};
+use crate::membership::Membership;
+use crate::membership::controller::ControllerHost;
+use log::Disk;
+use quorum::{SnapshotId, WrittenSnapshot};
+
+impl<D: Disk> ControllerHost<D> {
+    pub(super) fn snapshot_if_due(&mut self, context: &mut Context<D>) {
+        let bytes_max = context.settings.unsigned("metadata.log.max.record.bytes.between.snapshots");
+        let is_due = self.unsnapshotted_bytes >= bytes_max || self.store.wants_snapshot();
+        if !is_due || self.is_snapshotting || self.image.has_open_transaction() {
+            return;
+        }
+        self.unsnapshotted_bytes = 0;
+        match self.store.quorum().map(|quorum| quorum.start_snapshot(context.now, self.applied)) {
+            Some(Ok(writer)) => {
+                self.is_snapshotting = true;
+                context.start_job(JobFor::MetadataLog, Job::Snapshot(Box::new((writer, self.image.clone()))));
+            }
+            Some(Err(why)) => log_result(context, Err(why)),
+            None => {
+                if let Some(id) = self.store.zookeeper_log().and_then(|log| log.snapshot(self.image.encoded_snapshot()))
+                {
+                    log_result(context, Ok(id));
+                }
+            }
+        }
+    }
+}
+
+impl<D: Disk> Membership<D> {
+    pub(crate) fn snapshot_written(&mut self, context: &mut Context<D>, written: WrittenSnapshot) {
+        let Some(controller_host) = &mut self.controller_host else { return };
+        controller_host.is_snapshotting = false;
+        if let Some(quorum) = controller_host.store.quorum() {
+            log_result(context, quorum.finish_snapshot(written));
+        }
+        self.drive_quorum(context);
+    }
+}
+
+fn log_result<D: Disk>(context: &mut Context<D>, result: Result<SnapshotId, String>) {
+    match result {
+        Ok(id) => context.log(Level::Info, format!("wrote a metadata snapshot at offset {}", id.end_offset)),
+        Err(why) => context.log(Level::Warn, format!("failed to write a metadata snapshot: {why}")),
+    }
+}

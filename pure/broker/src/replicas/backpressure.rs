@@ -1,0 +1,206 @@
+//! Delays appends to a congested log directory, so that the kernel does not block the shard and its other directories.
+//!
+//! Produce requests and followers wait in one queue per directory. Nothing is rejected: when the wait or the queued bytes reach
+//! their limit, the appends proceed, and the kernel throttles the whole shard.
+
+use crate::context::{Context, Deadline};
+use crate::interface::metrics::HealthIssue;
+use crate::interface::operation::{CallId, Claim, PartitionOp, ReplyTo};
+use crate::replicas::{Event, Replicas};
+use log::Disk;
+use metadata::names;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use types::{Instant, ShardId, TopicPartition};
+
+const POLL_MS: u64 = 2;
+/// Well below the default request timeout and `replica.lag.time.max.ms`.
+const WAIT_MAX_MS: u64 = 10_000;
+/// How long the health warning outlasts a delay.
+const WARNING_MS: u64 = 10_000;
+/// The memory of a queue entry.
+const OVERHEAD_BYTES: u64 = 256;
+
+#[derive(Default)]
+pub(crate) struct Backpressure {
+    /// By directory. None is empty.
+    queues: BTreeMap<usize, VecDeque<Delayed>>,
+    /// The queue and the number of each partition's produce requests. Later ones must follow them.
+    producing: BTreeMap<TopicPartition, (usize, usize)>,
+    following: BTreeSet<TopicPartition>,
+    /// The number of each request's entries, and the memory that it holds until the last is released.
+    requests: BTreeMap<(ShardId, CallId), (usize, u64)>,
+    /// The total of `requests`.
+    bytes: u64,
+    /// A replica has changed its role or directory, so that its entries may have nothing to wait for.
+    has_stale: bool,
+    poll_at: Option<Instant>,
+    delayed_at: BTreeMap<usize, Instant>,
+}
+
+struct Delayed {
+    partition: TopicPartition,
+    /// None for a follower.
+    request: Option<(PartitionOp, ReplyTo)>,
+    /// Never later than that of the entries behind it.
+    until: Instant,
+}
+
+impl Backpressure {
+    pub fn note_role_change(&mut self) {
+        self.has_stale = !self.producing.is_empty() || !self.following.is_empty();
+    }
+
+    fn push<D: Disk>(&mut self, context: &mut Context<D>, directory: usize, delayed: Delayed) {
+        let queue = self.queues.entry(directory).or_default();
+        for earlier in queue.iter_mut().rev().take_while(|earlier| earlier.until > delayed.until) {
+            earlier.until = delayed.until;
+        }
+        queue.push_back(delayed);
+        self.delayed_at.insert(directory, context.now.at);
+        self.plan_poll(context);
+    }
+
+    fn count(&mut self, partition: TopicPartition, directory: usize, to: ReplyTo, (part, whole): (usize, usize)) {
+        self.producing.entry(partition).or_insert((directory, 0)).1 += 1;
+        let (entries, bytes) = self.requests.entry((to.shard, to.call)).or_default();
+        let more = OVERHEAD_BYTES
+            + if whole == 0 {
+                part as u64
+            } else if *entries == 0 {
+                whole as u64
+            } else {
+                0
+            };
+        (*entries, *bytes) = (*entries + 1, *bytes + more);
+        self.bytes += more;
+    }
+
+    fn uncount(&mut self, partition: TopicPartition, to: ReplyTo) {
+        let (_, entries) = self.producing.get_mut(&partition).expect("every queued request is counted");
+        *entries -= 1;
+        if *entries == 0 {
+            self.producing.remove(&partition);
+        }
+        let (entries, bytes) = self.requests.get_mut(&(to.shard, to.call)).expect("every queued request is counted");
+        *entries -= 1;
+        if *entries == 0 {
+            self.bytes -= *bytes;
+            self.requests.remove(&(to.shard, to.call));
+        }
+    }
+
+    fn plan_poll<D: Disk>(&mut self, context: &mut Context<D>) {
+        if self.poll_at.is_none() && !self.queues.is_empty() {
+            context.set_timer(*self.poll_at.insert(context.now.at.plus_ms(POLL_MS)), Deadline::Backpressure);
+        }
+    }
+}
+
+impl<D: Disk> Replicas<D> {
+    /// Queues a produce request for a congested directory. Returns the operation if it can run now.
+    pub(super) fn delay_produce(
+        &mut self,
+        context: &mut Context<D>,
+        partition: TopicPartition,
+        op: PartitionOp,
+        to: ReplyTo,
+    ) -> Option<PartitionOp> {
+        // A verified batch has had its turn.
+        let PartitionOp::Produce { records, acknowledge, claim: Claim::None | Claim::Unverified(_) } = &op else {
+            return Some(op);
+        };
+        let queued = self.backpressure.producing.get(&partition).map(|(directory, _)| *directory);
+        let leads = |_: &usize| self.partitions.peek(partition).is_some_and(|replica| replica.is_leader());
+        let Some(directory) = queued.or_else(|| self.congested_directory(context, partition).filter(leads)) else {
+            return Some(op);
+        };
+        // Half of the request's timeout is left for replication.
+        let left_ms = acknowledge.map_or(u64::MAX, |acknowledge| acknowledge.by.ms_since(context.now.at) / 2);
+        let until = context.now.at.plus_ms(left_ms.min(WAIT_MAX_MS));
+        // The size of an acks=0 request is not known here.
+        let sizes = (records.len(), acknowledge.map_or(0, |acknowledge| acknowledge.request_bytes));
+        self.backpressure.count(partition, directory, to, sizes);
+        self.backpressure.push(context, directory, Delayed { partition, request: Some((op, to)), until });
+        None
+    }
+
+    /// Makes a follower that has appended to a congested directory wait for its turn. Coordinators must not wait for that.
+    pub(crate) fn delay_follower(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+        if let Some(directory) = self.congested_directory(context, partition)
+            && self.partitions.hosted.get(&partition).is_some_and(|hosted| !names::is_internal(&hosted.topic))
+            && self.backpressure.following.insert(partition)
+        {
+            let until = context.now.at.plus_ms(WAIT_MAX_MS);
+            self.backpressure.push(context, directory, Delayed { partition, request: None, until });
+        }
+    }
+
+    pub(crate) fn is_follower_delayed(&self, partition: TopicPartition) -> bool {
+        self.backpressure.following.contains(&partition)
+    }
+
+    fn congested_directory(&self, context: &Context<D>, partition: TopicPartition) -> Option<usize> {
+        let is_congested = |at: &usize| self.backpressure.queues.contains_key(at) || self.is_congested(*at);
+        if context.stopping || !(0..self.directories.len()).any(|at| is_congested(&at)) {
+            return None;
+        }
+        Some(self.partitions.hosted.get(&partition)?.directory).filter(is_congested)
+    }
+
+    pub(super) fn is_congested(&self, directory: usize) -> bool {
+        self.is_online(directory) && self.disk(directory).is_congested()
+    }
+
+    /// Lets the appends proceed whose turn has come, or all at shutdown.
+    pub(crate) fn release_delayed(&mut self, context: &mut Context<D>) {
+        self.backpressure.poll_at = None;
+        // The other half of the request memory stays available for other directories and requests.
+        let memory = u64::try_from(context.settings.values.i64("queued.max.request.bytes")).ok().filter(|all| *all > 0);
+        let bytes_max = memory.unwrap_or(u64::MAX) / 2 / u64::from(context.node.data_shard_count());
+        let has_stale = std::mem::take(&mut self.backpressure.has_stale);
+        for (directory, mut queue) in std::mem::take(&mut self.backpressure.queues) {
+            if has_stale {
+                let is_stale = |delayed: &Delayed| !self.waits_for(directory, delayed);
+                let (stale, kept): (VecDeque<_>, _) = queue.into_iter().partition(is_stale);
+                stale.into_iter().for_each(|delayed| self.release(context, delayed));
+                queue = kept;
+            }
+            while let Some(delayed) = queue.pop_front_if(|first| {
+                let is_over = context.stopping || first.until <= context.now.at || self.backpressure.bytes > bytes_max;
+                is_over || !self.is_congested(directory)
+            }) {
+                self.release(context, delayed);
+            }
+            if !queue.is_empty() {
+                self.backpressure.queues.insert(directory, queue);
+            }
+        }
+        self.backpressure.plan_poll(context);
+    }
+
+    fn waits_for(&self, directory: usize, delayed: &Delayed) -> bool {
+        let leads = self.partitions.peek(delayed.partition).map(|replica| replica.is_leader());
+        leads == Some(delayed.request.is_some()) && self.partitions.hosted[&delayed.partition].directory == directory
+    }
+
+    fn release(&mut self, context: &mut Context<D>, Delayed { partition, request, .. }: Delayed) {
+        let Some((op, to)) = request else {
+            self.backpressure.following.remove(&partition);
+            return self.events.push(Event::MayFetch(partition));
+        };
+        self.backpressure.uncount(partition, to);
+        self.apply_now(context, partition);
+        if let Some(outcome) = self.perform_partition(context, partition, op, to) {
+            context.done.push((to, outcome));
+        }
+    }
+
+    pub(super) fn congestion_warnings(&self, now: Instant) -> impl Iterator<Item = HealthIssue> {
+        let recent = self.backpressure.delayed_at.iter().filter(move |(_, at)| now.ms_since(**at) < WARNING_MS);
+        recent.map(|(directory, _)| {
+            let path = &self.directories[*directory].path;
+            let text = format!("appends to log directory {path} are delayed, because its disk does not keep up");
+            HealthIssue::note("congested_disk", text)
+        })
+    }
+}
