@@ -620,7 +620,11 @@ impl Cluster {
             |(_, (_, link)): &(&LinkId, &(Peer, Connection))| link.deadline().is_some_and(|deadline| deadline <= now);
         let late: Vec<LinkId> = self.links.iter().filter(late).map(|(id, _)| *id).collect();
         for id in late {
-            let why = "no response before the timeout; check that this is a reachable Kafka listener".to_owned();
+            let advice = match self.links.get(&id).is_some_and(|(_, link)| link.is_ready()) {
+                true => "the request may still take effect; check the health of the broker",
+                false => "check that this is a reachable Kafka listener",
+            };
+            let why = format!("no response before the timeout; {advice}");
             self.drop_link(now, id, Broken { why, failure: Failure::TimedOut });
         }
         let is_idle = |(_, link): &(Peer, Connection)| self.idle_at(link).is_some_and(|at| at <= now);
