@@ -5,7 +5,8 @@ use types::Instant;
 
 #[derive(Debug)]
 pub struct Schedule<E> {
-    events: BTreeMap<(Instant, u64), E>,
+    /// Boxed, because the tree moves its values and events are large.
+    events: BTreeMap<(Instant, u64), Box<E>>,
     planned: u64,
 }
 
@@ -17,7 +18,7 @@ impl<E> Default for Schedule<E> {
 
 impl<E> Schedule<E> {
     pub fn plan(&mut self, at: Instant, event: E) {
-        self.events.insert((at, self.planned), event);
+        self.events.insert((at, self.planned), Box::new(event));
         self.planned += 1;
     }
 
@@ -25,6 +26,6 @@ impl<E> Schedule<E> {
     pub fn next(&mut self, until: Instant) -> Option<(Instant, E)> {
         let first = self.events.first_entry()?;
         let at = first.key().0;
-        (at <= until).then(|| (at, first.remove()))
+        (at <= until).then(|| (at, *first.remove()))
     }
 }

@@ -24,7 +24,9 @@ impl Trace {
         hasher.write_u64(at.0);
         hasher.write(what.as_bytes());
         hasher.write_u64(whom);
-        hasher.write(bytes);
+        let (words, rest) = bytes.as_chunks();
+        words.iter().for_each(|word| hasher.write_u64(u64::from_le_bytes(*word)));
+        hasher.write(rest);
         self.hash = hasher.finish();
     }
 

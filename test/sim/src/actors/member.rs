@@ -168,6 +168,7 @@ impl GroupMember {
 
 impl Actor for GroupMember {
     fn handle(&mut self, now: Now, input: ActorInput, out: &mut Vec<ActorOutput>) {
+        let was_closed = matches!(input, ActorInput::Closed(_));
         self.host.input(now, input);
         self.events(now);
         if now.at >= self.next_act {
@@ -180,6 +181,10 @@ impl Actor for GroupMember {
         let positions = self.host.engine.positions();
         self.oracle.borrow_mut().group_positions.insert((self.group.clone(), self.number), positions);
         self.host.output(out);
+        // A commit that is retried succeeds, while its first attempt may still be queued on the old connection.
+        if was_closed || out.iter().any(|output| matches!(output, ActorOutput::Close { .. })) {
+            self.in_doubt();
+        }
     }
 
     fn next_wake(&self) -> Option<Instant> {

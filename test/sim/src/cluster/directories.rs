@@ -1,4 +1,4 @@
-//! Multiple log directories per broker: replica moves, and directories that fail, fill up or are lost.
+//! Multiple log directories per broker: replica moves, and directories that fail, fill up, are congested or are lost.
 //!
 //! Uses its own random stream, so that other scenarios do not change.
 
@@ -19,6 +19,8 @@ const SALT: u64 = 0x6a62_6f64;
 #[derive(Debug)]
 pub struct Directories {
     rng: Rng,
+    /// Present if directories become congested.
+    congestion: Option<Rng>,
     /// By process, how many log directories it has.
     counts: Vec<usize>,
     /// Whose directory fails now and then.
@@ -44,12 +46,20 @@ impl Directories {
         if let Some(victim) = victim.filter(|_| is_lost) {
             weather.save_what_is_at(victim);
         }
-        Directories { rng, counts, victim, is_lost, failed: None }
+        let congestion = Some(Rng::new(!seed ^ SALT)).filter(|rng| rng.clone().one_in(2));
+        Directories { rng, congestion, counts, victim, is_lost, failed: None }
     }
 
     /// One directory for each process, which never fails.
     pub fn single(processes: usize) -> Directories {
-        Directories { rng: Rng::new(SALT), counts: vec![1; processes], victim: None, is_lost: false, failed: None }
+        Directories {
+            rng: Rng::new(SALT),
+            congestion: None,
+            counts: vec![1; processes],
+            victim: None,
+            is_lost: false,
+            failed: None,
+        }
     }
 
     fn are_several(&self) -> bool {
@@ -89,6 +99,15 @@ impl Cluster {
         let topics = stable.chain(scenario.fleeting.iter().cloned()).chain([Text::from_static(OFFSETS)]).collect();
         world.add_actor(Box::new(Mover::new(options, scenario.oracle.clone(), nodes, topics, rng.next_u64())));
         scenario.oracle.borrow_mut().subjects.push("directories");
+    }
+
+    /// A directory's write-back falls behind or catches up. Delayed appends must keep their order and lose nothing.
+    pub(super) fn congest_directory(&mut self, world: &mut Sim) {
+        let Some(rng) = &mut self.directories.congestion else { return };
+        let disks: Vec<&MemoryDisk> = world.processes.iter().flat_map(|process| &process.program.disks).collect();
+        let (number, is_congested) = (usize::try_from(rng.below(disks.len() as u64)).expect("few"), rng.one_in(3));
+        disks[number].set_congested(is_congested);
+        world.trace.say(world.now().at, format_args!("disk {number} is congested: {is_congested}"));
     }
 
     /// A directory fails, or is there again.

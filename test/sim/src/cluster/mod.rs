@@ -26,7 +26,7 @@ use client::{Acks, Options, ProducerOptions, Spot};
 use directories::Directories;
 use log::MemoryDisk;
 use std::collections::BTreeMap;
-use types::{Instant, NodeId, Offset, Text};
+use types::{Instant, NodeId, Offset, Rng, Text};
 
 /// The longest that a broker is counted on after its last word.
 const SESSION_MS: u64 = 9000;
@@ -237,6 +237,14 @@ impl Cluster {
         if self.weather.power == Power::GoesAnywhere {
             common.push(("log.flush.interval.messages", "1".to_owned()));
         }
+        // Derived without a draw, so that the other settings of a seed stay the same.
+        let mut side = Rng::new(!rng.clone().next_u64());
+        if side.one_in(2) {
+            common.push(("log.flush.offset.checkpoint.interval.ms", (200 + side.below(3000)).to_string()));
+        }
+        if self.scenario.kind == Kind::Cluster && side.one_in(2) {
+            common.push(("metadata.log.max.record.bytes.between.snapshots", (500 + side.below(5000)).to_string()));
+        }
         common.retain(|(name, _)| overrides.iter().all(|(other, _)| other != name));
         common.extend(overrides.iter().map(|(name, value)| (name.as_str(), value.clone())));
         let voter = |process| (node(process), Text::from(Sim::host(process)), crate::broker::PORT);
@@ -334,6 +342,7 @@ impl Cluster {
                 self.zookeeper_fault(world);
             }
             self.directory_fault(world);
+            self.congest_directory(world);
             self.book_starts(world);
         }
     }
@@ -481,7 +490,10 @@ impl Cluster {
         world.run(world.awake_at());
         world.heal_all();
         for process in 0..self.count() {
-            world.processes[process].program.disks.iter().for_each(|disk| disk.set_capacity_bytes(u64::MAX));
+            for disk in &world.processes[process].program.disks {
+                disk.set_capacity_bytes(u64::MAX);
+                disk.set_congested(false);
+            }
             world.set_clock_rate(process, 1000);
         }
         self.boot_all(world);
