@@ -22,6 +22,7 @@ class Cluster:
     def __init__(self, options: Options) -> None:
         self.options = options
         self.directory = Path(tempfile.mkdtemp(prefix="vltava-bench-", dir=options.dir)).resolve()
+        self.slow_directory: Path | None = None
         self.nodes: list[Node] = []
         self.client_properties: dict[str, object] = {}
         self.commands: dict[Node, list[str]] = {}
@@ -34,7 +35,15 @@ class Cluster:
         self.client_properties["bootstrap.servers"] = ",".join(f"127.0.0.1:{node.port}" for node in self.nodes)
         if tls:
             settings = {**settings, **self.enable_tls()}
-        self.commands = {node: system.configure(node, self.nodes, settings) for node in self.nodes}
+        for node in self.nodes:
+            slow = self.slow_directory
+            disks = {"log.dirs": f"{node.directory / 'data'},{slow / node.directory.name}"} if slow else {}
+            self.commands[node] = system.configure(node, self.nodes, {**settings, **disks})
+
+    def add_slow_disk(self) -> None:
+        if not self.options.slow_dir:
+            raise BenchError("this group needs --slow-dir; see test/bench/README.md")
+        self.slow_directory = Path(tempfile.mkdtemp(prefix="vltava-bench-", dir=self.options.slow_dir)).resolve()
 
     def enable_tls(self) -> dict[str, object]:
         """Generates certificates and returns the broker settings that use them."""
@@ -96,10 +105,11 @@ class Cluster:
     def close(self) -> None:
         for node in list(self.processes):
             self.kill(node)
-        if self.options.keep:
-            log(f"kept {self.directory}")
-        else:
-            shutil.rmtree(self.directory)
+        for directory in filter(None, (self.directory, self.slow_directory)):
+            if self.options.keep:
+                log(f"kept {directory}")
+            else:
+                shutil.rmtree(directory)
 
     def cpu_seconds(self) -> float:
         return sum(machine.cpu_seconds(process.pid) for process in self.processes.values())

@@ -26,6 +26,7 @@ class Options(argparse.Namespace):
     broker_core: set[int]
     client_core: set[int]
     dir: Path
+    slow_dir: Path | None
     keep: bool
     port: int
     load: str
@@ -56,6 +57,7 @@ def parse(arguments: list[str]) -> Options:
     add("--broker-core", type=cores, default="0", metavar="N,..", help="the brokers' cores, -1 for any (default: 0)")
     add("--client-core", type=cores, default="1", metavar="N,..", help="the clients' cores, -1 for any (default: 1)")
     add("--dir", "--folder", type=Path, default=tempfile.gettempdir(), help="where to put data (default: TMPDIR)")
+    add("--slow-dir", type=Path, metavar="DIR", help="a directory on a slower disk, for the group slow-disk")
     add("--keep", action="store_true", help="keep the brokers' data and logs")
     add("--port", type=int, default=19000, metavar="N", help="the first of 100 loopback ports (default: 19000)")
     add("--load", type=executable, metavar="BIN", help="the load generator (default: build it)")

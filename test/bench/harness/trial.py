@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, closing, contextmanager
 from dataclasses import dataclass, field
 
-from harness import machine
+from harness import machine, output_of
 from harness.cluster import Cluster
 from harness.load import Client, Load, Result, Topic
 from harness.options import Options
@@ -28,6 +28,8 @@ class Group:
     settings: Mapping[str, object] = field(default_factory=dict)
     tls: bool = False
     started: bool = True
+    # Adds a second log directory under `--slow-dir`.
+    has_slow_disk: bool = False
 
 
 class Trial:
@@ -43,6 +45,8 @@ class Trial:
     @contextmanager
     def running(self) -> Iterator[Trial]:
         with closing(Cluster(self.options)) as self.cluster:
+            if self.group.has_slow_disk:
+                self.cluster.add_slow_disk()
             self.cluster.configure(self.system, self.group.nodes, self.group.settings, self.group.tls)
             if self.group.started:
                 self.cluster.start()
@@ -70,6 +74,11 @@ class Trial:
     def delete(self, topic: Topic) -> None:
         self.run(Load("delete", topic))
         self.topics.remove(topic)
+
+    def cli(self, *arguments: object) -> str:
+        """Runs a `vltava` command against the cluster."""
+        servers = self.cluster.client_properties["bootstrap.servers"]
+        return output_of(self.options.broker, *map(str, arguments), "--bootstrap", str(servers))
 
     def start(self, load: Load) -> AbstractContextManager[Client]:
         return load.start(self.options.load, self.cluster.client_properties)

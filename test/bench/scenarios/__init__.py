@@ -17,7 +17,7 @@ GROUPS: list[Group] = [
     for group in module.GROUPS
 ]
 SETS = {
-    "readme": "produce-1k-acks1 produce-1k-idem cluster",
+    "readme": "produce-1k-acks1 produce-1k-idem rf3-produce-1k rf3-failover light-load",
     "hot-path": "produce-1k-idem produce-100b-idem consume-1k-hot small-requests",
 }
 ALIASES = {
@@ -35,7 +35,7 @@ ALIASES = {
     "thousand-partitions-and-kill": "topics-1000 restart-5g-1000p",
 }
 # Not run by default, because they need a JVM or take minutes.
-OPTIONAL = ["java", "share", "idle-partitions", "churn", "overload"]
+OPTIONAL = ["java", "share", "idle-partitions", "churn", "overload", "million", "slow-disk", "light-load"]
 WITH_ZOOKEEPER = {"rf3-produce-1k", "rf3-e2e-1k-1000rps"}
 
 

@@ -29,6 +29,15 @@ def produce(trial: Trial) -> None:
     trial.record("RSS, MiB", trial.cluster.memory_mib())
 
 
+def warm_up_small_writes(trial: Trial) -> None:
+    """Three JVMs on one core need about a minute of such load to compile its paths."""
+    trial.run(latency.fixed_rate(trial, trial.topic(1), rate=1000, seconds=10 * trial.options.warm_up))
+
+
+def light_load(trial: Trial) -> None:
+    latency.record(trial, trial.measure(latency.fixed_rate(trial, trial.topic(1), rate=200, seconds=35)))
+
+
 def failover(trial: Trial) -> None:
     """Leaves the cluster without one node, so it must be the last scenario of its group."""
     topic = trial.topic(6)
@@ -54,5 +63,6 @@ GROUPS = [
         {"rf3-produce-1k": produce, "rf3-e2e-1k-1000rps": latency.end_to_end, "rf3-failover": failover},
         warm_up,
         nodes=3,
-    )
+    ),
+    Group("light-load", {"rf3-e2e-1k-200rps": light_load}, warm_up_small_writes, nodes=3),
 ]

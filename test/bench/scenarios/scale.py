@@ -1,13 +1,14 @@
-"""Three brokers with many idle partitions, large metadata changes, or more writes than the disk takes."""
+"""Many idle partitions, large metadata changes, and more writes than a disk takes."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Iterator
 
+from harness import BenchError, machine
 from harness.load import Load, Topic
 from harness.trial import Group, Trial
-from scenarios import latency, replication, throughput
+from scenarios import latency, lifecycle, replication, throughput
 
 TOPICS_PER_REQUEST = 1000
 # Covers one checkpoint interval.
@@ -47,16 +48,20 @@ def record_disruptions(trial: Trial, before: dict[str, int]) -> None:
         trial.record(name, count - before[name])
 
 
-def idle(trial: Trial) -> None:
-    active = latency.fixed_rate(trial, trial.topic(1), rate=1000, seconds=20)
-    trial.topic(6)
-    trial.record("p99 alone, ms", trial.measure(active)["p99"])
-    create(trial, "idle", trial.count(50_000))
+def record_idle(trial: Trial) -> None:
     time.sleep(trial.seconds(5))
     before, seconds = trial.cluster.cpu_seconds(), trial.seconds(IDLE_SECONDS)
     time.sleep(seconds)
     trial.record("idle CPU, % of a core", (trial.cluster.cpu_seconds() - before) / seconds * 100)
     trial.record("RSS, MiB", trial.cluster.memory_mib())
+
+
+def idle(trial: Trial) -> None:
+    active = latency.fixed_rate(trial, trial.topic(1), rate=1000, seconds=20)
+    trial.topic(6)
+    trial.record("p99 alone, ms", trial.measure(active)["p99"])
+    create(trial, "idle", trial.count(50_000))
+    record_idle(trial)
     trial.record("p99 beside them, ms", trial.measure(active)["p99"])
     replication.failover(trial)
 
@@ -80,8 +85,44 @@ def overload(trial: Trial) -> None:
     record_disruptions(trial, before)
 
 
+def million(trial: Trial) -> None:
+    start = time.monotonic()
+    for number in range(trial.count(100)):
+        trial.cli("topic", "create", f"large-{number}", "--partitions", 10_000)
+    trial.record("create, s", time.monotonic() - start)
+    record_idle(trial)
+    trial.record("peak RSS, MiB", trial.cluster.memory_mib("VmHWM"))
+    topic = trial.topic(1)
+    trial.cluster.kill(trial.cluster.nodes[0])
+    trial.record("first ack after kill -9, ms", lifecycle.time_acks(trial, topic, trial.cluster.start())["first_ack"])
+    trial.record("peak RSS after kill -9, MiB", trial.cluster.memory_mib("VmHWM"))
+
+
+def slow_disk(trial: Trial) -> None:
+    """Floods a partition on the slow disk, and measures the latency of one on the other."""
+    assert trial.cluster.slow_directory
+    topics: dict[bool, Topic] = {}
+    for number in range(8):
+        topic = trial.topic(1, f"disk-{number}")
+        trial.run(throughput.bulk(topic, seconds=10, records=1))
+        topics[bool(machine.files(trial.cluster.slow_directory, f"{topic.name}-0/*"))] = topic
+    if len(topics) < 2:
+        raise BenchError("all topics were placed in one log directory")
+    probe = latency.fixed_rate(trial, topics[False], rate=500, seconds=25)
+    trial.record("p99 alone, ms", trial.measure(probe)["p99"])
+    with trial.start(throughput.bulk(topics[True], trial.seconds(60))) as flood:
+        # Until then the page cache absorbs the writes.
+        time.sleep(trial.seconds(30))
+        result = trial.run(probe)
+        flood.result()
+    for percentile in ("p50", "p99"):
+        trial.record(f"{percentile} beside the flood, ms", result[percentile])
+
+
 GROUPS = [
     Group("idle-partitions", {"idle-50000p": idle}, nodes=3),
     Group("churn", {"churn-100000p": churn}, nodes=3),
     Group("overload", {"rf3-overload": overload}, nodes=3, settings=SHORT_RETENTION),
+    Group("million", {"million-partitions": million}),
+    Group("slow-disk", {"slow-disk-flood": slow_disk}, latency.warm_up, has_slow_disk=True),
 ]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from functools import partial
 
 from harness import machine
@@ -57,6 +58,19 @@ def produce_to_partitions(trial: Trial, partitions: int) -> None:
     measure_produce(trial, topic, bulk(topic, trial.seconds(8), trial.count(400_000_000 // 1024)))
 
 
+def saturate(trial: Trial) -> None:
+    """The Rust client costs less per byte than the broker, so the broker's core is the limit."""
+    topic = trial.topic(16, "saturate")
+
+    def load() -> Result:
+        records = trial.count(2_000_000)
+        summary: Result = json.loads(trial.cli("perf", "produce", topic.name, "--num-records", records, "--json"))
+        return summary
+
+    record(trial, trial.measure(load))
+    trial.delete(topic)
+
+
 def prepare_consumer(trial: Trial, size: int) -> Load:
     """Fills a topic, reads it once, and returns the load that reads it again."""
     topic = trial.topic(16, f"filled-{size}")
@@ -95,6 +109,7 @@ GROUPS = [
             "produce-100b-idem": partial(produce, size=100),
             "produce-100b-idem-lz4": partial(produce, size=100, codec="lz4"),
             "produce-100b-idem-zstd": partial(produce, size=100, codec="zstd"),
+            "produce-1k-saturated": saturate,
         },
         warm_up,
     ),
