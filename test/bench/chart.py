@@ -12,7 +12,7 @@ PANELS = [
     ("CPU to produce, one broker", "produce-1k-acks1", "CPU, s/GB"),
     ("CPU to consume, one broker", "consume-1k-hot", "CPU, s/GB"),
     ("CPU to produce, three replicas", "rf3-produce-1k", "CPU, s/GB"),
-    ("p99 end-to-end latency, three replicas", "rf3-e2e-1k-1000rps", "p99, ms"),
+    ("p99 end-to-end latency, three replicas", "rf3-e2e-1k-50rps", "p99, ms"),
     ("Memory of three brokers", "rf3-produce-1k", "RSS, MiB"),
     ("Leader failover", "rf3-failover", "kill -9 to next ack, ms"),
 ]

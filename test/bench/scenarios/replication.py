@@ -35,7 +35,7 @@ def warm_up_small_writes(trial: Trial) -> None:
 
 
 def light_load(trial: Trial) -> None:
-    latency.record(trial, trial.measure(latency.fixed_rate(trial, trial.topic(1), rate=200, seconds=35)))
+    latency.record(trial, trial.measure(latency.fixed_rate(trial, trial.topic(1), rate=50, seconds=42)))
 
 
 def failover(trial: Trial) -> None:
@@ -64,5 +64,5 @@ GROUPS = [
         warm_up,
         nodes=3,
     ),
-    Group("light-load", {"rf3-e2e-1k-200rps": light_load}, warm_up_small_writes, nodes=3),
+    Group("light-load", {"rf3-e2e-1k-50rps": light_load}, warm_up_small_writes, nodes=3),
 ]

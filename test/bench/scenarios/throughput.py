@@ -59,7 +59,7 @@ def produce_to_partitions(trial: Trial, partitions: int) -> None:
 
 
 def saturate(trial: Trial) -> None:
-    """The Rust client costs less per byte than the broker, so the broker's core is the limit."""
+    """The Rust client costs less per byte than librdkafka, so the broker's core or its disk is the limit."""
     topic = trial.topic(16, "saturate")
 
     def load() -> Result:
