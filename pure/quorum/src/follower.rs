@@ -108,7 +108,7 @@ impl<D: Disk> Quorum<D> {
             offset: self.storage.end(),
             last_epoch: self.storage.last_epoch(),
             high_watermark: self.high_watermark,
-            max_wait_ms: self.config.fetch_max_wait_ms,
+            max_wait_ms: self.config.fetch_wait_ms(),
             max_bytes: self.config.fetch_bytes_max,
         }
     }

@@ -225,7 +225,7 @@ impl<D: Disk> Quorum<D> {
 
     fn answer_or_park(&mut self, now: Now, token: u64, fetch: Fetch) {
         let news = self.has_new_data(&fetch);
-        let wait_ms = fetch.max_wait_ms.min(self.config.fetch_max_wait_ms);
+        let wait_ms = fetch.max_wait_ms.min(self.config.fetch_wait_ms());
         match self.leading() {
             Some(leading) if !news && wait_ms > 0 && leading.parked.len() < METADATA_FETCHES_PARKED_MAX => {
                 leading.parked.push(Parked { token, fetch, until: now.at.plus_ms(wait_ms) });
