@@ -5,7 +5,7 @@ use crate::epochs::Epochs;
 use crate::producers::{Admission, Producers};
 use crate::retention::PendingDeletion;
 use crate::segment::{PartitionDir, Segment};
-use crate::{Config, Disk, Error, ErrorKind, Open, checkpoint, names, producer_snapshot};
+use crate::{Config, Disk, Error, Open, checkpoint, names, producer_snapshot};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, Now, Offset, Timestamp, Uuid};
@@ -374,11 +374,8 @@ impl<D: Disk> Log<D> {
         if before < self.end && !self.segments.iter().any(|segment| segment.base == before) {
             // After a truncation the name may be used again.
             let path = names::path(folder, before, names::SNAPSHOT);
-            let deleted = format!("{path}{}", names::DELETED);
-            match self.disk.rename(&path, &deleted) {
-                Ok(()) => self.remove_later(deleted),
-                Err(error) if error.kind == ErrorKind::NotFound => {}
-                Err(error) => return Err(error.into()),
+            if let Some(deleted) = self.mark_deleted(&path)? {
+                self.remove_later(deleted);
             }
         }
         Ok(())

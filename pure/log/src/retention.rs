@@ -87,18 +87,22 @@ impl<D: Disk> Log<D> {
         let mut paths = Vec::new();
         for base in bases {
             for suffix in suffixes {
-                let path = names::path(&self.identity.folder, *base, suffix);
-                let deleted = format!("{path}{}", names::DELETED);
-                match self.disk.rename(&path, &deleted) {
-                    Ok(()) => paths.push(deleted),
-                    Err(error) if error.kind == crate::ErrorKind::NotFound => {}
-                    Err(error) => return Err(error.into()),
-                }
+                paths.extend(self.mark_deleted(&names::path(&self.identity.folder, *base, suffix))?);
             }
         }
         let due = now.at.plus_ms(self.config.file_delete_delay_ms);
         self.deletions.push_back(PendingDeletion { due, paths });
         Ok(())
+    }
+
+    /// Gives a file the suffix of deleted files. Returns its new path, or none if it does not exist.
+    pub(crate) fn mark_deleted(&self, path: &str) -> Result<Option<String>, Error> {
+        let deleted = format!("{path}{}", names::DELETED);
+        match self.disk.rename(path, &deleted) {
+            Ok(()) => Ok(Some(deleted)),
+            Err(error) if error.kind == crate::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Has the next tick start a job that removes a file. An unlink may wait for the disk.

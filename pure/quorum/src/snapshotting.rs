@@ -21,7 +21,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     pub fn finish_snapshot(&mut self, written: WrittenSnapshot) -> Result<SnapshotId, String> {
-        self.storage.finish_snapshot(written).map_err(|failure| self.snapshot_failed(failure))
+        self.adopt_snapshot(written).inspect(|_| self.storage.remove_older_snapshots_later())
     }
 
     /// Starts, writes and finishes a snapshot. Waits for the disk.
@@ -32,7 +32,11 @@ impl<D: Disk> Quorum<D> {
         records: impl IntoIterator<Item = Bytes>,
     ) -> Result<SnapshotId, String> {
         let written = self.start_snapshot(now, end_offset)?.write(records);
-        self.finish_snapshot(written).inspect(|_| self.storage.remove_older_snapshots())
+        self.adopt_snapshot(written).inspect(|_| self.storage.remove_older_snapshots())
+    }
+
+    fn adopt_snapshot(&mut self, written: WrittenSnapshot) -> Result<SnapshotId, String> {
+        self.storage.finish_snapshot(written).map_err(|failure| self.snapshot_failed(failure))
     }
 
     fn snapshot_failed(&mut self, failure: StorageError) -> String {

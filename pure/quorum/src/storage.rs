@@ -435,13 +435,16 @@ impl<D: Disk> Storage<D> {
             self.adopt(written.id);
             self.names_voters = written.names_voters;
         }
-        // One that cannot be removed now is at the next snapshot.
+        Ok(written.id)
+    }
+
+    /// As `remove_older_snapshots`, in a job.
+    pub fn remove_older_snapshots_later(&mut self) {
         for id in snapshot::list(&self.disk, FOLDER).unwrap_or_default() {
             if self.snapshot.is_some_and(|newest| id < newest) {
                 self.log.remove_later(snapshot::path(FOLDER, id));
             }
         }
-        Ok(written.id)
     }
 
     pub fn remove_older_snapshots(&self) {
