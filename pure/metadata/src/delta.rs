@@ -92,6 +92,10 @@ impl Delta {
 
     /// Adds what changed after this.
     pub fn merge(&mut self, later: Delta) {
+        if self.is_empty() {
+            *self = later;
+            return;
+        }
         for (id, change) in later.topics {
             match change {
                 TopicChange::Created => self.created(id),

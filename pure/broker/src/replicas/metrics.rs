@@ -63,10 +63,9 @@ impl<D: Disk> Replicas<D> {
             let TopicChange::Changed(partitions) = change else { continue };
             for partition in partitions {
                 let of = TopicPartition { topic: *topic, partition: *partition };
-                let Some((before, after)) = last.partition(of).zip(context.image.partition(of)) else { continue };
-                if after.leader != Some(context.node.id) || self.partitions.peek(of).is_none() {
-                    continue;
-                }
+                let after = self.partitions.peek(of).and_then(|_| context.image.partition(of));
+                let Some(after) = after.filter(|after| after.leader == Some(context.node.id)) else { continue };
+                let Some(before) = last.partition(of) else { continue };
                 let metrics = &mut context.metrics;
                 metrics.isr_shrinks += u64::from(before.isr.iter().any(|id| !after.isr.contains(id)));
                 metrics.isr_growths += u64::from(after.isr.iter().any(|id| !before.isr.contains(id)));

@@ -25,6 +25,9 @@ use quorum::{AppendError, Entry, SnapshotId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Rng, Uuid};
 
+/// How many records of a snapshot are decoded at once. Decoded, they take several times the memory.
+const DECODED_RECORDS_MAX: usize = 16_384;
+
 pub(crate) struct ControllerHost<D: Disk> {
     pub store: MetadataStore<D>,
     node: NodeId,
@@ -73,7 +76,8 @@ pub(crate) struct Active {
 /// What was decided and is not committed yet.
 struct Decided {
     end_offset: Offset,
-    records: Vec<Record>,
+    /// As they were appended.
+    records: Vec<Bytes>,
     to: Option<ReplyTo>,
     reply: Reply,
 }
@@ -125,7 +129,9 @@ impl<D: Disk> ControllerHost<D> {
     /// The state that a snapshot holds, in place of all that was applied.
     pub fn load(&mut self, id: SnapshotId, records: &[Bytes]) -> Result<(), Unusable> {
         let mut image = Image::default();
-        image.apply_all(&decode(records.iter())?).map_err(|error| error.to_string())?;
+        for chunk in records.chunks(DECODED_RECORDS_MAX) {
+            image.apply_all(&decode(chunk.iter())?).map_err(|error| error.to_string())?;
+        }
         // A broker that runs has most of it: only what is new is to be made, and what is gone to go.
         self.delta.merge(Delta::between(&self.image, &image));
         self.image = image;
@@ -204,10 +210,9 @@ impl<D: Disk> ControllerHost<D> {
         if let Some(Err(why)) = moves_to.map(|place| store_migration::check(&self.store, &self.image, place)) {
             return (decision, Err((ErrorCode::INVALID_CONFIG, why.to_owned())));
         }
-        if !decision.records.is_empty() {
-            let encoded: Vec<Bytes> =
-                decision.records.iter().map(|record| record.encode(wire_version(record))).collect();
-            if let Err(error) = self.store.append(now, active.epoch, &encoded) {
+        let records: Vec<Bytes> = decision.records.iter().map(|record| record.encode(wire_version(record))).collect();
+        if !records.is_empty() {
+            if let Err(error) = self.store.append(now, active.epoch, &records) {
                 let refused = match error {
                     AppendError::NotLeader => (ErrorCode::NOT_CONTROLLER, String::new()),
                     AppendError::Refused(message) => (ErrorCode::KAFKA_STORAGE_ERROR, message),
@@ -221,8 +226,7 @@ impl<D: Disk> ControllerHost<D> {
         }
         let end_offset = self.store.log_end_offset();
         active.liveness.decided(&decision.records, end_offset, now.at);
-        let (records, reply) = (decision.records.clone(), decision.reply.clone());
-        active.waiting.push_back(Decided { end_offset, records, to, reply });
+        active.waiting.push_back(Decided { end_offset, records, to, reply: decision.reply.clone() });
         (decision, Ok(false))
     }
 
@@ -233,7 +237,8 @@ impl<D: Disk> ControllerHost<D> {
         };
         let mut image = self.image.clone();
         for decided in active.waiting.iter().filter(|decided| decided.end_offset > self.applied) {
-            image.apply_all(&decided.records).expect("they were decided on this image");
+            let records = decode(decided.records.iter()).expect("this node encoded them");
+            image.apply_all(&records).expect("they were decided on this image");
         }
         active.machine = Controller::new(image, given.clone());
     }
@@ -243,12 +248,18 @@ fn decode<'a>(records: impl Iterator<Item = &'a Bytes>) -> Result<Vec<Record>, U
     let read = |value: &Bytes| {
         Record::decode(value.clone()).map_err(|error| format!("failed to decode a metadata record: {error}"))
     };
-    let decoded: Vec<Result<Record, Unusable>> = records.map(read).collect();
+    let (mut decoded, mut first_failure) = (Vec::with_capacity(records.size_hint().0), None);
+    for record in records.map(read) {
+        match record {
+            Ok(record) => decoded.push(record),
+            Err(failure) => first_failure = first_failure.or(Some(failure)),
+        }
+    }
     // A level that is too high explains unreadable records next to it, so it is reported first.
-    for level in decoded.iter().flatten().filter_map(upgrade::finalized_by) {
+    for level in decoded.iter().filter_map(upgrade::finalized_by) {
         upgrade::check_node("this node", upgrade::LATEST, level).map_err(|refused| refused.message)?;
     }
-    decoded.into_iter().collect()
+    first_failure.map_or(Ok(decoded), Err)
 }
 
 fn session_timeout_ms(given: &Settings, image: &Image) -> u64 {
