@@ -14,7 +14,7 @@ use super::authorization::Caller;
 use super::leader_hints::Leaders;
 use super::{Disk, Outcome, PartitionOp, Request, Shard, ShardOp, Step, quorum, reached};
 use crate::api::endpoints::Reachable;
-use crate::interface::operation::Seen;
+use crate::interface::operation::{ChangeWatch, Seen};
 use crate::interface::rpc::FULL_TAG;
 use crate::raft::is_of_metadata;
 use crate::requests::calls::Until;
@@ -84,8 +84,10 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Fetc
         })
         .collect();
     let (id, epoch) = if request.version >= 7 { (asked.session_id, asked.session_epoch) } else { (0, -1) };
-    let unfollowed: Vec<_> =
-        follower.iter().flat_map(|_| &forgotten).filter_map(|key| resolve(shard, key).ok()).collect();
+    let unfollowed: Vec<_> = match follower {
+        Some(_) => forgotten.iter().filter_map(|key| resolve(shard, key).ok()).collect(),
+        None => Vec::new(),
+    };
     let ask = SessionRequest { id, epoch, is_of_follower: follower.is_some(), uses_ids, parts, forgotten };
     let now = shard.context.now.at;
     let opened = match shard.fetch_sessions.open(now, &mut shard.context.rng, ask) {
@@ -300,7 +302,11 @@ fn consider<D: Disk>(shard: &mut Shard<D>, fetching: PendingFetch, outcomes: Vec
         (Ok(_) | Err(_), _) => ShardOp::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, String::new()),
     };
     let watch_shard = |owner| {
-        Some(ShardOp::WatchChanges { shard: owner, since: shard.fetch_sessions.seen(fetching.session, owner)? })
+        let since = shard.fetch_sessions.seen(fetching.session, owner)?;
+        Some(ShardOp::WatchChanges {
+            shard: owner,
+            watch: ChangeWatch { since, is_follower: fetching.follower.is_some() },
+        })
     };
     let shard_ops: Vec<ShardOp> = match fetching.by_changes {
         true => shard.context.node.data_shards().filter_map(watch_shard).collect(),

@@ -42,8 +42,11 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Reade
     let caller = Caller::of(shard, &request);
     let refusal = refuse(shard, &caller, &asked);
     let deadline = shard.context.now.at.plus_ms(u64::try_from(asked.timeout_ms).unwrap_or(0));
-    let acknowledge =
-        (asked.acks != 0).then_some(Acknowledge { all: asked.acks == -1, by: deadline, request_bytes: request.bytes });
+    let acknowledge = (asked.acks != 0).then_some(Acknowledge {
+        all: asked.acks == -1,
+        by: deadline,
+        request_bytes: Some(request.bytes),
+    });
     let acks = asked.acks;
     let mut shard_ops = Vec::new();
     let mut shape = Vec::with_capacity(asked.topic_data.len());

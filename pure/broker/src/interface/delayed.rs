@@ -3,8 +3,7 @@
 //! A replica or coordinator holds only a waiter id, which this registry maps to the operation and its caller. A waiter
 //! ends when it fires, times out or is cancelled.
 
-use crate::interface::operation::CallId;
-use crate::interface::operation::ReplyTo;
+use crate::interface::operation::{CallId, ChangeWatch, ReplyTo};
 use log::Disk;
 use replica::Slice;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +16,7 @@ pub(crate) enum Wait<D: Disk> {
     /// A fetch that waits for a change of the partition.
     Watch { partition: TopicPartition },
     /// A fetch of many partitions that waits for a change of any on this shard.
-    Changes { since: u64 },
+    Changes(ChangeWatch),
     /// A fetch that waits until what it found is in the page cache.
     Warm { partition: TopicPartition, slice: Slice<D::File> },
     /// A fetch from beyond a leader's end: the controller is asked whether it leads, and the reader waits for that until then.
@@ -63,10 +62,10 @@ impl<D: Disk> Waits<D> {
         Some(waiting)
     }
 
-    /// From where on a waiter waits for changes; none where it no longer does.
-    pub fn changes_since(&self, waiter: u64) -> Option<u64> {
+    /// The changes that a waiter waits for, if it still does.
+    pub fn change_watch(&self, waiter: u64) -> Option<ChangeWatch> {
         match self.waiting.get(&waiter)?.wait {
-            Wait::Changes { since } => Some(since),
+            Wait::Changes(watch) => Some(watch),
             _ => None,
         }
     }

@@ -114,7 +114,7 @@ pub enum ShardOp {
     /// Wait until something changes on a shard.
     WatchChanges {
         shard: ShardId,
-        since: u64,
+        watch: ChangeWatch,
     },
     /// Nothing to do: the answer is known. Keeps the outcomes of a request in the order of its parts.
     Refused {
@@ -147,8 +147,16 @@ pub struct Acknowledge {
     /// makes that its promise.
     pub all: bool,
     pub by: Instant,
-    /// The size of the whole request, which stays in memory until the response.
-    pub request_bytes: usize,
+    /// The size of the whole request, which stays in memory until the response. None for the broker's own writes.
+    pub request_bytes: Option<usize>,
+}
+
+/// The changes that a fetch session waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChangeWatch {
+    /// The number of the first change that the session has not seen.
+    pub since: u64,
+    pub is_follower: bool,
 }
 
 /// What a reader was told of a partition: where that has changed since, it need not wait.

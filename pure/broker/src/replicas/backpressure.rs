@@ -45,6 +45,15 @@ struct Delayed {
     until: Instant,
 }
 
+/// The bytes that a queued produce operation keeps in memory.
+#[derive(Clone, Copy)]
+enum Held {
+    /// A whole request, which its operations share.
+    Request(usize),
+    /// Without a client that waits for a response, only the operation's own records are known.
+    Records(usize),
+}
+
 impl Backpressure {
     pub fn note_role_change(&mut self) {
         self.has_stale = !self.producing.is_empty() || !self.following.is_empty();
@@ -60,16 +69,14 @@ impl Backpressure {
         self.plan_poll(context);
     }
 
-    fn count(&mut self, partition: TopicPartition, directory: usize, to: ReplyTo, (part, whole): (usize, usize)) {
+    fn count(&mut self, partition: TopicPartition, directory: usize, to: ReplyTo, held: Held) {
         self.producing.entry(partition).or_insert((directory, 0)).1 += 1;
         let (entries, bytes) = self.requests.entry((to.shard, to.call)).or_default();
         let more = OVERHEAD_BYTES
-            + if whole == 0 {
-                part as u64
-            } else if *entries == 0 {
-                whole as u64
-            } else {
-                0
+            + match held {
+                Held::Records(bytes) => bytes as u64,
+                Held::Request(bytes) if *entries == 0 => bytes as u64,
+                Held::Request(_) => 0,
             };
         (*entries, *bytes) = (*entries + 1, *bytes + more);
         self.bytes += more;
@@ -117,9 +124,9 @@ impl<D: Disk> Replicas<D> {
         // Half of the request's timeout is left for replication.
         let left_ms = acknowledge.map_or(u64::MAX, |acknowledge| acknowledge.by.ms_since(context.now.at) / 2);
         let until = context.now.at.plus_ms(left_ms.min(WAIT_MAX_MS));
-        // The size of an acks=0 request is not known here.
-        let sizes = (records.len(), acknowledge.map_or(0, |acknowledge| acknowledge.request_bytes));
-        self.backpressure.count(partition, directory, to, sizes);
+        let request_bytes = acknowledge.and_then(|acknowledge| acknowledge.request_bytes);
+        let held = request_bytes.map_or(Held::Records(records.len()), Held::Request);
+        self.backpressure.count(partition, directory, to, held);
         self.backpressure.push(context, directory, Delayed { partition, request: Some((op, to)), until });
         None
     }
@@ -140,11 +147,8 @@ impl<D: Disk> Replicas<D> {
     }
 
     fn congested_directory(&self, context: &Context<D>, partition: TopicPartition) -> Option<usize> {
-        let is_congested = |at: &usize| self.backpressure.queues.contains_key(at) || self.is_congested(*at);
-        if context.stopping || !(0..self.directories.len()).any(|at| is_congested(&at)) {
-            return None;
-        }
-        Some(self.partitions.hosted.get(&partition)?.directory).filter(is_congested)
+        let directory = self.partitions.hosted.get(&partition).filter(|_| !context.stopping)?.directory;
+        (self.backpressure.queues.contains_key(&directory) || self.is_congested(directory)).then_some(directory)
     }
 
     pub(super) fn is_congested(&self, directory: usize) -> bool {

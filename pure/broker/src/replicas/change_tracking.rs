@@ -5,7 +5,7 @@
 
 use crate::context::Context;
 use crate::interface::delayed::{Wait, Waiting};
-use crate::interface::operation::{Outcome, ReplyTo};
+use crate::interface::operation::{ChangeWatch, Outcome, ReplyTo};
 use crate::replicas::Replicas;
 use log::{Disk, Log};
 use replica::Replica;
@@ -16,7 +16,18 @@ use types::{Instant, LeaderEpoch, Offset, PartitionEpoch, TopicPartition};
 const IDLE_MS: u64 = 10_000;
 
 /// What a reader can see of a partition; none where it is not open here.
-type Mark = Option<(bool, (LeaderEpoch, PartitionEpoch), [Offset; 4], bool)>;
+type Mark = Option<Visible>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Visible {
+    is_leader: bool,
+    is_offline: bool,
+    epochs: (LeaderEpoch, PartitionEpoch),
+    /// The log start and end offsets.
+    log: [Offset; 2],
+    /// The high watermark and the last stable offset.
+    committed: [Offset; 2],
+}
 
 #[derive(Default)]
 pub(crate) struct Changes {
@@ -25,6 +36,8 @@ pub(crate) struct Changes {
     /// What happened before this number is not known.
     from: u64,
     next: u64,
+    /// The last change that was more than a commit.
+    last_for_followers: u64,
     order: BTreeMap<u64, TopicPartition>,
     last: BTreeMap<TopicPartition, (u64, Mark)>,
     /// The numbers of the changes that closed a partition: those since the last tick, and those of the interval before.
@@ -38,6 +51,14 @@ impl Changes {
         since < self.from || self.order.range(since..).next().is_some()
     }
 
+    /// A follower's fetch waits for records, so a commit alone does not complete it.
+    fn completes(&self, watch: ChangeWatch) -> bool {
+        match watch.is_follower {
+            true => watch.since < self.from || watch.since <= self.last_for_followers,
+            false => self.has_since(watch.since),
+        }
+    }
+
     fn note(&mut self, partition: TopicPartition, mark: Mark) {
         let (number, known) = self.last.entry(partition).or_insert((0, None));
         if *number > 0 && *known == mark {
@@ -45,6 +66,9 @@ impl Changes {
         }
         self.order.remove(number);
         self.next += 1;
+        if !known.zip(mark).is_some_and(|(known, mark)| Visible { committed: mark.committed, ..known } == mark) {
+            self.last_for_followers = self.next;
+        }
         (*number, *known) = (self.next, mark);
         self.order.insert(self.next, partition);
         self.closed[0].extend(mark.is_none().then_some(self.next));
@@ -72,10 +96,13 @@ impl Changes {
 
 fn mark<D: Disk>(replica: &Replica<D>) -> Mark {
     let log = |of: fn(&Log<D>) -> Offset| replica.log().map_or(Offset::NONE, of);
-    let offsets =
-        [log(Log::start_offset), log(Log::end_offset), replica.high_watermark(), replica.last_stable_offset()];
-    let epochs = (replica.leader_epoch(), replica.partition_epoch());
-    Some((replica.is_leader(), epochs, offsets, replica.offline_reason().is_some()))
+    Some(Visible {
+        is_leader: replica.is_leader(),
+        is_offline: replica.offline_reason().is_some(),
+        epochs: (replica.leader_epoch(), replica.partition_epoch()),
+        log: [log(Log::start_offset), log(Log::end_offset)],
+        committed: [replica.high_watermark(), replica.last_stable_offset()],
+    })
 }
 
 impl<D: Disk> Replicas<D> {
@@ -89,14 +116,19 @@ impl<D: Disk> Replicas<D> {
         Outcome::Changes { next: changes.next + 1, partitions }
     }
 
-    /// Completes at once if anything changed from `since` on, and otherwise with the next change.
-    pub(crate) fn watch_changes(&mut self, context: &mut Context<D>, since: u64, to: ReplyTo) -> Option<Outcome<D>> {
+    /// Completes at once if anything changed since the watch began, and otherwise with the next change.
+    pub(crate) fn watch_changes(
+        &mut self,
+        context: &mut Context<D>,
+        watch: ChangeWatch,
+        to: ReplyTo,
+    ) -> Option<Outcome<D>> {
         let waiter = context.next_id();
-        if self.changes.has_since(since) {
+        if self.changes.completes(watch) {
             return Some(Outcome::Changed);
         }
         self.changes.waiters.push(waiter);
-        context.waits.insert(waiter, Waiting { to, wait: Wait::Changes { since } });
+        context.waits.insert(waiter, Waiting { to, wait: Wait::Changes(watch) });
         None
     }
 
@@ -113,7 +145,7 @@ impl<D: Disk> Replicas<D> {
         let waiters = std::mem::take(&mut self.changes.waiters);
         let mut told = false;
         for waiter in waiters {
-            if context.waits.changes_since(waiter).is_none_or(|since| self.changes.has_since(since)) {
+            if context.waits.change_watch(waiter).is_none_or(|watch| self.changes.completes(watch)) {
                 if let Some(waiting) = context.waits.take(waiter) {
                     context.done.push((waiting.to, Outcome::Changed));
                     told = true;
@@ -132,7 +164,24 @@ mod tests {
     use types::{PartitionIndex, Uuid};
 
     fn at(offset: i64) -> Mark {
-        Some((true, (LeaderEpoch(1), PartitionEpoch(1)), [Offset(0), Offset(offset), Offset(0), Offset(0)], false))
+        let (epochs, log) = ((LeaderEpoch(1), PartitionEpoch(1)), [Offset(0), Offset(offset)]);
+        Some(Visible { is_leader: true, is_offline: false, epochs, log, committed: [Offset(0); 2] })
+    }
+
+    #[test]
+    fn a_commit_wakes_consumers_and_an_append_wakes_followers_too() {
+        let mut changes = Changes { asked: Some(Instant(0)), ..Changes::default() };
+        changes.note(partition(1), at(5));
+        let next = changes.next + 1;
+        let woken = |changes: &Changes| {
+            [false, true].map(|is_follower| changes.completes(ChangeWatch { since: next, is_follower }))
+        };
+        assert_eq!(woken(&changes), [false, false]);
+        changes.note(partition(1), at(5).map(|visible| Visible { committed: [Offset(5); 2], ..visible }));
+        assert_eq!(woken(&changes), [true, false]);
+        assert_eq!(since(&changes, next), [1], "the follower's next response has the high watermark");
+        changes.note(partition(1), at(6));
+        assert_eq!(woken(&changes), [true, true]);
     }
 
     fn partition(index: i32) -> TopicPartition {

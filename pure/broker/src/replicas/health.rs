@@ -36,7 +36,7 @@ impl<D: Disk> Replicas<D> {
 
     /// What keeps partitions of this shard from being served.
     pub(crate) fn health_issues(&mut self, context: &Context<D>) -> Vec<HealthIssue> {
-        if !self.partitions.schedule.is_crowded() {
+        if !self.partitions.schedule.exceeds_check_limit() {
             for partition in self.partitions.schedule.active().clone() {
                 self.refresh_health(context, partition);
             }

@@ -65,7 +65,10 @@ impl<D: Disk> Replicas<D> {
             let all = |topic: &Topic| (0..topic.partition_count()).map(PartitionIndex);
             let topic = image.topic(id).map(AsRef::as_ref);
             match change {
-                TopicChange::Created => self.note_changed(context, id, topic, topic.into_iter().flat_map(all)),
+                TopicChange::Created => {
+                    debug_assert!(!self.partitions.hosts_topic(id), "a topic is created once");
+                    self.note_changed(context, id, topic, topic.into_iter().flat_map(all));
+                }
                 TopicChange::Changed(indexes) => self.note_changed(context, id, topic, indexes.iter().copied()),
                 TopicChange::Deleted(topic) => {
                     self.partitions.configs.remove(&id);
@@ -90,8 +93,7 @@ impl<D: Disk> Replicas<D> {
             if context.node.shard_of(partition) != context.me {
                 continue;
             }
-            let state = topic.and_then(|topic| topic.partition(partition.partition));
-            let is_placed = state.is_some_and(|state| state.replicas.contains(&context.node.id));
+            let is_placed = topic.is_some_and(|topic| has_replica(context, topic, partition.partition));
             let is_active = self.partitions.hosted.get(&partition).map(|hosted| hosted.activity.is_active());
             match (is_placed, is_active) {
                 (true, Some(is_active)) if is_active || is_internal => self.reconcile(context, partition),
@@ -142,8 +144,7 @@ impl<D: Disk> Replicas<D> {
 
     pub(super) fn placed_one(&self, context: &Context<D>, topic: &Topic, index: PartitionIndex) -> Option<Placed> {
         let partition = TopicPartition { topic: topic.id, partition: index };
-        let is_here = context.node.shard_of(partition) == context.me
-            && topic.partition(index).is_some_and(|partition| partition.replicas.contains(&context.node.id));
+        let is_here = context.node.shard_of(partition) == context.me && has_replica(context, topic, index);
         is_here.then(|| Placed { partition, topic: topic.name.clone() })
     }
 
@@ -221,6 +222,10 @@ impl<D: Disk> Replicas<D> {
     pub(crate) fn topic_of_folder(&self, directory: usize, path: &str) -> Result<Option<TopicId>, DiskError> {
         topic_of_folder(self.disk(directory), path)
     }
+}
+
+fn has_replica<D: Disk>(context: &Context<D>, topic: &Topic, index: PartitionIndex) -> bool {
+    topic.partition(index).is_some_and(|partition| partition.replicas.contains(&context.node.id))
 }
 
 /// A partition's folder, as Kafka names it.

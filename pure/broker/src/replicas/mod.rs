@@ -175,7 +175,7 @@ impl<D: Disk> Replicas<D> {
 
     /// As `active_leaders`, for the periodic check. If there are too many, maintenance passes them to `take_followed`.
     pub fn leaders_to_check(&self) -> Vec<TopicPartition> {
-        if self.partitions.schedule.is_crowded() { Vec::new() } else { self.active_leaders() }
+        if self.partitions.schedule.exceeds_check_limit() { Vec::new() } else { self.active_leaders() }
     }
 
     /// As `get`, with the current activity of the followers' fetch sessions.

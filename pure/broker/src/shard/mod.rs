@@ -369,7 +369,7 @@ impl<D: Disk> Shard<D> {
                 }
                 Some(self.replicas.changes_since(&mut self.context, since))
             }
-            ShardOp::WatchChanges { since, .. } => self.replicas.watch_changes(&mut self.context, since, to),
+            ShardOp::WatchChanges { watch, .. } => self.replicas.watch_changes(&mut self.context, watch, to),
             ShardOp::Refused { code, message } => Some(Outcome::Refused { code, message }),
         }
     }

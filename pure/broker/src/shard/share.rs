@@ -67,7 +67,7 @@ impl<D: Disk> Shard<D> {
         if leader == Some(self.context.node.id) {
             self.replicas.check_min_free_bytes(&mut self.context);
             let acknowledge =
-                Some(Acknowledge { all: true, by: self.context.now.at.plus_ms(COMMIT_MS.into()), request_bytes: 0 });
+                Some(Acknowledge { all: true, by: self.context.now.at.plus_ms(COMMIT_MS.into()), request_bytes: None });
             let op = PartitionOp::Produce { records, acknowledge, claim: Claim::None };
             return self.run_for_dead_letters(id, ShardOp::Partition { partition, op });
         }

@@ -25,7 +25,8 @@ pub(crate) struct Schedule {
     active: VecDeque<TopicPartition>,
     /// How many at the front of `active` the current round has not maintained yet.
     round_left: usize,
-    was_crowded: bool,
+    /// `exceeds_check_limit` when the current round began.
+    round_does_checks: bool,
     deadlines: BTreeSet<(Instant, TopicPartition)>,
     /// The least offset of the wall clock at which any of the deadlines was computed.
     clock_offset_ms: Option<i64>,
@@ -52,7 +53,7 @@ impl Schedule {
     /// The next active partitions of the current round, or of a new one. Each must be passed to `plan`.
     pub fn take_active(&mut self, count_max: usize) -> Vec<TopicPartition> {
         if self.round_left == 0 {
-            self.was_crowded = self.is_crowded();
+            self.round_does_checks = self.exceeds_check_limit();
             let mut active = Vec::from(std::mem::take(&mut self.active));
             active.sort_unstable();
             active.dedup();
@@ -64,13 +65,12 @@ impl Schedule {
     }
 
     /// Whether checking all active partitions at once would block the shard. Their checks are then left to the rounds.
-    pub fn is_crowded(&self) -> bool {
+    pub fn exceeds_check_limit(&self) -> bool {
         self.active.len() > CHECKED_AT_ONCE_MAX
     }
 
-    /// Whether it was crowded when the current round began.
-    pub fn was_crowded(&self) -> bool {
-        self.was_crowded
+    pub fn round_does_checks(&self) -> bool {
+        self.round_does_checks
     }
 
     pub fn is_in_round(&self) -> bool {

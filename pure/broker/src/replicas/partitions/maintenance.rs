@@ -77,7 +77,7 @@ impl<D: Disk> Replicas<D> {
         partitions.iter().for_each(|partition| self.tick_partition(context, *partition));
         // Firing accesses the partitions, which would make them active again afterwards.
         self.fire_waiters(context);
-        let is_crowded = self.partitions.schedule.was_crowded();
+        let checks_isrs = self.partitions.schedule.round_does_checks();
         for &partition in partitions {
             self.refresh_health(context, partition);
             let Some(hosted) = self.partitions.hosted.get_mut(&partition) else { continue };
@@ -87,7 +87,7 @@ impl<D: Disk> Replicas<D> {
                 State::Opening { .. } => None,
             };
             self.partitions.schedule.plan(context.now, partition, &mut hosted.activity, next);
-            if is_crowded && hosted.activity.is_active() {
+            if checks_isrs && hosted.activity.is_active() {
                 self.followed.insert(partition);
             }
         }

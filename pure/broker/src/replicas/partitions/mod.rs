@@ -16,7 +16,7 @@ use record::Header;
 use replica::{Failure, Fired, Replica};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use types::{ErrorCode, Instant, Text, TopicId, TopicPartition};
+use types::{ErrorCode, Instant, PartitionIndex, Text, TopicId, TopicPartition};
 
 pub(crate) struct Partitions<D: Disk> {
     pub hosted: BTreeMap<TopicPartition, Hosted<D>>,
@@ -89,6 +89,11 @@ impl<D: Disk> Partitions<D> {
             *self.counts.entry(std::mem::replace(&mut hosted.directory, directory)).or_default() -= 1;
             *self.counts.entry(directory).or_default() += 1;
         }
+    }
+
+    pub fn hosts_topic(&self, topic: TopicId) -> bool {
+        let first = TopicPartition { topic, partition: PartitionIndex(0) };
+        self.hosted.range(first..).next().is_some_and(|(partition, _)| partition.topic == topic)
     }
 
     pub fn count_in(&self, directory: usize) -> usize {

@@ -135,7 +135,7 @@ impl<D: Disk> Replicas<D> {
         if committed {
             return Some(Outcome::Produced(appended));
         }
-        self.acknowledge_later(context, partition, appended, Acknowledge { all: true, by, request_bytes: 0 }, to)
+        self.acknowledge_later(context, partition, appended, Acknowledge { all: true, by, request_bytes: None }, to)
     }
 
     /// Says why the disk refuses writes: once until it takes one again, for producers try and try again.

@@ -53,7 +53,7 @@ impl<D: Disk> Replicas<D> {
                 if code.is_ok() { Outcome::Produced(appended) } else { Outcome::refused(code, "") }
             }
             Wait::Watch { .. } => Outcome::Changed,
-            Wait::Warm { .. } | Wait::Coordinator | Wait::Share | Wait::Changes { .. } | Wait::Leadership { .. } => {
+            Wait::Warm { .. } | Wait::Coordinator | Wait::Share | Wait::Changes(_) | Wait::Leadership { .. } => {
                 unreachable!("no replica holds these")
             }
         };
@@ -100,7 +100,7 @@ impl<D: Disk> Replicas<D> {
                 }
                 Wait::Watch { partition } => self.cancel(partition, waiter),
                 Wait::Leadership { again_at, .. } => context.cancel_timer(again_at, Deadline::Waiter(waiter)),
-                Wait::Changes { .. } => self.changes.forget_waiter(waiter),
+                Wait::Changes(_) => self.changes.forget_waiter(waiter),
                 Wait::Share => self.events.push(Event::Fired { waiter, code: ErrorCode::REQUEST_TIMED_OUT }),
                 Wait::Warm { .. } | Wait::Coordinator => {}
             }

@@ -95,10 +95,15 @@ impl Fetcher {
 
 impl Replication {
     /// A partition follows `leader` from now on, or what it is to be asked from has changed.
-    pub(crate) fn follow(&mut self, partition: TopicPartition, leader: NodeId) {
+    pub(crate) fn follow<D: Disk>(&mut self, replicas: &mut Replicas<D>, partition: TopicPartition, leader: NodeId) {
         self.stop_following_but(partition, Some(leader));
         let fetcher = self.fetchers.entry(leader).or_default();
-        fetcher.parts.entry(partition).or_default().pause_until = None;
+        let part = fetcher.parts.entry(partition).or_default();
+        let position = replicas.get(partition).and_then(|replica| replica.fetch_position());
+        // Only the ISR has changed, and the session already has this position.
+        if part.pause_until.take().is_none() && part.asked.is_some() && part.asked == position {
+            return;
+        }
         fetcher.changed.insert(partition);
         fetcher.forgotten.remove(&partition);
         self.wake_fetchers.insert(leader);
