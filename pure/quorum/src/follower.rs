@@ -17,6 +17,8 @@ use types::{ErrorCode, Instant, NodeId, Now, Offset};
 const HINT_PAUSE_MS: u64 = 300;
 /// How often a voter that moved says so.
 const UPDATE_MS: u64 = 1000;
+/// The leader may have a shorter fetch timeout than this node, as while that setting is being raised.
+const KEEPALIVE_MS_MAX: u64 = 1000;
 
 impl<D: Disk> Quorum<D> {
     fn following(&mut self) -> Option<&mut FollowerState> {
@@ -87,7 +89,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     fn next_keepalive(&self, now: Now) -> Instant {
-        now.at.plus_ms(self.config.fetch_timeout_ms.div_ceil(2).max(1))
+        now.at.plus_ms(self.config.fetch_timeout_ms.div_ceil(2).clamp(1, KEEPALIVE_MS_MAX))
     }
 
     /// The response to a fetch whose records are not used.
