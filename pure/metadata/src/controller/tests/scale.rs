@@ -12,6 +12,8 @@ use types::{Offset, TopicPartition};
 
 const PARTITIONS_PER_TOPIC: i32 = 10;
 const RESTARTS: i32 = 10;
+/// As the broker loads a snapshot.
+const SNAPSHOT_CHUNK_RECORDS: usize = 16_384;
 
 struct Simulation {
     controller: Controller,
@@ -26,8 +28,8 @@ fn encode(records: &[Record]) -> Vec<Bytes> {
     records.iter().map(|record| record.encode(wire_version(record))).collect()
 }
 
-fn decode(encoded: Vec<Bytes>) -> Vec<Record> {
-    encoded.into_iter().map(|bytes| Record::decode(bytes).expect("a valid record")).collect()
+fn decode(encoded: &[Bytes]) -> Vec<Record> {
+    encoded.iter().map(|bytes| Record::decode(bytes.clone()).expect("a valid record")).collect()
 }
 
 fn controller(image: Image) -> Controller {
@@ -39,7 +41,7 @@ impl Simulation {
         // The shards hold the previous image, so that a change copies what it touches.
         let (_published, start) = (self.committed.clone(), Instant::now());
         let Decision { records, reply } = self.controller.decide(command, &mut self.rng);
-        self.committed.apply_all(&decode(encode(&records))).expect("consistent records");
+        self.committed.apply_all(&decode(&encode(&records))).expect("consistent records");
         let ((total, count, longest), elapsed) = (self.spent, start.elapsed());
         self.spent = (total + elapsed, count + records.len(), longest.max(elapsed));
         reply
@@ -106,8 +108,8 @@ impl Simulation {
         while matches!(self.decide(&Command::BalanceLeaders), Reply::BalanceLeaders { more: true, .. }) {}
     }
 
-    /// The new controller starts from a snapshot.
-    fn fail_over(&mut self) {
+    /// The new controller starts from a snapshot. Returns its predecessor.
+    fn fail_over(&mut self) -> Controller {
         let start = Instant::now();
         let snapshot = self.committed.encoded_snapshot().collect::<Vec<_>>();
         println!(
@@ -116,7 +118,9 @@ impl Simulation {
             snapshot.iter().map(Bytes::len).sum::<usize>()
         );
         let (start, mut loaded) = (Instant::now(), Image::default());
-        loaded.apply_all(&decode(snapshot)).expect("a consistent snapshot");
+        for chunk in snapshot.chunks(SNAPSHOT_CHUNK_RECORDS) {
+            loaded.apply_all(&decode(chunk)).expect("a consistent snapshot");
+        }
         println!("load a snapshot: {:.1?}", start.elapsed());
         assert!(loaded == self.committed, "the snapshot differs from the image");
         let start = Instant::now();
@@ -124,7 +128,7 @@ impl Simulation {
         let liveness = Liveness::new(successor.image(), Offset(self.epoch), 9000, types::Instant(0));
         println!("activate a controller: {:.1?}", start.elapsed());
         assert_eq!(liveness.expired(successor.image(), types::Instant(0)), []);
-        self.controller = successor;
+        std::mem::replace(&mut self.controller, successor)
     }
 }
 
@@ -154,7 +158,8 @@ fn simulate(brokers: i32, topics: i32) {
     cluster.decide(&Command::FenceBroker { broker: lost, epoch: cluster.epoch_of(lost) });
     cluster.report("lose a broker");
     assert_eq!((cluster.committed.leaderships(lost), cluster.committed.leaderless_count()), (0, 0));
-    cluster.fail_over();
+    // It would be another process. Freeing its image here would charge the allocator's clean-up to a later decision.
+    let _predecessor = cluster.fail_over();
     cluster.rejoin(lost);
     cluster.report("the broker returns");
 
