@@ -32,6 +32,8 @@ pub struct Fetcher {
     pub is_full: bool,
     /// Its fetch session, if that reads only the partitions that have changed. See `Replica::note_sessions`.
     pub session: Option<i32>,
+    /// It runs Apache Kafka.
+    pub is_kafka: bool,
 }
 
 /// What to read.
@@ -249,7 +251,8 @@ impl<D: Disk> Replica<D> {
         let nothing_left = log.latest_epoch().is_none() && start == log.end_offset();
         let first = if nothing_left { Some(term) } else { log.epoch_at(start) };
         let is_deleted = start > Offset::ZERO && first.is_some_and(|first| asked < first);
-        if request.fetcher.is_some() && is_deleted {
+        // Kafka resets its log only if that ends below the leader's start, and would otherwise repeat the fetch for ever.
+        if is_deleted && request.fetcher.is_some_and(|fetcher| !fetcher.is_kafka || request.offset < start) {
             let message = format!("the follower's last fetched epoch {asked} ended before the log start offset");
             return Err(Failure::new(ErrorCode::OFFSET_OUT_OF_RANGE, message));
         }

@@ -214,6 +214,8 @@ fn is_node<D: Disk>(shard: &Shard<D>, fetching: &PendingFetch) -> bool {
 
 fn read<D: Disk>(shard: &mut Shard<D>, fetching: PendingFetch) -> Step<D> {
     let is_node = is_node(shard, &fetching);
+    let broker = fetching.follower.and_then(|(id, _)| shard.context.image.broker(id));
+    let is_kafka = broker.is_some_and(|broker| !broker.is_vltava());
     let may = |topic: &TopicKey| match (fetching.follower, topic) {
         (Some(_), _) if is_node => Ok(()),
         (Some(_), _) => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
@@ -242,6 +244,7 @@ fn read<D: Disk>(shard: &mut Shard<D>, fetching: PendingFetch) -> Step<D> {
                     high_watermark: wanted.high_watermark,
                     is_full: wanted.is_full,
                     session: fetching.by_changes.then_some(fetching.session),
+                    is_kafka,
                 }),
                 wants_replicas: fetching.rack.is_some(),
             };

@@ -23,6 +23,7 @@ const NODE_2: Fetcher = Fetcher {
     high_watermark: None,
     is_full: false,
     session: None,
+    is_kafka: false,
 };
 
 struct Fixture {
@@ -199,6 +200,7 @@ impl Fixture {
                 high_watermark: None,
                 is_full: false,
                 session: None,
+                is_kafka: false,
             }),
             ..Read::default()
         };
@@ -236,6 +238,7 @@ impl Fixture {
                 high_watermark: at.high_watermark,
                 is_full: false,
                 session: None,
+                is_kafka: false,
             }),
             ..Read::default()
         };
@@ -742,6 +745,31 @@ fn a_leader_with_nothing_left_does_not_know_how_long_an_epoch_was() {
     assert_eq!(ask(3, 1), Err(ErrorCode::OFFSET_OUT_OF_RANGE), "what lies below may be other records");
     assert_eq!(ask(3, 4), Ok(None));
     assert_eq!(ask(3, -1), Ok(None), "it has begun anew");
+}
+
+#[test]
+fn a_kafka_follower_of_a_deleted_epoch_gets_the_responses_of_a_kafka_leader() {
+    for has_new_record in [false, true] {
+        let mut fixture = Fixture::new();
+        let (one, now) = (fixture.node(1), Now::default());
+        for (epoch, count) in [(2, 2), (4, usize::from(has_new_record))] {
+            let (replicas, isr) = (vec![NodeId(1), NodeId(2)], vec![NodeId(1)]);
+            let (leader_epoch, partition_epoch) = (LeaderEpoch(epoch), PartitionEpoch(epoch));
+            one.become_leader(now.at, &Leadership { leader_epoch, partition_epoch, replicas, isr });
+            for _ in 0..count {
+                one.append(now, one_record(), Origin::Client, Acks::All).unwrap();
+            }
+        }
+        one.delete_records(Offset(2)).unwrap();
+        let mut fetch = |offset| {
+            let (fetcher, last_fetched_epoch) = (Some(Fetcher { is_kafka: true, ..NODE_2 }), LeaderEpoch(2));
+            let read = Read { offset: Offset(offset), last_fetched_epoch, fetcher, ..Read::default() };
+            one.read(now, &read).map(|slice| slice.diverging).map_err(|failure| failure.code)
+        };
+        assert_eq!(fetch(1), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
+        assert_eq!(fetch(2), Ok(None));
+        assert_eq!(fetch(3), Ok(Some((LeaderEpoch(2), Offset(2)))));
+    }
 }
 
 #[test]

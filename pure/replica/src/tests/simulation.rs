@@ -309,6 +309,7 @@ impl World {
                 high_watermark: at.high_watermark,
                 is_full: at.is_full,
                 session: None,
+                is_kafka: false,
             }),
             ..Read::default()
         };

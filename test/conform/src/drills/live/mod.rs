@@ -1,6 +1,7 @@
 //! The drills for migrating a running Kafka cluster node by node, and for rolling it back in the same way.
 
 mod clients;
+mod emptied;
 mod layout;
 mod procedure;
 mod progress;
@@ -79,6 +80,7 @@ fn migrate(cluster: &mut Cluster, layout: &Layout) -> Outcome {
     cluster.populate()?;
     // The Java clients provide the load during the rolls.
     cluster.stop_load();
+    emptied::create(cluster)?;
     let clients = Clients::start(cluster, layout)?;
     let mut migration = Migration { cluster, layout, clients, roles: Roles::default(), round: 0 };
     migration.clients.start_round(migration.cluster, 0)?;
@@ -167,6 +169,7 @@ impl Migration<'_> {
         self.round += 1;
         self.roles.observe(self.cluster, self.layout.group_types)?;
         self.change_topics()?;
+        emptied::write_and_delete(self.cluster)?;
         self.cluster.change_metadata()?;
         if self.layout.has(Variant::Secured) {
             BROKERS.into_iter().try_for_each(|id| security::check_forwarded_principal(self.cluster, id, self.round))?;
