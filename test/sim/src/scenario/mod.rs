@@ -470,9 +470,13 @@ impl Scenario {
         // It must be told where a log begins, which old versions of Fetch do not say.
         let options = Options { version_caps: BTreeMap::new(), ..options(&mut self.rng, &self.hosts) };
         world.add_actor(Box::new(Auditor::new(&options, self.oracle.clone(), names)));
-        let bound = world.now().at.plus_ms(HEAL_MS);
+        let (halfway, bound) = (world.now().at.plus_ms(HEAL_MS / 2), world.now().at.plus_ms(HEAL_MS));
         loop {
             world.run(world.now().at.plus_ms(100));
+            if world.now().at >= halfway {
+                // Delay spikes above a member's session timeout can keep its group rebalancing.
+                world.pace.slow_one_in = u64::MAX;
+            }
             for process in 0..world.processes.len() {
                 if !world.processes[process].is_up() {
                     world.boot(process);
