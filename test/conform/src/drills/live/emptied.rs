@@ -7,12 +7,12 @@ const TOPIC: &str = "live-emptied";
 const PARTITIONS: u16 = 3;
 
 pub fn create(cluster: &mut Cluster) -> Outcome {
-    let options = format!("--partitions {PARTITIONS} --replication-factor 3 --config min.insync.replicas=3");
+    let options = format!("--partitions {PARTITIONS} --replication-factor 3 --config min.insync.replicas=2");
     cluster.admin(&format!("vltava topic create {TOPIC} {options}"))?;
     write_and_delete(cluster)
 }
 
-/// A write succeeds only if every follower replicates it.
+/// The ISRs are full, so each write waits for every follower.
 pub fn write_and_delete(cluster: &mut Cluster) -> Outcome {
     cluster.wait_healthy()?;
     for partition in 0..PARTITIONS {
