@@ -56,6 +56,7 @@ class Documentation(unittest.TestCase):
         checked = 0
         for section in self.page.split("\n## "):
             for name in re.findall(r"^\| `([\w-]+)` \|", section, re.MULTILINE):
-                self.assertIn(name, selected(re.search(r"cargo xtask bench (.+)", section)[1]))
+                command = re.search(r"cargo xtask bench (.+)", section)[1]
+                self.assertIn(name, selected(command.replace("./vltava-before", sys.executable)))
                 checked += 1
         self.assertTrue(checked)
