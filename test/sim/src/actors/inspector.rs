@@ -16,8 +16,9 @@ use wire::{
 
 /// How long an answer may take.
 const TIMEOUT_MS: u64 = 1000;
-/// How long a partition stays without a leader, with no faults, before an operator takes any leader that there is.
-const UNLED_MS: u64 = 8000;
+/// How long a partition stays without a leader, with no faults, before an operator takes any leader that there is. A restarted
+/// broker may have to wait for its previous session of 9 s to expire.
+const UNLED_MS: u64 = 12_000;
 /// ElectLeaders: one that may lack what was committed, rather than none.
 const UNCLEAN: i8 = 1;
 
