@@ -113,7 +113,9 @@ impl<D: Disk> Replica<D> {
         }
         let mut batches = record::validate(records, &rules(log.config(), now, by))?;
         let dated_here = log.config().timestamp_type == TimestampType::LogAppendTime && by == Origin::Client;
-        let is_patient = by == Origin::Client && now.at < leading.sequence_grace_until;
+        // With an unanswered ISR change, this leader may have been replaced by one that has the missing batches.
+        let may_be_deposed = leading.proposal.is_some();
+        let is_patient = by == Origin::Client && (now.at < leading.sequence_grace_until || may_be_deposed);
         leading.before_append(now.at, log.end_offset());
         let appended = log.append(now, &mut batches, epoch, by);
         let log_start_offset = log.start_offset();
