@@ -528,7 +528,7 @@ impl Disk for MemoryDisk {
     fn write_small(&self, path: &str, bytes: &[u8], durable: bool) -> DiskResult<()> {
         with(&self.shared, |state| {
             state.check(Operation::Change, path)?;
-            if bytes.len() as u64 > state.free_bytes() {
+            if state.capacity_bytes < u64::MAX && state.used_bytes() + bytes.len() as u64 > state.capacity_bytes {
                 return Err(error(ErrorKind::Full, path, "No space left on device"));
             }
             let temporary = format!("{path}.tmp");
