@@ -110,6 +110,10 @@ pub(crate) enum Deadline {
     Leave,
     /// Whether this node should vote.
     AutoJoin,
+    /// Retries, deadlines and cache expiry of remote storage.
+    Remote,
+    /// The active controller backs up the metadata.
+    Backup,
     /// The periodic health check.
     Health,
 }
@@ -187,6 +191,20 @@ impl<D: Disk> Context<D> {
     /// Fails with a message for the client unless the protocol is enabled.
     pub fn require_protocol(&self, protocol: GroupProtocol) -> Result<(), Refused> {
         protocol.require(&self.image, &self.settings.values)
+    }
+
+    pub fn remote_tuning(&self) -> remote::Tuning {
+        let settings = &self.settings;
+        remote::Tuning {
+            upload_interval_ms: settings.unsigned("vltava.remote.upload.interval.ms"),
+            sweep_interval_ms: settings.unsigned("vltava.remote.sweep.interval.ms"),
+            backoff_max_ms: settings.unsigned("remote.log.manager.task.interval.ms"),
+            upload_bytes_per_second: settings.unsigned("remote.log.manager.copy.max.bytes.per.second"),
+            download_bytes_per_second: settings.unsigned("remote.log.manager.fetch.max.bytes.per.second"),
+            cache_bytes: settings.unsigned("vltava.remote.cache.bytes"),
+            is_read_only: settings.values.boolean(metadata::remote_storage::READ_ONLY) || self.image.borrows_bucket(),
+            skips_uploaded: settings.values.boolean("follower.fetch.last.tiered.offset.enable"),
+        }
     }
 
     pub fn group_config(&self, group: &Text) -> GroupConfig {

@@ -6,10 +6,18 @@
 
 use crate::{BootError, Booted, Input, Job, JobDone, Outbox, Shard, Start};
 use log::MemoryDisk;
+use std::sync::Arc;
 use types::{Instant, Now};
 
 pub fn boot(start: Start<MemoryDisk>) -> Result<Booted<MemoryDisk>, BootError> {
     crate::boot(start)
+}
+
+pub fn boot_with_bucket(
+    start: Start<MemoryDisk>,
+    storage: Option<Arc<remote::Storage>>,
+) -> Result<Booted<MemoryDisk>, BootError> {
+    crate::boot_with_bucket(start, storage)
 }
 
 pub fn handle(shard: &mut Shard<MemoryDisk>, now: Now, input: Input<MemoryDisk>, out: &mut Outbox<MemoryDisk>) {

@@ -5,6 +5,7 @@
 //! it.
 
 mod api;
+mod backup;
 mod boot;
 mod compat;
 mod context;
@@ -20,15 +21,18 @@ mod recovery;
 mod replicas;
 mod replication;
 mod requests;
+pub mod restore;
 mod shard;
 mod share;
 pub mod takeover;
 
 /// Types and crates that appear in the shard interface, for callers that depend only on this crate.
 pub use wire::ApiKey;
-pub use {log, quorum, sasl, types, zookeeper_log};
+pub use {log, quorum, remote, sasl, types, zookeeper_log};
 
-pub use boot::{BootError, Booted, Start, between_brokers, boot, controller_listener, is_new, stored_settings};
+pub use boot::{
+    BootError, Booted, Start, between_brokers, boot, boot_with_bucket, controller_listener, is_new, stored_settings,
+};
 #[doc(hidden)]
 pub use compat::*;
 pub use interface::audit::{AuditAction, AuditEvent, Details as AuditDetails, Field as AuditField, LOG as AUDIT_LOG};
@@ -37,8 +41,8 @@ pub use interface::log_swap::Swap;
 pub use interface::loggers::{LogLevel, Loggers};
 pub use interface::metrics::{
     ApiMetrics, ClusterMetrics, DirectoryMetrics, GroupMetrics, HealthIssue, LATENCY_BUCKETS, LatencyHistogram,
-    LeaderMetrics, MetricsSnapshot, PHASES, PartitionMetrics, ShareCounters, ShareMetrics, SharePartitionMetrics,
-    SharePosition, TopicMetrics, TransactionMetrics, bucket_bound_us,
+    LeaderMetrics, MetricsSnapshot, PHASES, PartitionMetrics, RemoteMetrics, ShareCounters, ShareMetrics,
+    SharePartitionMetrics, SharePosition, TopicMetrics, TransactionMetrics, bucket_bound_us,
 };
 pub use interface::node::Listener;
 pub use interface::operation::{CallId, CheckpointRow, ControllerOp, Outcome, PartitionOp, ReplicaSize, ShardOp};

@@ -4,12 +4,14 @@
 
 use crate::replicas::{has_metadata_log, read_properties};
 use log::Disk;
-use metadata::{FeatureLevelRecord, Image, PartitionRecord, ProducerIdsRecord, Record, wire_version};
+use metadata::{
+    FeatureLevelRecord, Image, PartitionRecord, ProducerIdsRecord, Record, remote_storage, upgrade, wire_version,
+};
 use quorum::{Endpoint, SnapshotId, Stored, Voter};
 use std::collections::BTreeSet;
 use types::{NodeId, PartitionIndex, Text, Uuid};
 
-const SKIPPED_EPOCHS: i32 = 10_000;
+pub(crate) const SKIPPED_EPOCHS: i32 = 10_000;
 const SKIPPED_PRODUCER_IDS: i64 = 10_000_000;
 
 /// What recovery does to a partition.
@@ -73,10 +75,15 @@ impl<D: Disk> Recovery<D> {
         {
             return Err(format!("--lost names node {wrong}, which is this node or not a member of the cluster"));
         }
-        // The node records its real address as soon as it leads.
-        let unknown = Endpoint { host: Text::from_static("localhost"), port: 0 };
-        let voter = Voter { id: node, directory, endpoint: recorded(node).map_or(unknown, |own| own.endpoint.clone()) };
-        let (records, partitions) = recovered(&image, node, &lost);
+        let voter = Voter {
+            id: node,
+            directory,
+            endpoint: recorded(node).map_or_else(unknown_endpoint, |own| own.endpoint.clone()),
+        };
+        let (mut records, partitions) = recovered(&image, node, &lost);
+        if image.require(upgrade::REMOTE_STORAGE).is_ok() {
+            records.push(remote_storage::fork_record(stored.end.end_offset.0));
+        }
         Ok(Recovery {
             cluster_id,
             node,
@@ -100,6 +107,11 @@ impl<D: Disk> Recovery<D> {
         let encoded = self.records.iter().map(|record| record.encode(wire_version(record)));
         quorum::force_voter(&self.disk, &self.stored, self.voter.clone(), encoded)
     }
+}
+
+/// The node records its real address as soon as it leads.
+pub(crate) fn unknown_endpoint() -> Endpoint {
+    Endpoint { host: Text::from_static("localhost"), port: 0 }
 }
 
 fn identity<D: Disk>(disk: &D) -> Result<(String, NodeId, Uuid), String> {
@@ -131,6 +143,12 @@ fn recovered(image: &Image, node: NodeId, lost: &BTreeSet<NodeId>) -> (Vec<Recor
                 .push((format!("{}-{}", topic.name, partition.partition_id), recover_partition(partition, node, lost)));
         }
     }
+    skip_ahead(image, &mut records);
+    (records, partitions)
+}
+
+/// Skips the producer ids that the lost metadata may have handed out, and makes the quorum dynamic.
+pub(crate) fn skip_ahead(image: &Image, records: &mut Vec<Record>) {
     records.retain(|record| !matches!(record, Record::ProducerIds(_)));
     let next_producer_id = image.next_producer_id().0 + SKIPPED_PRODUCER_IDS;
     records.push(Record::ProducerIds(ProducerIdsRecord {
@@ -142,7 +160,6 @@ fn recovered(image: &Image, node: NodeId, lost: &BTreeSet<NodeId>) -> (Vec<Recor
     // The log names the voters from here on.
     let name = Text::from_static("kraft.version");
     records.push(Record::FeatureLevel(FeatureLevelRecord { name, feature_level: 1, ..Default::default() }));
-    (records, partitions)
 }
 
 fn recover_partition(partition: &mut PartitionRecord, node: NodeId, lost: &BTreeSet<NodeId>) -> PartitionFate {

@@ -46,7 +46,9 @@ impl<D: Disk> Log<D> {
     }
 
     fn may_clean(&self) -> bool {
-        self.config.cleanup.compact && self.config.cleaner_enable && !self.cleaning && !self.verifying
+        // Removing a tombstone would bring back the value of its key in the remote records.
+        let is_whole = !self.has_remote_records();
+        self.config.cleanup.compact && self.config.cleaner_enable && !self.cleaning && !self.verifying && is_whole
     }
 
     /// When a compaction may become due by time alone.

@@ -10,6 +10,21 @@ pub struct Cleanup {
     pub compact: bool,
 }
 
+/// What a topic keeps in remote storage, if the broker has any.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RemoteConfig {
+    /// `remote.storage.enable`: local segments are deleted once they are uploaded and past local retention.
+    pub is_tiered: bool,
+    /// New records are uploaded, for tiering or as a backup.
+    pub uploads: bool,
+    /// The topic is not tiered, and `remote.log.delete.on.disable` gives up the records that are only remote.
+    pub drops_remote_records: bool,
+    /// `local.retention.ms`; `None` is no limit.
+    pub local_retention_ms: Option<u64>,
+    /// `local.retention.bytes`; `None` is no limit.
+    pub local_retention_bytes: Option<u64>,
+}
+
 /// The configuration of one partition's log. Shared by all partitions of a topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
@@ -65,6 +80,7 @@ pub struct Config {
     pub cleaner_enable: bool,
     /// `log.cleaner.dedupe.buffer.size`, of the broker: memory that one compaction may use for its map of keys.
     pub cleaner_dedupe_buffer_bytes: u64,
+    pub remote: RemoteConfig,
 }
 
 impl Default for Config {
@@ -97,6 +113,7 @@ impl Default for Config {
             producer_id_expiration_check_interval_ms: 600_000,
             cleaner_enable: true,
             cleaner_dedupe_buffer_bytes: 134_217_728,
+            remote: RemoteConfig::default(),
         }
     }
 }

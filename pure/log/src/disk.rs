@@ -93,6 +93,13 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn preferred(&self) -> Self {
         self.clone()
     }
+    /// An empty file that disappears with its last handle, and whose contents need never reach the disk. `name` is used only
+    /// while it is created, and must be unique for that long.
+    fn temporary_file(&self, name: &str) -> DiskResult<Self::File> {
+        let file = self.open(name, Open::Create)?;
+        self.remove(name)?;
+        Ok(file)
+    }
     /// The full path, for messages to people.
     fn describe(&self, path: &str) -> String;
 }

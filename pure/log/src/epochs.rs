@@ -96,6 +96,18 @@ impl Epochs {
         self.entries.get(1).is_some_and(|(_, known)| *known <= start)
     }
 
+    pub(crate) fn entries(&self) -> &[(LeaderEpoch, Offset)] {
+        &self.entries
+    }
+
+    pub(crate) fn from_entries(entries: impl IntoIterator<Item = (LeaderEpoch, Offset)>) -> Epochs {
+        let mut epochs = Epochs::default();
+        for (epoch, start) in entries {
+            epochs.assign(epoch, start);
+        }
+        epochs
+    }
+
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
     }

@@ -19,6 +19,8 @@ pub enum Error {
     Refused { code: ErrorCode, message: String },
     /// The offset is below the log's start or beyond what may be read.
     OutOfRange { asked: Offset, start: Offset, end: Offset },
+    /// The offset is only in remote storage, and its chunk is not cached.
+    Remote { asked: Offset },
 }
 
 impl Error {
@@ -27,7 +29,11 @@ impl Error {
     pub fn is_fatal(&self) -> bool {
         match self {
             Error::Failed(_) | Error::Corrupt { .. } => true,
-            Error::Full(_) | Error::Unreadable { .. } | Error::Refused { .. } | Error::OutOfRange { .. } => false,
+            Error::Full(_)
+            | Error::Unreadable { .. }
+            | Error::Refused { .. }
+            | Error::OutOfRange { .. }
+            | Error::Remote { .. } => false,
         }
     }
 
@@ -62,6 +68,7 @@ impl fmt::Display for Error {
             Error::Corrupt { path, position, why } => write!(f, "{path} is corrupt at position {position}: {why}"),
             Error::Unreadable { offset, why } => write!(f, "failed to decode the batch at offset {offset}: {why}"),
             Error::Refused { code, message } => write!(f, "{code}: {message}"),
+            Error::Remote { asked } => write!(f, "offset {asked} is only in remote storage"),
             Error::OutOfRange { asked, start, end } => {
                 write!(
                     f,

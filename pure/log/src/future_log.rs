@@ -1,6 +1,6 @@
 //! The future log of a replica that is moving between log directories. It tracks the current log and then replaces it.
 
-use crate::{Disk, Error, Log};
+use crate::{Disk, Error, Log, Resume, producer_snapshot};
 use types::Now;
 
 impl<D: Disk> Log<D> {
@@ -19,8 +19,10 @@ impl<D: Disk> Log<D> {
             }
         }
         // One that has no record knows no epoch either.
-        if self.end < original.start || self.end > original.end {
-            self.truncate_fully_and_start_at(now, original.start)?;
+        let local_start = original.local_start_offset();
+        let starts_late = self.start > original.start || self.segments[0].base > local_start;
+        if self.end < local_start || self.end > original.end || starts_late {
+            self.restart_like(now, original)?;
         }
         self.remember_start()?;
         self.set_start_offset(original.start);
@@ -32,6 +34,15 @@ impl<D: Disk> Log<D> {
         }
         self.set_high_watermark(original.high_watermark.min(self.end));
         Ok(())
+    }
+
+    fn restart_like(&mut self, now: Now, original: &Log<D>) -> Result<(), Error> {
+        if !original.has_remote_records() {
+            return self.truncate_fully_and_start_at(now, original.start);
+        }
+        let (start, end) = (original.start, original.local_start_offset());
+        let producers = producer_snapshot::encode(&original.newest_snapshot(end)?.0);
+        self.resume(now, &Resume { start, end, producers: &producers, epochs: original.epochs.entries() })
     }
 
     /// Goes on in the place of `original`, whose records it has all, in the folder that its own was renamed to. What is known

@@ -15,6 +15,8 @@ pub(crate) struct Contents {
     pub aborted: BTreeSet<Offset>,
     /// Segments that follow a marked gap.
     pub gaps: BTreeSet<Offset>,
+    /// The offset of the remote marker.
+    pub remote_start: Option<Offset>,
     pub has_metadata: bool,
     pub has_epochs: bool,
 }
@@ -35,6 +37,8 @@ pub(crate) fn clear<D: Disk>(place: PartitionDir<'_, D>, notes: &mut Vec<String>
     for name in &list {
         if [names::DELETED, names::CLEANED, ".tmp"].iter().any(|suffix| name.ends_with(suffix)) {
             remove(name)?;
+        } else if name == names::RECALL {
+            place.disk.remove_folder(&format!("{}/{name}", place.folder))?;
         }
     }
     for base in swaps {
@@ -112,6 +116,7 @@ fn contents<D: Disk>(place: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Res
             Some((offset, names::SNAPSHOT)) => contents.snapshots.push(offset),
             Some((base, names::TXNINDEX)) => drop(contents.aborted.insert(base)),
             Some((base, names::GAP)) => drop(contents.gaps.insert(base)),
+            Some((start, names::REMOTE)) => contents.remote_start = Some(start),
             Some(_) if name.ends_with(names::QUARANTINED) => {
                 notes.push(format!("{name} was quarantined by an earlier recovery; delete it if it is not needed"));
             }

@@ -3,6 +3,7 @@
 
 use crate::epochs::Epochs;
 use crate::producers::{Admission, Producers};
+use crate::remote::RemoteState;
 use crate::retention::PendingDeletion;
 use crate::segment::{PartitionDir, Segment};
 use crate::{Config, Disk, Error, Open, checkpoint, names, producer_snapshot};
@@ -36,6 +37,7 @@ pub struct Log<D: Disk> {
     pub(crate) config: Arc<Config>,
     /// Ascending by base offset, never empty; the last is the active one, which is written to.
     pub(crate) segments: Vec<Segment<D::File>>,
+    /// Below the first segment if the oldest records are only in remote storage.
     pub(crate) start: Offset,
     pub(crate) end: Offset,
     /// Everything below is durable.
@@ -88,6 +90,8 @@ pub struct Log<D: Disk> {
     pub(crate) clean_after: Instant,
     /// Its files are to be closed as soon as all of it is durable.
     pub(crate) resting: bool,
+    /// Allocated on first use, because most logs never need it.
+    pub(crate) remote: Option<Box<RemoteState<D::File>>>,
 }
 
 impl<D: Disk> Log<D> {
@@ -127,6 +131,7 @@ impl<D: Disk> Log<D> {
             cleaning: false,
             clean_after: now.at,
             resting: false,
+            remote: None,
         }
     }
 
@@ -200,7 +205,12 @@ impl<D: Disk> Log<D> {
     /// deleted.
     #[must_use]
     pub fn epoch_end_offset(&self, asked: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        self.epochs.end_offset(asked, self.end).map(|(epoch, end)| (epoch, end.max(self.segments[0].base)))
+        self.epochs.end_offset(asked, self.end).map(|(epoch, end)| (epoch, end.max(self.first_retained())))
+    }
+
+    /// The first offset that any segment or remote storage may hold. Leader epochs are kept from here on.
+    pub(crate) fn first_retained(&self) -> Offset {
+        self.start.min(self.segments[0].base)
     }
 
     /// Its producers, for DescribeProducers.

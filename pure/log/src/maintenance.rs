@@ -40,6 +40,7 @@ impl<D: Disk> Log<D> {
             || self.start_unwritten
             || self.unverified.is_some()
             || !self.obsolete.is_empty()
+            || self.has_obsolete_remote_marker()
         {
             return Some(now.at);
         }

@@ -9,6 +9,10 @@ pub(crate) const TXNINDEX: &str = "txnindex";
 pub(crate) const SNAPSHOT: &str = "snapshot";
 /// An empty marker file: the offsets just below this segment were compacted away, not lost.
 pub(crate) const GAP: &str = "vltava_gap";
+/// An empty marker file: the log may start at this offset, below its first segment, because those records are remote.
+pub(crate) const REMOTE: &str = "vltava_remote";
+/// The subdirectory in which remote records are assembled before they become local segments again.
+pub(crate) const RECALL: &str = "vltava_recall";
 /// Batches that recovery took out of the log and kept for the operator.
 pub(crate) const QUARANTINED: &str = ".quarantined";
 /// Waits for `file.delete.delay.ms` to be removed.

@@ -48,6 +48,9 @@ impl<D: Disk> Log<D> {
         if range.from >= upper {
             return Ok(None);
         }
+        if range.from < self.segments[0].base {
+            return self.read_remote(&Range { upper: upper.min(self.segments[0].base), ..*range });
+        }
         let Some((at, position, batch_end)) = self.locate(range.from)? else { return Ok(None) };
         let limit = self.limit(at, upper)?;
         if position >= limit {
@@ -132,15 +135,15 @@ impl<D: Disk> Log<D> {
     }
 
     /// Where the first batch begins that ends beyond `offset`, or `offset` where it lies within; the log's end where there is
-    /// none.
+    /// none. Remote offsets count as present.
     pub fn next_batch(&mut self, offset: Offset) -> Result<Offset, Error> {
-        if offset >= self.end {
+        if offset >= self.end || self.is_remote(offset) {
             return Ok(offset);
         }
         Ok(self.seek(offset)?.map_or(self.end, |(_, found)| found.header.base_offset.max(offset)))
     }
 
-    fn seek(&mut self, offset: Offset) -> Result<Option<(usize, Found)>, Error> {
+    pub(crate) fn seek(&mut self, offset: Offset) -> Result<Option<(usize, Found)>, Error> {
         for at in self.segment_of(offset)..self.segments.len() {
             if let Some(found) = self.find(at, offset)? {
                 return Ok(Some((at, found)));

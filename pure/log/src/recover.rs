@@ -67,17 +67,19 @@ impl<D: Disk> Recovery<D> {
         let epochs = self.load_epochs(&contents)?;
         log.epochs = epochs.clone().unwrap_or_default();
         if self.trust == Trust::PowerLost {
-            log.epochs.doubt(self.recovery_point);
+            // The epochs of remote records cannot be learned again. They were synced before their segments were deleted.
+            let local_start = contents.remote_start.and(contents.segments.first().copied());
+            log.epochs.doubt(self.recovery_point.max(local_start.unwrap_or_default()));
         }
         Loader::new(&self, &contents, &mut log, &mut report).run()?;
         log.epochs.settle();
         if epochs.is_none() {
             self.rebuild_epochs(&mut log)?;
         }
-        self.settle_offsets(&mut log, &mut report)?;
+        self.settle_offsets(&mut log, contents.remote_start, &mut report)?;
         self.load_producers(&mut log, &contents, &mut report)?;
         log.epochs_stale = log.epochs.truncate_end(log.end);
-        log.epochs.truncate_start(log.segments[0].base);
+        log.epochs.truncate_start(log.first_retained());
         // On a full disk the log is read all the same: what is missing in these files is in memory, and written before the
         // next append, or with the next entries.
         if log.epochs != epochs.unwrap_or_default() {
@@ -169,9 +171,12 @@ impl<D: Disk> Recovery<D> {
         Ok(())
     }
 
-    fn settle_offsets(&self, log: &mut Log<D>, report: &mut Report) -> Result<(), Error> {
+    fn settle_offsets(&self, log: &mut Log<D>, remote_start: Option<Offset>, report: &mut Report) -> Result<(), Error> {
         let first = log.segments.first().map_or(self.start_offset, |segment| segment.base);
-        log.start = self.start_offset.max(first);
+        log.start = self.start_offset.max(remote_start.map_or(first, |remote| remote.min(first)));
+        if remote_start.is_some() {
+            log.remote_state().marker = remote_start;
+        }
         if log.segments.is_empty() {
             log.restart_at(log.start, self.now.wall);
         } else if log.end < log.start {

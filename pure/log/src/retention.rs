@@ -1,4 +1,4 @@
-//! Retention: deletes the oldest segments by age, size and log start offset.
+//! Retention: deletes the oldest segments by age, size and log start offset, and by local retention once they are uploaded.
 
 use crate::maintenance::older_than;
 use crate::{Disk, Error, Job, Log, Open, RemoveJob, names};
@@ -14,9 +14,13 @@ pub(crate) struct PendingDeletion {
 impl<D: Disk> Log<D> {
     /// Deletes the segments at the front that nothing keeps any more.
     pub(crate) fn retain(&mut self, now: Now) -> Result<(), Error> {
-        let count = self.deletable(now.wall);
+        let expired = self.deletable(now.wall);
+        let count = expired.max(self.offloadable(now.wall));
+        let base = |at: usize| self.segments.get(at).map_or(self.end, |segment| segment.base);
+        let start = if expired > 0 { self.start.max(base(expired)) } else { self.start };
+        self.mark_remote_start(Some(start).filter(|start| *start < base(count)))?;
         if count == 0 {
-            return Ok(());
+            return if self.must_roll_for_upload(now.wall) { self.roll(now.wall) } else { Ok(()) };
         }
         if count == self.segments.len() {
             match self.roll(now.wall) {
@@ -30,35 +34,80 @@ impl<D: Disk> Log<D> {
             let place = Self::place(&self.disk, &self.identity);
             let active = self.segments.last_mut().expect("a log always has an active segment");
             active.open(place, Open::Create)?;
+            if count > expired {
+                self.disk.sync_folder(&self.identity.folder)?;
+            }
         }
         let deletions: Vec<Offset> = self.segments.drain(..count).map(|segment| segment.base).collect();
         self.open_sealed.retain(|base| !deletions.contains(base));
-        self.start = self.start.max(self.segments[0].base);
+        self.start = start;
         // The start may lie within a segment whose records below it are not durable either.
         self.synced = self.synced.max(self.segments[0].base);
         self.cleaned_to = self.cleaned_to.max(self.start);
         self.schedule_deletion(now, &deletions, &names::SEGMENT_SUFFIXES)?;
         // A power loss must not bring back records whose epochs are forgotten, so those are truncated after a sync.
-        self.sealed_unsynced |= self.epochs.has_ended_before(self.segments[0].base);
+        self.sealed_unsynced |= self.epochs.has_ended_before(self.first_retained());
         Ok(())
     }
 
     /// When the first segment becomes deletable by time alone.
     pub(crate) fn next_retention(&self, now: Now) -> Option<Instant> {
-        if self.deletable(now.wall) > 0 {
+        if self.deletable(now.wall) > 0 || self.offloadable(now.wall) > 0 || self.must_roll_for_upload(now.wall) {
             return Some(now.at);
         }
-        let retention_ms = self.config.retention_ms.filter(|_| self.config.cleanup.delete)?;
+        let limits = [self.total_retention_ms(), self.local_retention().0];
         let first_used = self.segments.iter().position(|segment| segment.bytes > 0);
         let candidates = &self.segments[..first_used.map_or(self.segments.len() - 1, |at| at + 1)];
-        candidates.iter().filter_map(|segment| older_than(now, segment.newest_time(), retention_ms)).min()
+        let deadline = |ms| candidates.iter().filter_map(|segment| older_than(now, segment.newest_time(), ms)).min();
+        limits.into_iter().flatten().filter_map(deadline).min()
+    }
+
+    /// Remote records expire first, and they may be newer than the local ones.
+    fn total_retention_ms(&self) -> Option<u64> {
+        self.config.retention_ms.filter(|_| self.config.cleanup.delete && !self.has_remote_records())
+    }
+
+    /// In milliseconds and bytes.
+    fn local_retention(&self) -> (Option<u64>, Option<u64>) {
+        let remote = &self.config.remote;
+        if remote.is_tiered { (remote.local_retention_ms, remote.local_retention_bytes) } else { (None, None) }
+    }
+
+    /// How many segments from the first one are committed and past local retention.
+    fn past_local_retention(&self, now: Timestamp) -> usize {
+        match self.local_retention() {
+            (None, None) => 0,
+            (ms, bytes) => self.past_limits(now, ms, bytes),
+        }
+    }
+
+    /// How many of those are sealed, durable and uploaded.
+    fn offloadable(&self, now: Timestamp) -> usize {
+        let safe = self.uploaded_offset().min(self.synced);
+        self.segments[1..].iter().take(self.past_local_retention(now)).take_while(|next| next.base <= safe).count()
+    }
+
+    fn must_roll_for_upload(&self, now: Timestamp) -> bool {
+        self.segments.len() == 1 && self.past_local_retention(now) == 1
+    }
+
+    /// Whether local retention would delete the first segment if it were known to be uploaded.
+    #[must_use]
+    pub fn awaits_upload(&self, now: Timestamp) -> bool {
+        self.segments.get(1).is_some_and(|next| next.base > self.uploaded_offset())
+            && self.past_local_retention(now) > 0
     }
 
     /// How many segments from the first one are to be deleted.
     fn deletable(&self, now: Timestamp) -> usize {
-        let cleanup = self.config.cleanup;
-        let retention_ms = self.config.retention_ms.filter(|_| cleanup.delete);
-        let retention_bytes = self.config.retention_bytes.filter(|_| cleanup.delete);
+        self.past_limits(
+            now,
+            self.total_retention_ms(),
+            self.config.retention_bytes.filter(|_| self.config.cleanup.delete),
+        )
+    }
+
+    fn past_limits(&self, now: Timestamp, retention_ms: Option<u64>, retention_bytes: Option<u64>) -> usize {
         let mut excess = retention_bytes.and_then(|bytes| self.size_bytes().checked_sub(bytes));
         let mut count = 0;
         for (at, segment) in self.segments.iter().enumerate() {

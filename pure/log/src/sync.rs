@@ -83,7 +83,7 @@ impl<D: Disk> Log<D> {
             folders: Vec::new(),
             up_to: if with_active { self.end } else { self.active_ref().base },
             cleaned_to: self.cleaned_to,
-            deleted_to: Some(self.segments[0].base).filter(|base| self.epochs.has_ended_before(*base)),
+            deleted_to: Some(self.first_retained()).filter(|base| self.epochs.has_ended_before(*base)),
             truncations: self.truncations,
         };
         self.sealed_unsynced = false;

@@ -14,7 +14,7 @@ pub struct Dated {
 }
 
 impl<D: Disk> Log<D> {
-    /// The first record whose timestamp is `timestamp` or later.
+    /// The first local record whose timestamp is `timestamp` or later.
     pub fn offset_for_timestamp(&mut self, timestamp: Timestamp) -> Result<Option<Dated>, Error> {
         for at in self.segment_of(self.start)..self.segments.len() {
             if self.segments[at].max_timestamp >= timestamp

@@ -12,9 +12,12 @@ impl<D: Disk> Log<D> {
         if end >= self.end {
             return Ok(());
         }
-        if end <= self.segments[0].base {
-            return self.truncate_fully_and_start_at(now, end);
+        let first = self.segments[0].base;
+        if end < first || end == first && !self.has_remote_records() {
+            // The log start offset must not rise: as the leader, this replica would delete the remote records below it.
+            return self.truncate_fully_and_start_at(now, end.min(self.start));
         }
+        self.forget_uploads();
         self.truncations = self.truncations.wrapping_add(1);
         let keep = self.segment_of(end.plus(-1)) + 1;
         let gone: Vec<Offset> = self.segments[keep..].iter().map(|segment| segment.base).collect();
@@ -42,8 +45,10 @@ impl<D: Disk> Log<D> {
         let snapshot = self.snapshot_at;
         self.restart_at(start, now.wall);
         self.high_watermark = start;
+        self.forget_uploads();
         if self.disk.exists(&self.identity.folder) {
             self.remove_segments(&gone)?;
+            self.mark_remote_start(None)?;
             self.disk.remove(&names::path(&self.identity.folder, snapshot, names::SNAPSHOT))?;
             self.disk.sync_folder(&self.identity.folder)?;
         }

@@ -22,6 +22,21 @@ pub(crate) struct Aborted {
     pub last_stable_offset: Offset,
 }
 
+/// The offsets from an aborted transaction's first record to its marker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AbortedRange {
+    pub producer_id: ProducerId,
+    pub first_offset: Offset,
+    pub last_offset: Offset,
+}
+
+impl AbortedRange {
+    #[must_use]
+    pub fn overlaps(&self, from: Offset, upper: Offset) -> bool {
+        self.last_offset >= from && self.first_offset < upper
+    }
+}
+
 impl Aborted {
     pub(crate) fn encode(&self) -> [u8; ENTRY_BYTES] {
         let mut out = [0; ENTRY_BYTES];
@@ -115,6 +130,10 @@ impl<D: Disk> Log<D> {
 
     /// The aborted transactions that have records from `from` up to `upper`, as a reader of committed records needs them.
     pub fn aborted(&self, from: Offset, upper: Offset) -> Result<Vec<(ProducerId, Offset)>, Error> {
+        Ok(self.aborted_ranges(from, upper)?.iter().map(|range| (range.producer_id, range.first_offset)).collect())
+    }
+
+    pub(crate) fn aborted_ranges(&self, from: Offset, upper: Offset) -> Result<Vec<AbortedRange>, Error> {
         let mut out = Vec::new();
         for segment in &self.segments[self.segment_of(from)..] {
             if !segment.has_aborted {
@@ -123,9 +142,9 @@ impl<D: Disk> Log<D> {
             let Some(index) = IndexFile::open(Self::place(&self.disk, &self.identity), segment.base)? else { continue };
             for block in index.first_block(from)?..index.blocks() {
                 for entry in index.block(block)? {
-                    if entry.last_offset >= from && entry.first_offset < upper {
-                        out.push((entry.producer_id, entry.first_offset));
-                    }
+                    let Aborted { producer_id, first_offset, last_offset, .. } = entry;
+                    let range = AbortedRange { producer_id, first_offset, last_offset };
+                    out.extend(range.overlaps(from, upper).then_some(range));
                     // A follower of Kafka's computes the offset after appending a whole fetch, and overlooks the same
                     // producer's later transactions in it. It can be trusted only up to the marker.
                     if entry.last_stable_offset.min(entry.last_offset.next()) >= upper {
@@ -139,6 +158,9 @@ impl<D: Disk> Log<D> {
 
     /// The aborted transactions that overlap `piece`, the result of a read at offset `from`.
     pub fn aborted_in(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<Vec<(ProducerId, Offset)>, Error> {
+        if self.is_remote(from) {
+            return self.cached_chunk(from)?.aborted_in(from, piece);
+        }
         if !self.segments[self.segment_of(from)..].iter().any(|segment| segment.has_aborted) {
             return Ok(Vec::new());
         }

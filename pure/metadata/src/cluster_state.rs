@@ -13,12 +13,20 @@ use types::Text;
 const BROKER_ID: &str = "-1";
 
 pub(crate) fn get(image: &Image, key: &str) -> Option<i16> {
+    get_long(image, key)?.try_into().ok()
+}
+
+pub(crate) fn get_long(image: &Image, key: &str) -> Option<i64> {
     let resource = Resource { kind: ResourceKind::Broker, name: Text::from_static(BROKER_ID) };
     image.overrides(&resource)?.get(key)?.parse().ok()
 }
 
 /// The record that sets a key, or removes it.
 pub(crate) fn record(key: &str, value: Option<i16>) -> Record {
+    long_record(key, value.map(i64::from))
+}
+
+pub(crate) fn long_record(key: &str, value: Option<i64>) -> Record {
     let value = value.map(|value| Text::from(value.to_string()));
     config_record(ResourceKind::Broker, &Text::from_static(BROKER_ID), &Text::from(key), value.as_ref())
 }

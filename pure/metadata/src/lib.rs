@@ -20,6 +20,7 @@ mod placement;
 mod preserved;
 pub mod quotas;
 mod record_version;
+pub mod remote_storage;
 mod snapshot;
 pub mod telemetry;
 pub mod upgrade;

@@ -95,6 +95,11 @@ impl Image {
         self.brokers().filter(|broker| !broker.is_vltava())
     }
 
+    #[must_use]
+    pub fn is_kafka_broker(&self, id: NodeId) -> bool {
+        self.broker(id).is_some_and(|broker| !broker.is_vltava())
+    }
+
     /// Whether the node's latest controller registration is Kafka's.
     ///
     /// Registrations outlive their nodes, so pass only current voters. Build 9a06232 never registers as a controller and

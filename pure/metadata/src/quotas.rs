@@ -166,7 +166,7 @@ impl Quotas {
         true
     }
 
-    pub(crate) fn records(&self) -> impl Iterator<Item = Record> {
+    pub fn records(&self) -> impl Iterator<Item = Record> {
         self.limits
             .iter()
             .flat_map(|(entity, limits)| limits.iter().map(|(name, value)| record(entity, name, Some(*value))))

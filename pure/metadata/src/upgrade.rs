@@ -11,7 +11,7 @@ use crate::config::{LISTENER_PREFIX, METADATA_HOME, Resource, Settings};
 use crate::controller::{Command, SUPPORTED_FEATURES};
 use crate::names::{SHARE_GROUP_STATE, TRANSACTION_STATE};
 use crate::snapshot::METADATA_VERSION;
-use crate::{Broker, GroupProtocol, Image, MetadataVersion, Record, Refused, cluster_state};
+use crate::{Broker, GroupProtocol, Image, MetadataVersion, Record, Refused, cluster_state, remote_storage};
 use types::Text;
 
 /// The feature under which levels are registered, described and finalized.
@@ -58,6 +58,8 @@ pub const NODE_PRINCIPALS: Capability = Capability { name: "the restriction of A
 pub const GROUP_PROTOCOLS: Capability = Capability { name: "consumer, share and streams groups", level: 3 };
 /// Older releases mark a lost replica with the directory id that Kafka uses for an unassigned one.
 pub(crate) const KAFKA_DIRECTORY_IDS: Capability = Capability { name: "Kafka's reserved directory ids", level: 3 };
+/// Older releases would raise the log start offset to the first local segment, and lead without regard to the bucket.
+pub const REMOTE_STORAGE: Capability = Capability { name: "remote storage", level: 3 };
 const KAFKA_4_4_METADATA: Capability = Capability { name: "a metadata.version above 30", level: 3 };
 const KAFKA_RECORDS: Capability = Capability { name: "this metadata record", level: SECOND_RELEASE };
 
@@ -293,6 +295,11 @@ fn required_by_feature(name: &str, level: i16) -> Option<Capability> {
     }
 }
 
+fn uses_remote_storage(name: &str, value: &str) -> bool {
+    let is_own = name.starts_with("vltava.remote.") || name.starts_with("vltava.log.remote.");
+    is_own || name == remote_storage::ENABLE && remote_storage::is_true(value)
+}
+
 /// Matched in full, so that a new record type cannot be added without deciding on its level.
 fn required_by(record: &Record) -> Option<Capability> {
     match record {
@@ -306,6 +313,11 @@ fn required_by(record: &Record) -> Option<Capability> {
         Record::Topic(topic) => required_by_topic(&topic.name),
         Record::Config(config) if config.value.is_some() && config.name.starts_with(LISTENER_PREFIX) => {
             Some(LISTENER_CONFIGS)
+        }
+        Record::Config(config)
+            if config.value.as_ref().is_some_and(|value| uses_remote_storage(&config.name, value)) =>
+        {
+            Some(REMOTE_STORAGE)
         }
         Record::Config(config) => CONFIGS.iter().copied().find(|new| config.value.is_some() && config.name == new.name),
         Record::FeatureLevel(feature) => required_by_feature(&feature.name, feature.feature_level),

@@ -124,6 +124,7 @@ impl<D: Disk> Replica<D> {
             self.waiters.change();
         }
         let bytes = appended.map_err(|error| self.failure(error))?;
+        self.has_served = true;
         self.raise_high_watermark(fetched.high_watermark.min(end));
         let high_watermark = self.high_watermark;
         let log = self.online()?;
@@ -159,6 +160,14 @@ impl<D: Disk> Replica<D> {
         self.truncated(restarted)?;
         self.raise_high_watermark(leader.start_offset);
         Ok(leader.start_offset)
+    }
+
+    /// As `out_of_range`, if the leader has remote records before `start_offset`. It only truncates: the log must restart with the
+    /// leader's log start offset and producer state, which come from remote storage.
+    pub fn truncate_for_remote(&mut self, now: Now, leader: &OutOfRange) -> Result<Offset, Failure> {
+        let (log, _) = self.following(leader.leader_epoch)?;
+        let to = if log.end_offset() > leader.end_offset { leader.end_offset } else { leader.start_offset };
+        self.truncate(now, to)
     }
 
     fn truncate(&mut self, now: Now, to: Offset) -> Result<Offset, Failure> {

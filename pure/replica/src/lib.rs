@@ -13,6 +13,7 @@ mod isr_shrink_expand;
 mod leader;
 mod offsets;
 mod read;
+mod remote;
 mod replica;
 mod role;
 mod sync;

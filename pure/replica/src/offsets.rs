@@ -2,7 +2,7 @@
 
 use crate::role::Role;
 use crate::{Failure, Isolation, Replica};
-use log::Disk;
+use log::{Disk, Log};
 use types::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 
 /// What ListOffsets asks for, by its special timestamps.
@@ -55,6 +55,7 @@ impl ListedOffset {
 }
 
 impl<D: Disk> Replica<D> {
+    /// Lookups by time cover only local records.
     pub fn list_offset(
         &mut self,
         spec: OffsetSpec,
@@ -76,19 +77,30 @@ impl<D: Disk> Replica<D> {
             Isolation::LogEnd => log.end_offset(),
         };
         let undated = |offset, leader_epoch| ListedOffset { offset, timestamp: Timestamp::NONE, leader_epoch };
+        let at = |log: &Log<D>, offset| {
+            // A log that was never written to is of its first leader's term.
+            let unwritten = log.latest_epoch().is_none().then_some(leader_epoch);
+            undated(offset, log.epoch_at(offset).or(unwritten).unwrap_or(LeaderEpoch::NONE))
+        };
         let found = match spec {
             OffsetSpec::Latest => {
                 let latest = log.latest_epoch().unwrap_or(leader_epoch);
                 return unknown.map_or(Ok(undated(end, latest)), Err);
             }
             OffsetSpec::Earliest | OffsetSpec::EarliestLocal => {
-                let start = log.start_offset();
-                // A log that was never written to is of its first leader's term.
-                let unwritten = log.latest_epoch().is_none().then_some(leader_epoch);
-                return Ok(undated(start, log.epoch_at(start).or(unwritten).unwrap_or(LeaderEpoch::NONE)));
+                let is_local = spec == OffsetSpec::EarliestLocal;
+                return Ok(at(log, if is_local { log.local_start_offset() } else { log.start_offset() }));
             }
-            // Nothing is tiered, so nothing was or waits to be uploaded.
-            OffsetSpec::LatestTiered | OffsetSpec::EarliestPendingUpload => return Ok(ListedOffset::NONE),
+            OffsetSpec::LatestTiered | OffsetSpec::EarliestPendingUpload => {
+                let (uploaded, is_tiered) = (log.uploaded_offset(), log.config().remote.is_tiered);
+                // A new leader does not know what is uploaded until it has read the manifest.
+                let is_known = is_tiered && (uploaded > Offset::ZERO || !log.has_remote_records());
+                return Ok(match spec == OffsetSpec::LatestTiered {
+                    true if is_known && uploaded > Offset::ZERO => at(log, uploaded.plus(-1)),
+                    false if is_known => at(log, uploaded.max(log.start_offset())),
+                    true | false => ListedOffset::NONE,
+                });
+            }
             OffsetSpec::MaxTimestamp => log.max_timestamp(),
             OffsetSpec::At(timestamp) => log.offset_for_timestamp(timestamp),
         };

@@ -87,6 +87,8 @@ pub struct Slice<F> {
     pub diverging: Option<(LeaderEpoch, Offset)>,
     /// All replicas, the leader first, where they were asked for and this one leads.
     pub replicas: Vec<ReplicaView>,
+    /// There are no pieces because their download has not finished.
+    pub is_pending: bool,
 }
 
 impl<F> Slice<F> {
@@ -106,7 +108,7 @@ impl<F> Slice<F> {
     /// has cut off what it has: to wait is of no use.
     #[must_use]
     pub fn is_final(&self) -> bool {
-        self.diverging.is_some() || self.pieces.iter().any(|piece| piece.is_sealed)
+        self.diverging.is_some() || self.is_pending || self.pieces.iter().any(|piece| piece.is_sealed)
     }
 
     /// True where nothing of it waits for the disk.
@@ -126,28 +128,22 @@ impl<D: Disk> Replica<D> {
         let diverging = self.divergence(request)?;
         if let Some(fetcher) = &request.fetcher
             && diverging.is_none()
-            && self.log.as_ref().is_ok_and(|log| (log.start_offset()..=log.end_offset()).contains(&request.offset))
+            && self
+                .log
+                .as_ref()
+                .is_ok_and(|log| (log.local_start_offset()..=log.end_offset()).contains(&request.offset))
         {
             self.acknowledge(now.at, fetcher, request.offset);
         }
-        let high_watermark = self.high_watermark;
-        let last_stable_offset = self.last_stable_offset();
         let replicas = if request.wants_replicas { self.replicas_view(now.at) } else { Vec::new() };
-        let leader_epoch = self.leader_epoch;
+        let mut slice = Slice { diverging, replicas, ..self.empty_slice()? };
+        let Slice { high_watermark, last_stable_offset, .. } = slice;
         let log = self.online()?;
-        let mut slice = Slice {
-            pieces: Vec::new(),
-            high_watermark,
-            last_stable_offset,
-            log_start_offset: log.start_offset(),
-            log_end_offset: log.end_offset(),
-            leader_epoch,
-            aborted: Vec::new(),
-            diverging,
-            replicas,
-        };
         if slice.diverging.is_some() {
             return Ok(slice);
+        }
+        if request.fetcher.is_some() && log.is_remote(request.offset) {
+            return Err(self.failure(log::Error::Remote { asked: request.offset }));
         }
         let upper = match request.isolation {
             Isolation::HighWatermark => high_watermark,
@@ -185,6 +181,25 @@ impl<D: Disk> Replica<D> {
             }
         }
         Ok(slice)
+    }
+
+    /// The current offsets, without records.
+    pub fn empty_slice(&mut self) -> Result<Slice<D::File>, Failure> {
+        let (high_watermark, last_stable_offset, leader_epoch) =
+            (self.high_watermark, self.last_stable_offset(), self.leader_epoch);
+        let log = self.online()?;
+        Ok(Slice {
+            pieces: Vec::new(),
+            high_watermark,
+            last_stable_offset,
+            log_start_offset: log.start_offset(),
+            log_end_offset: log.end_offset(),
+            leader_epoch,
+            aborted: Vec::new(),
+            diverging: None,
+            replicas: Vec::new(),
+            is_pending: false,
+        })
     }
 
     /// See [`log::Log::visit_headers`].
@@ -246,7 +261,9 @@ impl<D: Disk> Replica<D> {
         // such an epoch was is not known any more.
         let term = self.leader_epoch;
         let log = self.online()?;
-        let start = log.start_offset();
+        // After a power loss, the epochs of remote records may be unknown.
+        let start = Some(log.start_offset()).filter(|start| log.epoch_at(*start).is_some());
+        let start = start.unwrap_or(log.local_start_offset());
         // Where nothing is left, the next record will be of this term.
         let nothing_left = log.latest_epoch().is_none() && start == log.end_offset();
         let first = if nothing_left { Some(term) } else { log.epoch_at(start) };

@@ -52,6 +52,8 @@ pub struct Replica<D: Disk> {
     pub(crate) is_sync_requested: bool,
     /// When its disk last took no more, where nothing has been stored since: others in sync had better go on without it.
     pub(crate) full_at: Option<Instant>,
+    /// It has led or fetched since it was opened.
+    pub(crate) has_served: bool,
 }
 
 /// After that a follower on a full disk tries again whether there is room.
@@ -60,7 +62,7 @@ const FULL_MS: u64 = 10_000;
 impl<D: Disk> Replica<D> {
     /// A replica that knows no leader yet. `high_watermark` is what the last run wrote down; 0 where it wrote nothing.
     pub fn open(mut log: Log<D>, me: NodeId, high_watermark: Offset) -> Replica<D> {
-        let high_watermark = high_watermark.clamp(log.start_offset(), log.end_offset());
+        let high_watermark = high_watermark.clamp(log.local_start_offset(), log.end_offset());
         log.set_high_watermark(high_watermark);
         Replica::new(Ok(log), me, high_watermark)
     }
@@ -92,6 +94,7 @@ impl<D: Disk> Replica<D> {
             syncing: false,
             is_sync_requested: false,
             full_at: None,
+            has_served: false,
         }
     }
 
@@ -297,6 +300,7 @@ impl<D: Disk> Replica<D> {
             // Kafka's word for it, which no client takes for its own fault.
             Error::Unreadable { .. } => Failure::new(ErrorCode::UNKNOWN_SERVER_ERROR, message),
             Error::OutOfRange { .. } => Failure::new(ErrorCode::OFFSET_OUT_OF_RANGE, message),
+            Error::Remote { .. } => Failure::new(ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE, message),
             Error::Full(_) | Error::Failed(_) | Error::Corrupt { .. } => {
                 Failure::new(ErrorCode::KAFKA_STORAGE_ERROR, message)
             }

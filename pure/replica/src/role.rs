@@ -58,6 +58,7 @@ impl<D: Disk> Replica<D> {
         if !self.is_newer(leadership.leader_epoch, leadership.partition_epoch) {
             return false;
         }
+        self.has_served = true;
         let same_term = leadership.leader_epoch == self.leader_epoch;
         self.leader_epoch = leadership.leader_epoch;
         self.partition_epoch = leadership.partition_epoch;

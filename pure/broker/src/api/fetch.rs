@@ -214,8 +214,7 @@ fn is_node<D: Disk>(shard: &Shard<D>, fetching: &PendingFetch) -> bool {
 
 fn read<D: Disk>(shard: &mut Shard<D>, fetching: PendingFetch) -> Step<D> {
     let is_node = is_node(shard, &fetching);
-    let broker = fetching.follower.and_then(|(id, _)| shard.context.image.broker(id));
-    let is_kafka = broker.is_some_and(|broker| !broker.is_vltava());
+    let is_kafka = fetching.follower.is_some_and(|(id, _)| shard.context.image.is_kafka_broker(id));
     let may = |topic: &TopicKey| match (fetching.follower, topic) {
         (Some(_), _) if is_node => Ok(()),
         (Some(_), _) => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
@@ -370,7 +369,7 @@ fn answer<D: Disk>(shard: &mut Shard<D>, fetching: &PendingFetch, outcomes: Vec<
             Outcome::Fetched(slice) => {
                 // A throttle may keep back what is there.
                 let at_end = fetching.follower.is_none() || slice.log_end_offset <= wanted.fetch_offset;
-                all = slice.length() == 0 && slice.diverging.is_none() && at_end;
+                all = slice.length() == 0 && slice.diverging.is_none() && !slice.is_pending && at_end;
                 let rack = fetching.rack.as_ref();
                 let near = rack.and_then(|rack| closer(shard, rack, wanted.fetch_offset, &slice));
                 let mut data = slice_data(slice, fetching, &mut pieces);

@@ -90,8 +90,16 @@ impl fmt::Display for BootError {
 
 impl std::error::Error for BootError {}
 
-/// Makes the shards of a broker.
+/// Makes the shards of a broker without remote storage.
 pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
+    boot_with_bucket(start, None)
+}
+
+/// Makes the shards of a broker. `storage` is the bucket that `vltava.remote.storage.url` names.
+pub fn boot_with_bucket<D: Disk>(
+    start: Start<D>,
+    storage: Option<Arc<remote::Storage>>,
+) -> Result<Booted<D>, BootError> {
     let mut rng = Rng::new(start.seed);
     let (settings, now) = (start.settings.clone(), start.now);
     if settings.is_set(METADATA_HOME) {
@@ -99,6 +107,9 @@ pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
             "{METADATA_HOME} cannot be set in a node's configuration: remove it, and run `vltava \
              cluster move-metadata` against the running cluster"
         )));
+    }
+    if metadata::remote_storage::is_configured(&settings) != storage.is_some() {
+        return Err(BootError(format!("this broker cannot use {}", metadata::remote_storage::URL)));
     }
     let Opened { identity, directories, last_stop, mut notes } = open_directories(&start, &mut rng)?;
     let inter_broker = inter_broker(&settings, &start.listeners, &mut notes);
@@ -178,6 +189,7 @@ pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
             given: settings.clone(),
             directories: directories.clone(),
             seed: rng.next_u64(),
+            storage: storage.clone(),
         })
     });
     let advertised = node.advertised.values().cloned().collect();

@@ -3,7 +3,7 @@
 //! A replica or coordinator holds only a waiter id, which this registry maps to the operation and its caller. A waiter
 //! ends when it fires, times out or is cancelled.
 
-use crate::interface::operation::{CallId, ChangeWatch, ReplyTo};
+use crate::interface::operation::{CallId, ChangeWatch, PartitionOp, ReplyTo};
 use log::Disk;
 use replica::Slice;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +21,8 @@ pub(crate) enum Wait<D: Disk> {
     Warm { partition: TopicPartition, slice: Slice<D::File> },
     /// A fetch from beyond a leader's end: the controller is asked whether it leads, and the reader waits for that until then.
     Leadership { partition: TopicPartition, read: replica::Read, until: Instant, again_at: Instant },
+    /// A fetch or a lookup by time that waits for a download.
+    Remote { partition: TopicPartition, op: PartitionOp, until: Instant },
     /// A command that a coordinator holds (a join, a sync) or whose records are not committed yet.
     Coordinator,
     /// A share fetch that waits for records.

@@ -1,5 +1,6 @@
 //! Jobs: slow or blocking disk work that a shard hands to another thread, and their results.
 
+use crate::interface::backup::{BackedUp, BackupJob};
 use crate::interface::checkpoint::Checkpoint;
 use crate::interface::log_swap::{Swap, Swapping};
 use bytes::Bytes;
@@ -26,6 +27,10 @@ pub enum Job<D: Disk> {
     Checkpoint(Checkpoint<D>),
     /// Writes a snapshot of the metadata.
     Snapshot(Box<(SnapshotWriter<D>, Image)>),
+    /// A request to the bucket for a partition.
+    Remote(remote::Job<D>),
+    /// Uploads the metadata, and deletes the objects of deleted topics.
+    Backup(Box<BackupJob>),
 }
 
 /// Jobs of different classes must not wait for each other.
@@ -37,6 +42,8 @@ pub enum JobClass {
     Background,
     /// Truncations, deletions and shutdown rely on it being prompt.
     Checkpoint,
+    /// It waits for the bucket. Its threads are shared by all shards, which bounds the memory of transfers.
+    Remote(remote::JobClass),
 }
 
 /// What a job accesses first, which tells its log directory.
@@ -55,6 +62,8 @@ pub enum JobDone<D: Disk> {
     Swapped(Result<Synced, DiskError>),
     Checkpointed(Vec<DiskError>),
     Snapshot(WrittenSnapshot),
+    Remote(Box<remote::Done<D>>),
+    BackedUp(remote::Result<BackedUp>),
 }
 
 /// Whom a running job is for.
@@ -77,6 +86,10 @@ pub(crate) enum JobFor {
     Checkpoint {
         directory: usize,
     },
+    Remote {
+        writes_to: Option<TopicPartition>,
+    },
+    Backup,
     Nobody,
 }
 
@@ -86,6 +99,7 @@ impl JobFor {
         match self {
             JobFor::Partition(partition) => Some(*partition),
             JobFor::Swap(swap) => Some(swap.partition),
+            JobFor::Remote { writes_to } => *writes_to,
             _ => None,
         }
     }
@@ -108,6 +122,8 @@ impl<D: Disk> std::fmt::Debug for JobDone<D> {
             JobDone::Swapped(_) => "swapped",
             JobDone::Checkpointed(_) => "checkpointed",
             JobDone::Snapshot(_) => "snapshot",
+            JobDone::Remote(_) => "remote",
+            JobDone::BackedUp(_) => "backed up",
         })
     }
 }
@@ -124,14 +140,17 @@ impl<D: Disk> Job<D> {
             Job::Swap(_) => "swap",
             Job::Checkpoint(_) => "checkpoint",
             Job::Snapshot(_) => "snapshot",
+            Job::Remote(_) => "remote",
+            Job::Backup(_) => "backup",
         }
     }
 
-    /// None if it accesses nothing.
+    /// None if it waits for no log directory.
     #[must_use]
     pub fn target(&self) -> Option<JobTarget<'_, D>> {
         Some(JobTarget::Disk(match self {
             Job::Warm(ranges) | Job::Read(ranges) => return ranges.first().map(|range| JobTarget::File(&range.file)),
+            Job::Remote(_) | Job::Backup(_) => return None,
             Job::Recover(recovery) => &recovery.disk,
             Job::Log(job) => job.disk(),
             Job::RemoveFolder { disk, .. } => disk,
@@ -148,6 +167,8 @@ impl<D: Disk> Job<D> {
                 JobClass::Background
             }
             Job::Checkpoint(_) => JobClass::Checkpoint,
+            Job::Remote(job) => JobClass::Remote(job.class),
+            Job::Backup(_) => JobClass::Remote(remote::JobClass::Backup),
             Job::Log(log::Job::Sync(_) | log::Job::Remove(_))
             | Job::Recover(_)
             | Job::Warm(_)
@@ -170,6 +191,8 @@ impl<D: Disk> Job<D> {
             Job::RemoveFolder { disk, path } => JobDone::Removed(disk.remove_folder(&path)),
             Job::Swap(swap) => JobDone::Swapped(swap.run()),
             Job::Checkpoint(checkpoint) => JobDone::Checkpointed(checkpoint.run()),
+            Job::Remote(job) => JobDone::Remote(Box::new(job.run())),
+            Job::Backup(backup) => JobDone::BackedUp(backup.run()),
             Job::Snapshot(snapshot) => {
                 let (writer, image) = *snapshot;
                 JobDone::Snapshot(writer.write(image.encoded_snapshot()))

@@ -59,6 +59,18 @@ pub struct PartitionMetrics {
     pub offline: bool,
     /// What its leader says of the whole partition; nothing where that is another broker.
     pub led: Option<LeaderMetrics>,
+    /// Only on the leader of a partition that is uploaded.
+    pub remote: Option<RemoteMetrics>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RemoteMetrics {
+    pub local_start_offset: Offset,
+    /// In the bucket. `None` until the manifest is read.
+    pub size_bytes: Option<u64>,
+    /// What is not uploaded yet.
+    pub lag_records: i64,
+    pub lag_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -211,6 +223,8 @@ pub struct MetricsSnapshot {
     pub groups: Vec<GroupMetrics>,
     pub transactions: TransactionMetrics,
     pub shares: ShareMetrics,
+    /// Downloaded records on disk.
+    pub remote_cache_bytes: u64,
 }
 
 /// The running counters.

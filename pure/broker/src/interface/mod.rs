@@ -4,6 +4,7 @@
 //! here blocks, sleeps or reads the clock.
 
 pub(crate) mod audit;
+pub(crate) mod backup;
 pub(crate) mod checkpoint;
 pub(crate) mod delayed;
 pub(crate) mod job;

@@ -42,7 +42,7 @@ impl<D: Disk> Membership<D> {
         if self.controller_address().is_none() {
             return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, "there is no active controller"));
         }
-        let is_kafka = |id| context.image.broker(id).is_some_and(|broker| !broker.is_vltava());
+        let is_kafka = |id| context.image.is_kafka_broker(id);
         match shard_op {
             // Kafka's brokers look for the active controller only after this error.
             ControllerOp::Register { broker, .. } if !broker.is_vltava() => {

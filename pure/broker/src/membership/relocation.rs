@@ -2,6 +2,7 @@
 //!
 //! It may be a restored copy whose original still runs at the registered addresses. Brokers that are unfenced in the metadata would
 //! send the copy's clients and replica fetchers there, so they are fenced first. Real members return with their next heartbeat.
+//! The original may also still use the bucket, which therefore becomes read-only.
 
 use crate::context::Context;
 use crate::interface::Output;
@@ -20,13 +21,15 @@ impl<D: Disk> ControllerHost<D> {
             None => self.store.quorum().is_some_and(|quorum| quorum.has_moved()),
         };
         let has_others = self.image().brokers().any(|broker| Some(broker.id) != own.map(|own| own.id));
-        if !has_moved || !has_others || self.active.is_none() {
+        if !has_moved || self.active.is_none() {
             return Ok(());
         }
-        let (_, appended) = self.decide(now, &Command::FenceAll, None, rng);
-        appended
-            .map(drop)
-            .map_err(|(code, message)| format!("failed to fence the brokers' old addresses: {code} {message}"))
+        for command in [Command::ProtectBucket].into_iter().chain(has_others.then_some(Command::FenceAll)) {
+            let (_, appended) = self.decide(now, &command, None, rng);
+            appended
+                .map_err(|(code, message)| format!("failed to fence the brokers' old addresses: {code} {message}"))?;
+        }
+        Ok(())
     }
 }
 

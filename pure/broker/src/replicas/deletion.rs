@@ -20,6 +20,7 @@ impl<D: Disk> Replicas<D> {
         };
         let topic = &hosted.topic;
         self.backpressure.note_role_change();
+        self.forget_remote(partition);
         self.refresh_health(context, partition);
         self.unrecovered.remove(&partition);
         self.preferred.remove(&partition);

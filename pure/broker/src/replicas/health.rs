@@ -74,6 +74,7 @@ impl<D: Disk> Replicas<D> {
         }
         found.extend(self.congestion_warnings(context.now.at));
         found.extend(self.stray_warning());
+        found.extend(self.remote_warnings(context));
         found
     }
 }

@@ -23,6 +23,7 @@ impl<D: Disk> Replicas<D> {
         if context.is_control_shard() {
             return self.note_recovered(context);
         }
+        self.configure_remote(context);
         self.set_throttles(context);
         self.find_strays(context);
         self.futures = self.find_futures(context);

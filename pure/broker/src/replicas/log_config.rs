@@ -2,7 +2,7 @@
 
 use crate::context::Context;
 use crate::replicas::Replicas;
-use log::{Cleanup, Disk};
+use log::{Cleanup, Disk, RemoteConfig};
 use metadata::config::{Compression, Overrides, Resource, TopicConfig};
 use record::{Codec, TimestampType};
 use std::sync::Arc;
@@ -37,7 +37,9 @@ impl<D: Disk> Replicas<D> {
         }
         let none = Overrides::new();
         let set = context.image.overrides(&Resource::topic(name.clone())).unwrap_or(&none);
-        let config = Arc::new(log_config(&TopicConfig::effective(&context.settings.values, set), &context.settings));
+        let topic = TopicConfig::effective(&context.settings.values, set);
+        let config =
+            Arc::new(log::Config { remote: remote_config(name, &topic), ..log_config(&topic, &context.settings) });
         self.partitions.configs.insert(id, config.clone());
         config
     }
@@ -76,6 +78,22 @@ fn log_config(topic: &TopicConfig, live: &crate::interface::node::EffectiveSetti
         producer_id_expiration_check_interval_ms: live.unsigned("producer.id.expiration.check.interval.ms"),
         cleaner_enable: live.values.boolean("log.cleaner.enable"),
         cleaner_dedupe_buffer_bytes: live.unsigned("log.cleaner.dedupe.buffer.size"),
+        remote: RemoteConfig::default(),
+    }
+}
+
+fn remote_config(name: &str, topic: &TopicConfig) -> RemoteConfig {
+    // A change of the cluster default can make a tiered topic compacted.
+    let is_tiered = topic.remote_storage && !topic.cleanup_policy.compact;
+    let local = |local: i64, total: i64| u64::try_from(if local == -2 { total } else { local }).ok();
+    // A restore ends every transaction, so the coordinator's state would be wrong afterwards.
+    let is_backed_up = topic.remote_backup && name != metadata::names::TRANSACTION_STATE;
+    RemoteConfig {
+        is_tiered,
+        uploads: if is_tiered { !topic.remote_copy_disable } else { is_backed_up },
+        drops_remote_records: !topic.remote_storage && topic.remote_delete_on_disable,
+        local_retention_ms: local(topic.local_retention_ms, topic.retention_ms),
+        local_retention_bytes: local(topic.local_retention_bytes, topic.retention_bytes),
     }
 }
 

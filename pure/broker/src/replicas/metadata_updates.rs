@@ -42,6 +42,7 @@ impl<D: Disk> Replicas<D> {
         if context.is_control_shard() {
             return Vec::new();
         }
+        self.configure_remote(context);
         if delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker) {
             let topics: Vec<TopicId> = self.partitions.configs.keys().copied().collect();
             topics.into_iter().for_each(|topic| self.configure_topic(context, topic));
@@ -173,6 +174,12 @@ impl<D: Disk> Replicas<D> {
             // It is taken when the replica is in its new place.
             return;
         }
+        let must_catch_up = self.note_election(context, partition);
+        self.assume_role(context, partition, must_catch_up);
+    }
+
+    /// A replica that `must_catch_up` is the elected leader, but first needs records from remote storage.
+    pub(super) fn assume_role(&mut self, context: &mut Context<D>, partition: TopicPartition, must_catch_up: bool) {
         self.backpressure.note_role_change();
         let now = context.now.at;
         let image = context.image.clone();
@@ -183,8 +190,11 @@ impl<D: Disk> Replicas<D> {
             return;
         };
         let (led, serves) = (replica.is_leader(), replica.offline_reason().is_none());
-        let leads = state.leader == Some(context.node.id);
-        if leads {
+        let is_elected = state.leader == Some(context.node.id);
+        let leads = is_elected && !must_catch_up;
+        if must_catch_up {
+            replica.await_leadership();
+        } else if leads {
             replica.become_leader(
                 now,
                 &Leadership {
@@ -202,7 +212,7 @@ impl<D: Disk> Replicas<D> {
                 unclean_epoch: state.unclean_epoch,
             });
         }
-        self.events.push(Event::Follows { partition, leader: state.leader.filter(|_| !leads && serves) });
+        self.events.push(Event::Follows { partition, leader: state.leader.filter(|_| !is_elected && serves) });
         self.touch(partition);
         if leads && state.replicas.len() > 1 {
             self.followed.insert(partition);

@@ -28,6 +28,7 @@ impl<D: Disk> Replicas<D> {
             size_bytes: replica.log().map_or(0, Log::size_bytes),
             offline: replica.log().is_none(),
             led: led(partition, replica),
+            remote: self.remote_metrics(partition, replica),
         };
         self.partitions.named_replicas().map(metrics).collect()
     }
@@ -41,7 +42,7 @@ impl<D: Disk> Replicas<D> {
                 partition: partition.partition,
                 directory: hosted.directory,
                 size_bytes: log.map_or(0, Log::size_bytes),
-                lag: log.map_or(0, |log| replica.high_watermark().minus(log.end_offset()).max(0)),
+                lag: log.map_or(0, |log| replica.high_watermark().minus(log.end_offset()).max(0) + unrecalled(log)),
                 is_future: false,
             })
         };
@@ -72,4 +73,9 @@ impl<D: Disk> Replicas<D> {
             }
         }
     }
+}
+
+/// The records that a replica of a topic without tiering has yet to download.
+fn unrecalled<D: Disk>(log: &Log<D>) -> i64 {
+    if log.config().remote.is_tiered { 0 } else { log.local_start_offset().minus(log.start_offset()) }
 }

@@ -19,6 +19,7 @@ mod log_config;
 mod metadata_updates;
 mod metrics;
 mod partitions;
+mod remote_storage;
 mod strays;
 mod throttle;
 mod txn_verification;
@@ -29,6 +30,7 @@ pub(crate) use last_run::*;
 pub(crate) use metadata_updates::topic_of_folder;
 pub(crate) use strays::put_aside;
 
+use crate::context::Context;
 use backpressure::Backpressure;
 use change_tracking::Changes;
 use checkpoint::{Checkpoints, Closing};
@@ -41,6 +43,7 @@ use health::Degraded;
 use log::Disk;
 use metadata_updates::Unapplied;
 use partitions::Partitions;
+use remote_storage::RemoteStorage;
 use replica::Replica;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -98,6 +101,10 @@ pub(crate) struct Replicas<D: Disk> {
     closing: Closing,
     backpressure: Backpressure,
     unapplied: Unapplied,
+    /// `None` without a bucket.
+    remote: Option<Box<RemoteStorage<D>>>,
+    /// The waiters of reads that need a download.
+    remote_waiters: BTreeSet<(TopicPartition, u64)>,
     events: Vec<Event>,
 }
 
@@ -119,7 +126,11 @@ pub(crate) enum Event {
 }
 
 impl<D: Disk> Replicas<D> {
-    pub fn new(directories: Arc<Vec<Directory<D>>>) -> Replicas<D> {
+    pub fn new(
+        context: &Context<D>,
+        directories: Arc<Vec<Directory<D>>>,
+        storage: Option<Arc<remote::Storage>>,
+    ) -> Replicas<D> {
         let missing = (0..).zip(&*directories).filter(|(_, known)| known.disk.is_none());
         Replicas {
             failed: missing.map(|(at, _)| at).collect(),
@@ -153,6 +164,8 @@ impl<D: Disk> Replicas<D> {
             closing: Closing::default(),
             backpressure: Backpressure::default(),
             unapplied: Unapplied::default(),
+            remote: storage.map(|storage| Box::new(RemoteStorage::new(context, storage))),
+            remote_waiters: BTreeSet::new(),
             events: Vec::new(),
         }
     }

@@ -20,6 +20,9 @@ impl<D: Disk> Shard<D> {
         let mut all: Vec<HealthIssue> = own.into_iter().chain(self.replicas.health_issues(&self.context)).collect();
         all.extend(self.membership.quorum_warning(&self.context));
         all.extend(self.policies.warning());
+        if self.context.me == ShardId(0) {
+            all.extend(self.backups.health_issues(&self.context));
+        }
         all.extend(self.groups.health_issues(&self.context));
         all.extend(self.transactions.health_issues(&self.context));
         all.extend(self.shares.health_issues(&self.context));
@@ -61,6 +64,7 @@ impl<D: Disk> Shard<D> {
             bytes_fetched: metrics.bytes_fetched,
             telemetry_bytes: metrics.telemetry_bytes,
             partitions: self.replicas.partition_metrics(&self.context),
+            remote_cache_bytes: self.replicas.remote_cache_bytes(),
             groups: self.groups.metrics(),
             transactions: self.transactions.metrics(),
             shares: ShareMetrics { positions: self.share_positions(), ..self.shares.metrics(&self.context) },

@@ -6,7 +6,7 @@ use crate::interface::{Message, Output};
 use crate::shard::Shard;
 use log::Disk;
 use metadata::config::ResourceKind;
-use metadata::{Delta, Image};
+use metadata::{Delta, Image, TopicChange};
 use std::sync::Arc;
 use types::ShardId;
 
@@ -40,6 +40,9 @@ impl<D: Disk> Shard<D> {
             self.take_settings();
         } else if delta.features {
             self.transactions.configure(&self.context);
+        }
+        if delta.topics.values().any(|change| matches!(change, TopicChange::Deleted(_))) {
+            self.backups.topics_deleted();
         }
         self.replicas.count_isr_changes(&mut self.context, &last, delta);
         let deleted = self.replicas.apply(&mut self.context, delta);

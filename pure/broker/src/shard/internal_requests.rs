@@ -130,7 +130,11 @@ impl<D: Disk> Shard<D> {
 
     fn ask_ranges(&mut self) {
         for range in self.replication.take_ranges() {
-            // Both at once: where segments are deleted fast, a beginning that is told late is gone, too.
+            // All at once: where segments are deleted fast, a beginning that is told late is gone, too. The log start comes after
+            // the local start, so that a deletion between the two cannot look like remote records.
+            self.ask_bound(&range, Range::EARLIEST_LOCAL, |shard, range, start| {
+                shard.replication.range_starts_locally(range, start)
+            });
             self.ask_bound(&range, Range::EARLIEST, |shard, range, start| shard.replication.range_starts(range, start));
             self.ask_bound(&range, Range::LATEST, |shard, range, end| {
                 shard.replication.range_ends(&mut shard.context, &mut shard.replicas, range, end);

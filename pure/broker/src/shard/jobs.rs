@@ -45,6 +45,8 @@ impl<D: Disk> Shard<D> {
                 self.replicas.future_opened(&mut self.context, partition, id, opened.map(|opened| opened.0));
             }
             (JobFor::Swap(swap), JobDone::Swapped(done)) => self.replicas.swapped(&mut self.context, &swap, done),
+            (JobFor::Remote { .. }, JobDone::Remote(done)) => self.replicas.remote_job_done(&mut self.context, *done),
+            (JobFor::Backup, JobDone::BackedUp(result)) => self.backups.job_done(&self.context, result),
             (JobFor::Nobody, JobDone::Removed(Err(error))) => {
                 self.context
                     .log(Level::Warn, format!("failed to remove the directory of a deleted partition: {error}"));

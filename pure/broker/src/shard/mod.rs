@@ -14,6 +14,7 @@ pub(crate) mod requests;
 pub(crate) mod share;
 pub(crate) mod share_state;
 
+use crate::backup::Backups;
 use crate::context::{Context, Deadline};
 use crate::coordinators::share_state::ShareState;
 use crate::coordinators::{Groups, Transactions};
@@ -67,6 +68,7 @@ pub struct Shard<D: Disk> {
     pub(crate) shares: Shares,
     pub(crate) membership: Membership<D>,
     pub(crate) health: Health,
+    backups: Backups,
     /// The images that shard 0 is told of once all their slices are applied.
     unacknowledged_images: Vec<u64>,
     is_slice_planned: bool,
@@ -83,6 +85,7 @@ pub(crate) struct Parts<D: Disk> {
     pub directories: Arc<Vec<Directory<D>>>,
     pub seed: u64,
     pub membership: Membership<D>,
+    pub storage: Option<Arc<remote::Storage>>,
 }
 
 impl<D: Disk> Shard<D> {
@@ -95,6 +98,8 @@ impl<D: Disk> Shard<D> {
         let slots = usize::try_from(slots).unwrap_or(usize::MAX) / usize::from(context.node.data_shard_count());
         Shard {
             quotas: Quotas::new(&context.settings),
+            replicas: Replicas::new(&context, parts.directories, parts.storage.clone()),
+            backups: Backups::new(parts.storage),
             context,
             api: parts.api,
             connections: Connections::default(),
@@ -105,7 +110,6 @@ impl<D: Disk> Shard<D> {
             fetch_sessions: Sessions::new(me, slots),
             forwardings: Forwardings::default(),
             peers: Peers::default(),
-            replicas: Replicas::new(parts.directories),
             replication: Replication::default(),
             groups: Groups::default(),
             transactions: Transactions::default(),
@@ -177,6 +181,7 @@ impl<D: Disk> Shard<D> {
             Input::Stop => self.membership.stop_asked(&mut self.context),
         }
         self.settle();
+        self.replicas.flush_remote(&mut self.context);
         self.replicas.close_files(&mut self.context);
         self.replicas.schedule_maintenance(&mut self.context);
         self.replicas.report_outdated_checkpoints(&mut self.context);
@@ -245,6 +250,12 @@ impl<D: Disk> Shard<D> {
                 }
                 Deadline::Forward => self.retry_forwarding(),
                 Deadline::Fetchers => self.replication.retry_fetchers(),
+                Deadline::Remote => self.replicas.drive_due_remote(&mut self.context),
+                Deadline::Backup => {
+                    let is_active =
+                        self.membership.knows_image() && self.membership.is_active_controller(&self.context);
+                    self.backups.tick(&mut self.context, is_active);
+                }
                 Deadline::Health => self.check_health(),
                 Deadline::Moves => self.replicas.retry_moves(&mut self.context),
                 Deadline::Names => self.replicas.retry_names(&mut self.context),
@@ -283,6 +294,7 @@ impl<D: Disk> Shard<D> {
                 self.context.settings.unsigned("leader.imbalance.check.interval.seconds").saturating_mul(1000);
             self.context.set_timer(self.context.now.at.plus_ms(balance_ms.max(1000)), Deadline::Balance);
             self.context.set_timer(self.context.now.at, Deadline::Tokens);
+            self.context.set_timer(self.context.now.at, Deadline::Backup);
             self.membership.note_failures(self.replicas.failed_ids());
             self.membership.started(&mut self.context);
         }

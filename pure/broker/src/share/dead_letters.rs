@@ -139,7 +139,14 @@ impl Hosted {
                 return Err("the high watermark of the new leader has not reached the record yet".to_owned());
             }
             let read = Read { offset, max_bytes: 1, isolation: Isolation::HighWatermark, ..Read::default() };
-            let slice = replica.read(context.now, &read).map_err(|failure| format!("failed to read: {failure}"))?;
+            let slice = match replica.read(context.now, &read) {
+                Ok(slice) => slice,
+                Err(failure) if failure.code != ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE => {
+                    return Err(format!("failed to read: {failure}"));
+                }
+                Err(_) if pending.len() == offsets.len() => return Ok(Some(self.cache.warm(self.key.partition, read))),
+                Err(_) => break,
+            };
             if pending.len() == offsets.len() {
                 if let Some(warm) = self.cache.require(self.key.partition, read, &slice) {
                     return Ok(Some(warm));

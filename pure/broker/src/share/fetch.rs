@@ -11,7 +11,7 @@ use metadata::Refused;
 use record::Header;
 use replica::{Failure, Isolation, Read, Replica, Slice};
 use std::ops::ControlFlow;
-use types::{Instant, Now, Offset, ProducerId, TopicPartition};
+use types::{ErrorCode, Instant, Now, Offset, ProducerId, TopicPartition};
 
 /// How much of the log one read covers, and so how much a job brings into the page cache.
 const READ_BYTES: u32 = 1 << 20;
@@ -35,11 +35,14 @@ impl PageCache {
 
     /// Returns the event that has to complete before the slice may be read.
     pub fn require<F>(&mut self, partition: TopicPartition, read: Read, slice: &Slice<F>) -> Option<Event> {
-        if self.warmed.take_if(|warmed| *warmed == read.offset).is_some() || slice.is_cached() {
-            return None;
-        }
+        let is_ready = self.warmed.take_if(|warmed| *warmed == read.offset).is_some() || slice.is_cached();
+        (!is_ready).then(|| self.warm(partition, read))
+    }
+
+    /// The event also downloads remote records.
+    pub fn warm(&mut self, partition: TopicPartition, read: Read) -> Event {
         self.warming = Some(read.offset);
-        Some(Event::Warm { partition, read })
+        Event::Warm { partition, read }
     }
 }
 
@@ -153,7 +156,13 @@ impl Hosted {
             && let Some(offset) = state.next_available(&acquisition, from).filter(|offset| *offset < end)
         {
             let read = Read { offset, max_bytes: READ_BYTES, isolation: isolation(state), ..Read::default() };
-            let slice = scan.replica.read(scan.now, &read)?;
+            let slice = match scan.replica.read(scan.now, &read) {
+                Err(failure) if failure.code == ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE => {
+                    scan.warm = Some(self.cache.warm(self.key.partition, read));
+                    break;
+                }
+                slice => slice?,
+            };
             scan.warm = self.cache.require(self.key.partition, read, &slice);
             if scan.warm.is_some() {
                 break;

@@ -12,8 +12,8 @@ use coordinator::share_state::{Command, Failure, Op, Reply, State, UNINITIALIZED
 use log::Disk;
 use metadata::Refused;
 use metadata::config::OffsetReset;
-use replica::{Isolation, OffsetSpec, Replica};
-use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset, Timestamp};
+use replica::{Isolation, OffsetSpec};
+use types::{ErrorCode, Instant, LeaderEpoch, Offset, Timestamp, TopicPartition};
 
 /// The pause after a failed command. Fetches get a fatal error for as long.
 const RETRY_MS: u64 = 100;
@@ -108,9 +108,10 @@ impl Hosted {
     fn state_replied<D: Disk>(
         &mut self,
         context: &mut Context<D>,
-        replica: &mut Replica<D>,
+        replicas: &mut Replicas<D>,
         reply: Reply,
     ) -> Result<(), Refused> {
+        let since = leader(replicas, self.key.partition)?.leader_since().unwrap_or(context.now.at);
         let in_flight = self.storage.in_flight.take().expect("each command has one reply");
         match &reply {
             Ok(_) => self.storage.failing = None,
@@ -149,28 +150,28 @@ impl Hosted {
             (InFlight::Read, _) | (_, None) => {
                 self.storage.load_failure = fatal;
                 if let Ok(Some(stored)) = reply {
-                    self.load(context, replica, &stored);
+                    self.load(context, replicas, since, &stored);
                 }
                 Ok(())
             }
         }
     }
 
-    fn load<D: Disk>(&mut self, context: &Context<D>, replica: &mut Replica<D>, stored: &State) {
+    /// `since` is the beginning of this leader's term.
+    fn load<D: Disk>(&mut self, context: &Context<D>, replicas: &mut Replicas<D>, since: Instant, stored: &State) {
         let config = context.group_config(&self.key.group).delivery;
         self.storage.state_epoch = stored.state_epoch;
         let earlier = self.earlier.take();
         if stored.start_offset > UNINITIALIZED_OFFSET {
             // A record was released before this term, or its back-off has passed, or `earlier` has it.
-            let since = replica.leader_since().unwrap_or(context.now.at);
             let mut state = SharePartition::load(config, since, stored.start_offset, &stored.batches);
             earlier.iter().for_each(|earlier| state.resume_back_offs(earlier));
             self.state = Some(state);
             return;
         }
-        match reset_offset(replica, context.now, config.offset_reset) {
+        match reset_offset(context, replicas, self.key.partition, config.offset_reset) {
             Ok(start_offset) => self.state = Some(SharePartition::new(config, start_offset)),
-            Err(failure) => self.storage.retry_later(context.now.at, failure.code),
+            Err(code) => self.storage.retry_later(context.now.at, code),
         }
     }
 }
@@ -184,21 +185,36 @@ impl Shares {
         reply: Reply,
     ) {
         let Some(hosted) = self.hosted.get_mut(&id) else { return };
-        match leader(replicas, hosted.key.partition).and_then(|replica| hosted.state_replied(context, replica, reply)) {
+        match hosted.state_replied(context, replicas, reply) {
             Ok(()) => self.advance(context, replicas, id),
             Err(refused) => self.evict(context, replicas, id, &refused),
         }
     }
 }
 
-fn reset_offset<D: Disk>(replica: &mut Replica<D>, now: Now, reset: OffsetReset) -> Result<Offset, replica::Failure> {
-    let mut list = |spec| Ok(replica.list_offset(spec, Isolation::HighWatermark, LeaderEpoch::NONE)?.offset);
-    let offset = list(match reset {
+fn reset_offset<D: Disk>(
+    context: &Context<D>,
+    replicas: &mut Replicas<D>,
+    partition: TopicPartition,
+    reset: OffsetReset,
+) -> Result<Offset, ErrorCode> {
+    let (isolation, epoch) = (Isolation::HighWatermark, LeaderEpoch::NONE);
+    let spec = match reset {
         OffsetReset::Earliest => OffsetSpec::Earliest,
         OffsetReset::Latest => OffsetSpec::Latest,
-        OffsetReset::ByDuration { ms } => OffsetSpec::At(Timestamp(now.wall.0.saturating_sub(ms).max(0))),
-    })?;
-    if offset == Offset::NONE { list(OffsetSpec::Latest) } else { Ok(offset) }
+        OffsetReset::ByDuration { ms } => {
+            let since = Timestamp(context.now.wall.0.saturating_sub(ms).max(0));
+            let listed = replicas
+                .offset_for_timestamp(context, partition, since, (isolation, epoch))
+                .map_err(|failure| failure.code)?;
+            match listed.ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?.offset {
+                Offset::NONE => OffsetSpec::Latest,
+                offset => return Ok(offset),
+            }
+        }
+    };
+    let replica = leader(replicas, partition).map_err(|refused| refused.code)?;
+    replica.list_offset(spec, isolation, epoch).map(|listed| listed.offset).map_err(|failure| failure.code)
 }
 
 /// The client's error for a failure that a retry cannot fix, with Kafka's mapping.

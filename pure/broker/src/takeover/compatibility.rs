@@ -78,7 +78,7 @@ pub(crate) fn check<D: Disk, E>(disks: &[Result<D, E>], settings: &Settings) -> 
 }
 
 /// Decodes only the records that it needs, since a newer `metadata.version` may have others that cannot be decoded.
-pub(super) fn check_records(records: &[Bytes]) -> Result<(), String> {
+pub(crate) fn check_records(records: &[Bytes]) -> Result<(), String> {
     let is_needed = |record: &&Bytes| {
         // The frame version and the record type are varints of one byte each.
         matches!(record[..], [1, key, ..] if [FeatureLevelRecord::KEY, MIGRATION_STATE_KEY].contains(&i16::from(key)))

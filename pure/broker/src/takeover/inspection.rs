@@ -52,6 +52,8 @@ pub struct Found {
     pub old_formats: BTreeSet<String>,
     /// Topics that may have records in Kafka's remote tier.
     pub tiered: BTreeSet<String>,
+    /// Topics that may have records only in Vltava's bucket, where Kafka cannot read them.
+    pub remote: BTreeSet<String>,
     /// Dynamic broker passwords that Kafka has encrypted for ZooKeeper.
     pub encrypted_passwords: Vec<String>,
     /// What Kafka would not find in ZooKeeper, because its layout cannot hold it.
@@ -62,6 +64,18 @@ impl Found {
     /// Fails if the cluster has tiered topics, and names them.
     pub fn refuse_tiered(&self) -> Result<(), String> {
         zookeeper::refuse_tiered(&self.tiered)
+    }
+
+    /// Fails if Kafka would lose records that are only in Vltava's bucket.
+    pub fn refuse_remote(&self) -> Result<(), String> {
+        if self.remote.is_empty() {
+            return Ok(());
+        }
+        Err(format!(
+            "these topics may have records only in the bucket, which Kafka cannot read: {}. Start Vltava, run `vltava topic recall \
+             --all`, and stop it again; nothing was changed",
+            Vec::from_iter(self.remote.iter().map(String::as_str)).join(", ")
+        ))
     }
 }
 
@@ -118,12 +132,16 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
         own_configs: own_configs(image),
         old_formats: BTreeSet::new(),
         tiered: tiered::topics(image),
+        remote: tiered::own_topics(image),
         encrypted_passwords: passwords(image, true),
         unmirrored: Vec::new(),
     };
     for disk in disks {
         for (topic, folder) in partitions(disk)? {
             found.replicas += 1;
+            if log::has_remote_records(disk, &folder).map_err(|error| error.to_string())? {
+                found.remote.insert(topic.clone());
+            }
             let segments = segments(disk, &folder)?;
             found.bytes += segments.iter().map(|segment| segment.bytes).sum::<u64>();
             if segments.iter().any(|segment| segment.is_old) {

@@ -1,29 +1,30 @@
-//! Refuses clusters with tiered topics. This broker sees only local segments, so it would raise the log start offset, and Kafka
-//! would delete the remote segments below that offset after a rollback.
+//! Refuses clusters whose remote records this node cannot read: those in the remote tier of a Kafka plugin, and those in a bucket
+//! that is not configured. It would raise the log start offset, and Kafka would delete the remote segments below it after a rollback.
 
 use super::image_of;
 use bytes::Bytes;
 use metadata::Image;
-use metadata::config::{Resource, Settings};
+use metadata::config::Settings;
+use metadata::remote_storage::{self, URL};
 use metadata::zookeeper::{REMOTE_STORAGE, refuse_tiered};
 use std::collections::BTreeSet;
-use types::Text;
 
 const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
 
 /// The topics that may have records in Kafka's remote tier.
 pub(super) fn topics(image: &Image) -> BTreeSet<String> {
-    let is_tiered = |name: &&Text| {
-        let value = image.overrides(&Resource::topic((*name).clone())).and_then(|set| set.get(REMOTE_STORAGE));
-        value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-    };
-    image.topics().map(|topic| &topic.name).filter(is_tiered).map(ToString::to_string).collect()
+    image.tiered_topics().filter(|_| !image.owns_tiered_topics()).map(ToString::to_string).collect()
+}
+
+/// The topics that may have records only in Vltava's bucket.
+pub(super) fn own_topics(image: &Image) -> BTreeSet<String> {
+    image.tiered_topics().filter(|_| image.owns_tiered_topics()).map(ToString::to_string).collect()
 }
 
 /// Checks the records of a starting node's metadata log, or the reason why they cannot be read.
 pub(super) fn check(records: Result<Vec<Bytes>, String>, settings: &Settings) -> Result<(), String> {
     match records.and_then(read) {
-        Ok(topics) => refuse_tiered(&topics),
+        Ok(image) => refuse_tiered(&topics(&image)).and_then(|()| require_bucket(&image, settings)),
         Err(why) if settings.boolean(SYSTEM_ENABLE) => Err(format!(
             "cannot check for tiered topics: {why}. Start and stop Kafka once, or remove {SYSTEM_ENABLE} if no topic has \
              {REMOTE_STORAGE}=true; nothing was changed"
@@ -33,12 +34,21 @@ pub(super) fn check(records: Result<Vec<Bytes>, String>, settings: &Settings) ->
     }
 }
 
-fn read(records: Vec<Bytes>) -> Result<BTreeSet<String>, String> {
+fn require_bucket(image: &Image, settings: &Settings) -> Result<(), String> {
+    let topics = Vec::from_iter(own_topics(image));
+    if topics.is_empty() || remote_storage::is_configured(settings) {
+        return Ok(());
+    }
+    Err(format!(
+        "{URL} is not set, but these topics are tiered: {}. Set it again; before removing it, run `vltava topic recall --all`",
+        topics.join(", ")
+    ))
+}
+
+/// An empty image if no topic was ever tiered.
+fn read(records: Vec<Bytes>) -> Result<Image, String> {
     // Most clusters never had the setting, and need not build their image twice.
     let name = REMOTE_STORAGE.as_bytes();
     let mentions = |record: &Bytes| record.windows(name.len()).any(|bytes| bytes == name);
-    if !records.iter().any(mentions) {
-        return Ok(BTreeSet::new());
-    }
-    Ok(topics(&image_of(records)?))
+    if records.iter().any(mentions) { image_of(records) } else { Ok(Image::default()) }
 }

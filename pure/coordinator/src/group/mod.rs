@@ -35,6 +35,7 @@ pub use config::Config;
 pub use decision::{Decision, Undo};
 pub use expiry::Expired;
 pub use modern::GroupType;
+pub use records::lower_offset;
 pub use state::State;
 pub use views::GroupView;
 

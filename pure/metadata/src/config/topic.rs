@@ -71,6 +71,7 @@ const SYNONYMS: &[(&str, &[BrokerSynonym])] = &[
     ("segment.jitter.ms", &[same("log.roll.jitter.ms"), hours("log.roll.jitter.hours")]),
     ("segment.ms", &[same("log.roll.ms"), hours("log.roll.hours")]),
     ("unclean.leader.election.enable", &[same("unclean.leader.election.enable")]),
+    ("vltava.remote.backup.enable", &[same("vltava.log.remote.backup.enable")]),
 ];
 
 pub(super) fn synonyms(topic_config: &str) -> &'static [BrokerSynonym] {
@@ -178,6 +179,9 @@ topic_config! {
         pub flush_messages: i64 = |values| values.i64("flush.messages"),
         pub flush_ms: i64 = |values| values.i64("flush.ms"),
         pub index_interval_bytes: i32 = |values| values.i32("index.interval.bytes"),
+        /// -2 stands for the total retention.
+        pub local_retention_bytes: i64 = |values| values.i64("local.retention.bytes"),
+        pub local_retention_ms: i64 = |values| values.i64("local.retention.ms"),
         pub max_compaction_lag_ms: i64 = |values| values.i64("max.compaction.lag.ms"),
         pub max_message_bytes: i32 = |values| values.i32("max.message.bytes"),
         pub message_timestamp_after_max_ms: i64 = |values| values.i64("message.timestamp.after.max.ms"),
@@ -188,6 +192,11 @@ topic_config! {
         pub min_compaction_lag_ms: i64 = |values| values.i64("min.compaction.lag.ms"),
         pub min_insync_replicas: i32 = |values| values.i32("min.insync.replicas"),
         pub preallocate: bool = |values| values.boolean("preallocate"),
+        pub remote_backup: bool = |values| values.boolean("vltava.remote.backup.enable"),
+        pub remote_copy_disable: bool = |values| values.boolean("remote.log.copy.disable"),
+        pub remote_delete_on_disable: bool = |values| values.boolean("remote.log.delete.on.disable"),
+        pub remote_recall_on_disable: bool = |values| values.boolean("vltava.remote.recall.on.disable"),
+        pub remote_storage: bool = |values| values.boolean("remote.storage.enable"),
         pub retention_bytes: i64 = |values| values.i64("retention.bytes"),
         pub retention_ms: i64 = |values| values.i64("retention.ms"),
         pub segment_bytes: i32 = |values| values.segment_bytes(),

@@ -3,7 +3,7 @@
 use super::definition::{Definition, UpdateMode, split};
 use super::{Overrides, Resource, ResourceKind, Settings, TopicConfig, group, listener, nearest, topic};
 use crate::api_error::refuse;
-use crate::{GroupProtocol, Refused};
+use crate::{GroupProtocol, Refused, remote_storage};
 use types::{ErrorCode, Text};
 
 /// One step of IncrementalAlterConfigs on one name.
@@ -174,14 +174,7 @@ fn validate_topic(settings: &Settings, values: &Overrides) -> Result<(), Refused
             "conflict topic config setting min.compaction.lag.ms ({low}) > max.compaction.lag.ms ({high})"
         ));
     }
-    if values.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
-        return refuse(
-            "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log \
-             storage."
-                .to_owned(),
-        );
-    }
-    Ok(())
+    remote_storage::validate_topic(settings, &config)
 }
 
 fn known(resource: &Resource, name: &str) -> Result<&'static Definition, Refused> {

@@ -40,6 +40,8 @@ pub enum Command {
     },
     /// No broker can be assumed to run at its registered address.
     FenceAll,
+    /// This cluster may be a copy of one that still uses the bucket.
+    ProtectBucket,
     /// The only broker of its cluster stops. What it leads it goes on leading.
     Rest {
         broker: NodeId,

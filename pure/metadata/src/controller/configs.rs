@@ -8,7 +8,7 @@ use crate::generated::Record;
 use crate::image::Image;
 use crate::names;
 use crate::upgrade;
-use crate::{KafkaRelease, Refused};
+use crate::{KafkaRelease, Refused, remote_storage};
 use types::{ErrorCode, NodeId};
 
 type Altered = Vec<(Resource, Result<(), Refused>)>;
@@ -72,6 +72,7 @@ fn alter_one(
     // Last, as in Kafka: a wrong value for a topic that is not there is a wrong value.
     check_topic(image, resource)?;
     kafka.map_or(Ok(()), |kafka| kafka.check_configs(resource, current, &next))?;
+    remote_storage::check_change(settings, kafka, resource, (current, &next))?;
     let resource = Resource { kind: resource.kind, name: resource.name.detached() };
     let records = config_changes(&resource, current, &next);
     upgrade::check_records(image.finalized_level(), &records)?;

@@ -26,12 +26,12 @@ mod reassignments;
 mod topics;
 mod users;
 
-use crate::KafkaRelease;
 use crate::api_error::Refused;
 use crate::config::{Overrides, Resource, ResourceKind, Settings};
 use crate::delta::Delta;
 use crate::generated::{AbortTransactionRecord, NoOpRecord, Record, UserScramCredentialRecord};
 use crate::image::Image;
+use crate::{KafkaRelease, remote_storage};
 use std::collections::BTreeSet;
 use types::{NodeId, Rng, Text};
 
@@ -98,7 +98,11 @@ impl Controller {
     pub fn decide(&mut self, command: &Command, rng: &mut Rng) -> Decision {
         let (mut records, reply) = self.answer(command, rng);
         let (level, had_vltava) = (self.image.finalized_level(), self.image.has_run_vltava());
+        let before = records.iter().any(|record| matches!(record, Record::Config(_))).then(|| self.image.clone());
         self.apply(&records);
+        let ownership = before.and_then(|before| remote_storage::ownership(&before, &self.image, &records));
+        self.apply(ownership.as_slice());
+        records.extend(ownership);
         let preserved = finalize::preserve(level, had_vltava, &self.image);
         self.apply(preserved.as_slice());
         records.extend(preserved);
@@ -150,6 +154,7 @@ impl Controller {
                 (records.unwrap_or_default(), Reply::FenceBroker)
             }
             Command::FenceAll => (brokers::fence_all(image, settings), Reply::FenceBroker),
+            Command::ProtectBucket => (Vec::from_iter(remote_storage::protect(image, settings)), Reply::FenceBroker),
             Command::Rest { broker, epoch } => {
                 let current = image.broker(*broker).filter(|broker| broker.epoch == *epoch && !broker.fenced);
                 let records = current.map(|broker| vec![brokers::registration_change(broker, 1, 1)]);

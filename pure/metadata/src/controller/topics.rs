@@ -9,7 +9,7 @@ use crate::names::{self, collision_key};
 use crate::placement::{Placer, new_partition};
 use crate::snapshot::partition_record;
 use crate::upgrade;
-use crate::{KafkaRelease, Refused};
+use crate::{KafkaRelease, Refused, remote_storage};
 use std::collections::{BTreeMap, BTreeSet};
 use types::limits::{PARTITIONS_PER_TOPIC_MAX, TOPICS_PER_REQUEST_MAX};
 use types::{ErrorCode, NodeId, PartitionIndex, Rng, Text, TopicId};
@@ -169,6 +169,7 @@ impl Batch<'_> {
         let set = replace(self.settings, &resource, &given_configs(topic)?)?;
         let configs = config_changes(&resource, &Overrides::new(), &set);
         self.kafka.map_or(Ok(()), |kafka| kafka.check_configs(&resource, &Overrides::new(), &set))?;
+        remote_storage::check_change(self.settings, self.kafka, &resource, (&Overrides::new(), &set))?;
         upgrade::check_topic(self.image, &topic.name)?;
         upgrade::check_records(self.image.finalized_level(), &configs)?;
         let partitions = if topic.assignments.is_empty() { self.automatic(topic, rng)? } else { self.manual(topic)? };

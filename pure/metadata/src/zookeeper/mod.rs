@@ -137,8 +137,8 @@ pub fn refuse_tiered(topics: &BTreeSet<String>) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "tiered storage is not supported, and these topics have {REMOTE_STORAGE}=true: {}. Their records in the remote tier would \
-         be lost. With Kafka running, copy them into topics without tiered storage and delete them (docs/from-kafka.md, \"Tiered \
+        "Vltava cannot read the remote tier of a Kafka plugin, and these topics have {REMOTE_STORAGE}=true: {}. Their records there \
+         would be lost. With Kafka running, copy them into topics without tiered storage and delete them (docs/from-kafka.md, \"Tiered \
          topics\"); nothing was changed",
         Vec::from_iter(topics.iter().map(String::as_str)).join(", ")
     ))

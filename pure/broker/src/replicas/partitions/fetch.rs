@@ -3,7 +3,7 @@
 use crate::context::{Context, Deadline};
 use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::job::{Job, JobFor};
-use crate::interface::operation::{Outcome, ReplyTo, Seen};
+use crate::interface::operation::{Outcome, PartitionOp, ReplyTo, Seen};
 use crate::replicas::Replicas;
 use crate::replicas::partitions::failed;
 use log::{Disk, DiskError};
@@ -31,6 +31,10 @@ impl<D: Disk> Replicas<D> {
         let replica = self.partitions.replica(partition)?;
         let slice = match replica.read(now, &read) {
             Ok(slice) => slice,
+            Err(failure) if failure.code == ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE && read.fetcher.is_none() => {
+                let until = now.at.plus_ms(context.settings.unsigned("remote.fetch.max.wait.ms"));
+                return self.read_remote(context, partition, PartitionOp::Fetch(read), until, to);
+            }
             Err(failure) => {
                 if failure.code == ErrorCode::NOT_LEADER_OR_FOLLOWER && replica.is_in_doubt() {
                     self.followed.insert(partition);
@@ -40,6 +44,9 @@ impl<D: Disk> Replicas<D> {
                 return Some(failed(failure));
             }
         };
+        if replica.log().is_some_and(|log| log.is_remote(read.offset)) && slice.diverging.is_none() {
+            self.prefetch(context, partition, read.offset);
+        }
         if read.fetcher.is_some() {
             self.touch(partition);
             self.followed.insert(partition);

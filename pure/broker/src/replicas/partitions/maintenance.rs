@@ -119,6 +119,7 @@ impl<D: Disk> Replicas<D> {
         let sync = if replica.needs_sync(now.at) { replica.start_sync(now.at) } else { None };
         jobs.extend(sync.map(log::Job::Sync));
         self.note_offline(context, partition);
+        self.drive_remote(context, partition);
         self.partitions.touched.push(partition);
         for job in jobs {
             context.start_job(JobFor::Partition(partition), Job::Log(job));

@@ -11,9 +11,9 @@ use crate::interface::operation::{Claim, Outcome, PartitionOp, ReplyTo};
 use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
 use activity::{Activity, Schedule};
-use log::Disk;
+use log::{Disk, Log};
 use record::Header;
-use replica::{Failure, Fired, Replica};
+use replica::{Failure, Fired, OffsetSpec, Replica};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::{ErrorCode, Instant, PartitionIndex, Text, TopicId, TopicPartition};
@@ -205,7 +205,14 @@ impl<D: Disk> Replicas<D> {
             Some(State::Open(replica)) if !replica.is_leader() && !op.may_follower_answer() => {
                 Some(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""))
             }
-            Some(State::Open(_)) => match op {
+            Some(State::Open(replica)) => match op {
+                PartitionOp::ListOffset { spec: OffsetSpec::At(_), .. }
+                    if replica.log().is_some_and(Log::has_remote_records) =>
+                {
+                    let until =
+                        context.now.at.plus_ms(context.settings.unsigned("remote.list.offsets.request.timeout.ms"));
+                    self.read_remote(context, partition, op, until, to)
+                }
                 PartitionOp::Produce { records, acknowledge, claim } if claim != Claim::None => {
                     self.produce_in_transaction(context, partition, (records, acknowledge, to), claim)
                 }
@@ -283,6 +290,6 @@ impl<D: Disk> Replicas<D> {
     }
 }
 
-fn failed<D: Disk>(failure: Failure) -> Outcome<D> {
+pub(super) fn failed<D: Disk>(failure: Failure) -> Outcome<D> {
     Outcome::refused(failure.code, failure.message)
 }

@@ -53,7 +53,12 @@ impl<D: Disk> Replicas<D> {
                 if code.is_ok() { Outcome::Produced(appended) } else { Outcome::refused(code, "") }
             }
             Wait::Watch { .. } => Outcome::Changed,
-            Wait::Warm { .. } | Wait::Coordinator | Wait::Share | Wait::Changes(_) | Wait::Leadership { .. } => {
+            Wait::Warm { .. }
+            | Wait::Coordinator
+            | Wait::Share
+            | Wait::Changes(_)
+            | Wait::Leadership { .. }
+            | Wait::Remote { .. } => {
                 unreachable!("no replica holds these")
             }
         };
@@ -65,6 +70,11 @@ impl<D: Disk> Replicas<D> {
         let Some(Waiting { to, wait }) = context.waits.take(waiter) else {
             return;
         };
+        if let Wait::Remote { partition, op, until } = wait {
+            self.remote_waiters.remove(&(partition, waiter));
+            let outcome = self.read_remote(context, partition, op, until, to);
+            return context.done.extend(outcome.map(|outcome| (to, outcome)));
+        }
         if let Wait::Leadership { partition, read, until, .. } = wait {
             let outcome = match self.partitions.replica(partition).map(|replica| replica.is_in_doubt()) {
                 Some(true) => self.await_leadership(context, partition, read, until, to),
@@ -100,6 +110,10 @@ impl<D: Disk> Replicas<D> {
                 }
                 Wait::Watch { partition } => self.cancel(partition, waiter),
                 Wait::Leadership { again_at, .. } => context.cancel_timer(again_at, Deadline::Waiter(waiter)),
+                Wait::Remote { partition, until, .. } => {
+                    context.cancel_timer(until, Deadline::Waiter(waiter));
+                    self.remote_waiters.remove(&(partition, waiter));
+                }
                 Wait::Changes(_) => self.changes.forget_waiter(waiter),
                 Wait::Share => self.events.push(Event::Fired { waiter, code: ErrorCode::REQUEST_TIMED_OUT }),
                 Wait::Warm { .. } | Wait::Coordinator => {}

@@ -63,6 +63,7 @@ struct Part {
     pause_until: Option<Instant>,
     /// Where the leader's log begins, as it was told while it was asked where it ends.
     start: Option<Offset>,
+    local_start: Option<Offset>,
     /// It had all that is committed when it was last answered: the leader may wait for it before it commits more.
     caught_up: bool,
     /// Why it could not follow, as the log was told: each reason once, however often it is tried.
@@ -308,7 +309,7 @@ impl Replication {
     ) {
         let until = context.now.at.plus_ms(ms);
         if let Some(part) = self.part_of(leader, partition) {
-            (part.pause_until, part.start) = (Some(until), None);
+            (part.pause_until, part.start, part.local_start) = (Some(until), None, None);
             self.ask_again(leader, partition);
         }
         context.set_timer(until, Deadline::Fetchers);

@@ -1,5 +1,5 @@
-//! Handles OFFSET_OUT_OF_RANGE on a follower: lists the leader's start and end offsets, then truncates or restarts the
-//! log.
+//! Handles OFFSET_OUT_OF_RANGE and OFFSET_MOVED_TO_TIERED_STORAGE on a follower: lists the leader's start and end offsets,
+//! then truncates or restarts the log.
 
 use crate::context::Context;
 use crate::interface::rpc::{Address, Rpc, RpcChannel};
@@ -25,8 +25,9 @@ const LIST_OFFSETS_VERSION: i16 = 9;
 const TIMEOUT_MS: u64 = 10_000;
 
 impl Range {
-    /// The ListOffsets timestamps for the local log start offset and the log end offset.
-    pub const EARLIEST: i64 = -4;
+    /// The ListOffsets timestamps for the log start offset, the local log start offset and the log end offset.
+    pub const EARLIEST: i64 = -2;
+    pub const EARLIEST_LOCAL: i64 = -4;
     pub const LATEST: i64 = -1;
 
     pub fn request(&self, follower: NodeId, timestamp: i64) -> ListOffsetsRequest {
@@ -80,7 +81,12 @@ impl Replication {
         std::mem::take(&mut self.ranges)
     }
 
-    /// Where the leader's log begins.
+    pub(crate) fn range_starts_locally(&mut self, range: &Range, local_start: Offset) {
+        if let Some(part) = self.part_of(range.leader, range.partition) {
+            (part.local_start, part.start) = (Some(local_start), None);
+        }
+    }
+
     pub(crate) fn range_starts(&mut self, range: &Range, start: Offset) {
         if let Some(part) = self.part_of(range.leader, range.partition) {
             part.start = Some(start);
@@ -96,12 +102,19 @@ impl Replication {
         end: Offset,
     ) {
         let Range { leader, partition, position, .. } = *range;
-        let start = self.part_of(leader, partition).and_then(|part| part.start.take());
+        let starts = self.part_of(leader, partition).and_then(|part| part.start.take().zip(part.local_start.take()));
         let (now, leader_epoch, is_held) = (context.now, position.leader_epoch, replicas.is_held(partition));
         let replica = replicas.get(partition).filter(|_| !is_held);
         let replica = replica.filter(|replica| replica.fetch_position() == Some(position));
-        if let (Some(start), Some(replica)) = (start, replica) {
-            let cut = replica.out_of_range(now, &OutOfRange { leader_epoch, start_offset: start, end_offset: end });
+        if let (Some((start, local_start)), Some(replica)) = (starts, replica) {
+            let bounds = OutOfRange { leader_epoch, start_offset: local_start, end_offset: end };
+            let cut = match start < local_start {
+                true => replica.truncate_for_remote(now, &bounds),
+                false => replica.out_of_range(now, &bounds),
+            };
+            if start < local_start && cut.as_ref().is_ok_and(|cut| *cut <= local_start) {
+                replicas.restart_behind_remote(context, partition, leader_epoch, start..local_start);
+            }
             let goes_on = matches!(cut, Ok(end) if end != position.offset);
             self.cut_back(context, replicas, leader, partition, cut);
             if let Some(part) = self.part_of(leader, partition).filter(|_| goes_on) {

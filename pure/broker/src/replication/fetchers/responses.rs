@@ -100,7 +100,9 @@ impl Replication {
         }
         match data.error_code {
             ErrorCode::NONE => {}
-            ErrorCode::OFFSET_OUT_OF_RANGE => return self.ask_range(context, replicas, leader, partition),
+            ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE => {
+                return self.ask_range(context, replicas, leader, partition);
+            }
             // The image will say who leads; until it does, asking again soon would only be noise.
             _ => return self.pause_part(context, leader, partition),
         }

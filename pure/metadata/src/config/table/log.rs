@@ -1,7 +1,7 @@
 //! Broker settings for logs. Most are defaults for topic settings.
 
 use super::super::definition::{Definition, NULL, Valid, boolean, double, int, list, long, string};
-use super::{CLEANER_IO, CLEANER_RATE, DIRECTORIES, DISK_THREADS, JVM, POLICIES, TIERING, TIMESTAMP_TYPES};
+use super::{CLEANER_IO, CLEANER_RATE, COPY_LAG, DIRECTORIES, DISK_THREADS, JVM, POLICIES, TIMESTAMP_TYPES};
 
 pub const TABLE: &[Definition] = &[
     long("log.cleaner.backoff.ms", "15000")
@@ -65,8 +65,14 @@ pub const TABLE: &[Definition] = &[
         .cluster_wide()
         .doc("Maximum size of an index file. A segment is rolled when its index is full."),
     long("log.initial.task.delay.ms", "30000").at_least(0).inactive(JVM).internal(),
-    long("log.local.retention.bytes", "-2").at_least(-2).cluster_wide().inactive(TIERING),
-    long("log.local.retention.ms", "-2").at_least(-2).cluster_wide().inactive(TIERING),
+    long("log.local.retention.bytes", "-2")
+        .at_least(-2)
+        .cluster_wide()
+        .doc("Default of local.retention.bytes for tiered topics."),
+    long("log.local.retention.ms", "-2")
+        .at_least(-2)
+        .cluster_wide()
+        .doc("Default of local.retention.ms for tiered topics."),
     long("log.message.timestamp.after.max.ms", "3600000")
         .at_least(0)
         .cluster_wide()
@@ -80,8 +86,8 @@ pub const TABLE: &[Definition] = &[
         .cluster_wide()
         .doc("CreateTime keeps the producer's timestamps; LogAppendTime replaces them with the broker's time."),
     boolean("log.preallocate", "false").cluster_wide().doc("Preallocates the disk space of each new segment."),
-    long("log.remote.copy.lag.bytes", "-1").at_least(-1).cluster_wide().inactive(TIERING),
-    long("log.remote.copy.lag.ms", "0").at_least(-1).cluster_wide().inactive(TIERING),
+    long("log.remote.copy.lag.bytes", "-1").at_least(-1).cluster_wide().inactive(COPY_LAG),
+    long("log.remote.copy.lag.ms", "0").at_least(-1).cluster_wide().inactive(COPY_LAG),
     long("log.retention.bytes", "-1")
         .cluster_wide()
         .doc("Partition size above which the oldest segments are deleted, or -1 for no limit."),

@@ -35,7 +35,10 @@ const OAUTH_CLIENT: &str = "Not active: brokers do not obtain OAuth tokens, beca
 const OAUTH_VALIDATOR: &str = "Not active: Vltava's OAuth token validation does not use this setting.";
 const SECURITY_PLUGIN: &str = "Not active: Java plugins are not supported, and a listener rejects a custom one.";
 const TWO_PHASES: &str = "Not active: two-phase commit (KIP-939) is not supported.";
-const TIERING: &str = "Not active: tiered storage is not supported.";
+const TIERING_PLUGIN: &str = "Not active: tiered storage is built in, and vltava.remote.storage.url enables it.";
+const TIERING_INTERNALS: &str =
+    "Not active: tiered storage sizes its own thread pools, queues, back-off and index cache.";
+const COPY_LAG: &str = "Not active: a segment is uploaded as soon as it is closed and stable.";
 const ASSIGNOR_THREADS: &str = "Not active: assignments are computed on the coordinator's shard.";
 const STREAMS_ASSIGNOR: &str = "Not active: streams groups always use the sticky assignor, without rack awareness.";
 const WARMUP: &str = "Not active: streams groups do not assign warm-up tasks.";

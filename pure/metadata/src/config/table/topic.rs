@@ -1,7 +1,7 @@
 //! Topic settings. An unset one falls back to its broker synonym in `SYNONYMS`.
 
 use super::super::definition::{Definition, NULL, Valid, boolean, double, int, list, long, string};
-use super::{CODECS, POLICIES, RECORD_SIZE, TIERING, TIMESTAMP_TYPES};
+use super::{CODECS, COPY_LAG, POLICIES, RECORD_SIZE, TIMESTAMP_TYPES};
 
 pub const TABLE: &[Definition] = &[
     list("cleanup.policy", "delete").valid(Valid::ListOf(POLICIES)).doc(
@@ -39,8 +39,8 @@ pub const TABLE: &[Definition] = &[
         "Replicas limited by the broker's leader.replication.throttled.rate when they serve out-of-sync \
          followers, as partition:broker pairs or `*`.",
     ),
-    long("local.retention.bytes", "-2").at_least(-2).inactive(TIERING),
-    long("local.retention.ms", "-2").at_least(-2).inactive(TIERING),
+    long("local.retention.bytes", "-2").at_least(-2).doc("Local size of a tiered partition above which uploaded segments are deleted from disk. -2 uses retention.bytes."),
+    long("local.retention.ms", "-2").at_least(-2).doc("Age at which the uploaded segments of a tiered topic are deleted from disk. -2 uses retention.ms."),
     long("max.compaction.lag.ms", "9223372036854775807")
         .at_least(1)
         .doc("Maximum time before a record becomes eligible for compaction, regardless of the dirty ratio."),
@@ -64,11 +64,11 @@ pub const TABLE: &[Definition] = &[
          NOT_ENOUGH_REPLICAS.",
     ),
     boolean("preallocate", "false").doc("Preallocates the disk space of each new segment."),
-    long("remote.copy.lag.bytes", "-1").at_least(-1).inactive(TIERING),
-    long("remote.copy.lag.ms", "0").at_least(-1).inactive(TIERING),
-    boolean("remote.log.copy.disable", "false").inactive(TIERING),
-    boolean("remote.log.delete.on.disable", "false").inactive(TIERING),
-    boolean("remote.storage.enable", "false").inactive(TIERING),
+    long("remote.copy.lag.bytes", "-1").at_least(-1).inactive(COPY_LAG),
+    long("remote.copy.lag.ms", "0").at_least(-1).inactive(COPY_LAG),
+    boolean("remote.log.copy.disable", "false").doc("Stops the uploads of a tiered topic. Its remote records stay readable."),
+    boolean("remote.log.delete.on.disable", "false").doc("Allows disabling remote.storage.enable, which then deletes the records that are only remote."),
+    boolean("remote.storage.enable", "false").doc("Tiers the topic: records beyond local retention are served from remote storage."),
     long("retention.bytes", "-1")
         .doc("Partition size above which the oldest segments are deleted, or -1 for no limit."),
     long("retention.ms", "604800000")
@@ -84,4 +84,9 @@ pub const TABLE: &[Definition] = &[
     long("segment.ms", "604800000").at_least(1).doc("Age at which a segment is rolled, even if it is not full."),
     boolean("unclean.leader.election.enable", "false")
         .doc("Allows an out-of-sync replica to become leader as a last resort, which can lose committed records."),
+    // Internal, so that a topic is described as Kafka describes it.
+    boolean("vltava.remote.backup.enable", "true").doc("Uploads the topic although it is not tiered.").internal(),
+    boolean("vltava.remote.recall.on.disable", "false")
+        .doc("Allows disabling remote.storage.enable, which then downloads the records that are only remote.")
+        .internal(),
 ];

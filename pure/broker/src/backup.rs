@@ -1,0 +1,112 @@
+//! Schedules the active controller's work in the bucket: backups of the metadata, and the deletion of deleted topics' objects.
+
+use crate::context::{Context, Deadline};
+use crate::interface::backup::{BackedUp, BackupJob};
+use crate::interface::job::{Job, JobFor};
+use crate::interface::metrics::HealthIssue;
+use log::Disk;
+use metadata::remote_storage::READ_ONLY;
+use std::sync::Arc;
+use types::Instant;
+
+/// How often the controller checks whether a backup is due.
+const CHECK_MS: u64 = 1000;
+/// A leader may still be uploading when its topic is deleted, so a second pass follows the first.
+const DELETION_PASSES: u8 = 2;
+
+#[derive(Default)]
+pub(crate) struct Backups {
+    storage: Option<Arc<remote::Storage>>,
+    is_active: bool,
+    /// Whether the running job deletes topics.
+    running: Option<bool>,
+    started_at: Option<Instant>,
+    deleted_at: Instant,
+    /// The metadata offset of the last backup.
+    offset: Option<i64>,
+    deletion_passes: u8,
+    failure: Option<String>,
+}
+
+impl Backups {
+    pub fn new(storage: Option<Arc<remote::Storage>>) -> Backups {
+        Backups { storage, ..Backups::default() }
+    }
+
+    pub fn topics_deleted(&mut self) {
+        self.deletion_passes = DELETION_PASSES + u8::from(self.running == Some(true));
+    }
+
+    pub fn tick<D: Disk>(&mut self, context: &mut Context<D>, is_active_controller: bool) {
+        let Some(storage) = self.storage.clone() else { return };
+        let (now, tuning) = (context.now, context.remote_tuning());
+        let interval_ms = tuning.backoff_max_ms.min(tuning.upload_interval_ms);
+        context.set_timer(now.at.plus_ms(interval_ms.min(CHECK_MS)), Deadline::Backup);
+        let is_active = is_active_controller && !tuning.is_read_only && context.image.allows_remote_storage();
+        let is_new = !std::mem::replace(&mut self.is_active, is_active);
+        if !is_active {
+            self.failure = None;
+            return;
+        }
+        if is_new || now.at.ms_since(self.deleted_at) >= tuning.sweep_interval_ms {
+            self.deletion_passes = self.deletion_passes.max(1);
+        }
+        let deletes_topics = self.deletion_passes > 0;
+        let is_due = self.running.is_none() && self.started_at.is_none_or(|at| now.at.ms_since(at) >= interval_ms);
+        if is_due && (deletes_topics || self.offset != Some(context.image.offset)) {
+            (self.running, self.started_at) = (Some(deletes_topics), Some(now.at));
+            let (cluster_id, image) = (context.node.cluster_id.clone(), context.image.clone());
+            let job = BackupJob { storage, cluster_id, image, now: now.wall, deletes_topics };
+            context.start_job(JobFor::Backup, Job::Backup(Box::new(job)));
+        }
+    }
+
+    pub fn job_done<D: Disk>(&mut self, context: &Context<D>, result: remote::Result<BackedUp>) {
+        let has_deleted = self.running.take() == Some(true);
+        self.failure = match result {
+            Err(error) => Some(error.message),
+            Ok(BackedUp { newest_offset, .. }) if newest_offset > context.image.offset => Some(
+                "the bucket has newer metadata than this cluster, from a restore or from a copy of the cluster"
+                    .to_owned(),
+            ),
+            Ok(BackedUp { offset, newest_offset }) => {
+                self.offset = Some(offset);
+                if has_deleted && newest_offset == offset {
+                    (self.deletion_passes, self.deleted_at) = (self.deletion_passes.saturating_sub(1), context.now.at);
+                }
+                None
+            }
+        };
+    }
+
+    /// For shard 0.
+    pub fn health_issues<D: Disk>(&self, context: &Context<D>) -> Option<HealthIssue> {
+        let note = |kind, text: String| Some(HealthIssue::note(kind, text));
+        let url = metadata::remote_storage::URL;
+        match (&self.storage, &self.failure) {
+            (None, _) if context.image.owns_tiered_topics() => {
+                note("remote_storage_off", format!("the cluster has tiered topics, but this node has no {url}"))
+            }
+            (None, _) => None,
+            (Some(_), _) if context.image.brokers().next().is_none() => None,
+            (Some(_), _) if !context.image.allows_remote_storage() => note(
+                "remote_storage_off",
+                "nothing is uploaded until the upgrade is finalized and no broker runs Kafka".to_owned(),
+            ),
+            (Some(_), _) if context.image.borrows_bucket() => note(
+                "remote_read_only",
+                "nothing is uploaded, because this cluster was restored with --read-only".to_owned(),
+            ),
+            (Some(_), _) if context.settings.values.boolean(READ_ONLY) => note(
+                "remote_read_only",
+                format!(
+                    "nothing is uploaded, because {READ_ONLY}=true. It is set when a cluster starts at new addresses. Remove it \
+                     only if no other copy of this cluster uses the bucket"
+                ),
+            ),
+            (Some(_), failure) => {
+                note("remote_backup_failing", format!("the metadata is not backed up: {}", failure.as_ref()?))
+            }
+        }
+    }
+}

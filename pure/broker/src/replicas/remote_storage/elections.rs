@@ -1,0 +1,55 @@
+//! Decides whether an elected replica must catch up from the bucket before it leads.
+//!
+//! An uploaded record is final. A leader that lacks it would give its offset to another record, so it adopts the bucket's records
+//! first. This is also how a restored cluster gets its records. A clean election never waits for the bucket.
+
+use crate::context::Context;
+use crate::replicas::Replicas;
+use log::{Disk, Log, Trust};
+use metadata::names;
+use types::TopicPartition;
+
+impl<D: Disk> Replicas<D> {
+    /// Returns whether the replica is elected and has to wait.
+    pub(in crate::replicas) fn note_election(&mut self, context: &mut Context<D>, partition: TopicPartition) -> bool {
+        let must_wait = self.must_catch_up(context, partition);
+        let Some(remote) = &mut self.remote else { return false };
+        if must_wait {
+            remote.elected.insert(partition);
+            remote.manager.wake(context.now, partition);
+        } else {
+            remote.elected.remove(&partition);
+        }
+        must_wait
+    }
+
+    pub(super) fn must_catch_up(&self, context: &Context<D>, partition: TopicPartition) -> bool {
+        let Some(remote) = self.remote.as_ref().filter(|remote| remote.is_active) else { return false };
+        let state = context.image.partition(partition).filter(|state| state.leader == Some(context.node.id));
+        let replica = self.partitions.peek(partition);
+        let Some(((state, replica), log)) = state.zip(replica).zip(replica.and_then(|replica| replica.log())) else {
+            return false;
+        };
+        let config = log.config().remote;
+        let has_led_throughout =
+            replica.is_leader() && state.leader_epoch.0 <= replica.leader_epoch().0.saturating_add(1);
+        if has_led_throughout || !(config.uploads || config.is_tiered || log.has_remote_records()) {
+            return false;
+        }
+        let directory = self.partitions.hosted[&partition].directory;
+        let has_lost_power = self.directories[directory].last_run.trust == Trust::PowerLost && !replica.has_served();
+        let may_lack_records = match state.replicas.len() {
+            // It has uploaded only what it had synced. Its `recovering` flag is never cleared, because its ISR never changes.
+            1 => state.recovering && (log.latest_epoch().is_none() || remote.elected.contains(&partition)),
+            _ => state.recovering || has_lost_power && state.isr.len() == 1,
+        };
+        may_lack_records || needs_local_records(context, partition, log) && log.has_remote_records()
+    }
+}
+
+/// Coordinators and the cleaner read only local records, and a leader that drops remote records must have none.
+pub(super) fn needs_local_records<D: Disk>(context: &Context<D>, partition: TopicPartition, log: &Log<D>) -> bool {
+    let (config, topic) = (log.config(), context.image.topic(partition.topic));
+    let is_restored = config.remote.uploads && (config.cleanup.compact || config.remote.drops_remote_records);
+    is_restored || topic.is_some_and(|topic| names::is_internal(&topic.name))
+}

@@ -1,0 +1,84 @@
+//! Health warnings and metrics of remote storage. None of them makes the broker unready, because it still serves local records.
+
+use crate::context::Context;
+use crate::interface::Level;
+use crate::interface::metrics::{HealthIssue, RemoteMetrics};
+use crate::replicas::Replicas;
+use log::Disk;
+use remote::ProblemKind;
+use replica::Replica;
+use std::collections::BTreeMap;
+use types::TopicPartition;
+
+/// The kind of health issue, and what it means for the partitions.
+fn describe(kind: ProblemKind) -> (&'static str, &'static str) {
+    match kind {
+        ProblemKind::Manifest => ("remote_unreachable", "cannot read the manifest of"),
+        ProblemKind::Upload => ("remote_upload_failing", "local disks grow, because uploads fail for"),
+        ProblemKind::Lag => ("remote_upload_lag", "uploads are behind for"),
+        ProblemKind::Conflict => ("remote_conflict", "uploads are stopped for"),
+        ProblemKind::Download => ("remote_download_failing", "cannot download records of"),
+        ProblemKind::Damage => ("remote_object_damaged", "an object is missing or corrupt in"),
+        ProblemKind::Recall => ("remote_recall_failing", "cannot store the remote records of"),
+    }
+}
+
+/// An outage affects every partition in the same way, and the health check logs it once for all of them.
+pub(super) fn log_problem<D: Disk>(
+    context: &mut Context<D>,
+    kind: ProblemKind,
+    partition: TopicPartition,
+    message: &str,
+) {
+    let level = match kind {
+        ProblemKind::Conflict | ProblemKind::Damage | ProblemKind::Recall => Level::Error,
+        ProblemKind::Manifest | ProblemKind::Upload | ProblemKind::Lag | ProblemKind::Download => Level::Debug,
+    };
+    let text = format!("{} {}: {message}", describe(kind).1, context.title(partition));
+    context.log_about(context.about(partition), level, text);
+}
+
+impl<D: Disk> Replicas<D> {
+    pub(in crate::replicas) fn remote_warnings(&mut self, context: &Context<D>) -> Vec<HealthIssue> {
+        let Some(remote) = &mut self.remote else { return Vec::new() };
+        let mut by_kind: BTreeMap<ProblemKind, (Vec<TopicPartition>, &str)> = BTreeMap::new();
+        for ((kind, partition), problem) in remote.manager.problems(context.now.at) {
+            by_kind.entry(*kind).or_insert((Vec::new(), &problem.message)).0.push(*partition);
+        }
+        let warning = |(kind, (partitions, message)): (ProblemKind, (Vec<TopicPartition>, &str))| {
+            let (name, what) = describe(kind);
+            HealthIssue::note(name, format!("{what} {}: {message}", context.titles(&partitions)))
+        };
+        let mut warnings: Vec<HealthIssue> = by_kind.into_iter().map(warning).collect();
+        if !remote.elected.is_empty() {
+            let titles = context.titles(&Vec::from_iter(remote.elected.iter().copied()));
+            warnings.push(HealthIssue::note(
+                "remote_catch_up",
+                format!("partitions without a leader until their records are read from the bucket: {titles}"),
+            ));
+        }
+        warnings
+    }
+
+    pub(in crate::replicas) fn remote_metrics(
+        &self,
+        partition: TopicPartition,
+        replica: &Replica<D>,
+    ) -> Option<RemoteMetrics> {
+        let remote = self.remote.as_ref().filter(|remote| remote.is_active && replica.is_leader())?;
+        let log = replica.log().filter(|log| log.config().remote.uploads || log.has_remote_records())?;
+        let (status, local_start_offset) = (remote.manager.status(partition), log.local_start_offset());
+        let uploaded =
+            status.map_or(local_start_offset, |status| status.end.clamp(local_start_offset, log.end_offset()));
+        Some(RemoteMetrics {
+            local_start_offset,
+            size_bytes: status.map(|status| status.bytes),
+            lag_records: log.end_offset().minus(uploaded),
+            lag_bytes: log.bytes_from(uploaded),
+        })
+    }
+
+    pub(crate) fn remote_cache_bytes(&self) -> u64 {
+        self.remote.as_ref().map_or(0, |remote| remote.manager.cached_bytes())
+    }
+}

@@ -1,0 +1,131 @@
+//! Fetches and lookups by time that need remote records. They wait for a limited time, and their downloads go on without them.
+
+use crate::context::{Context, Deadline};
+use crate::interface::delayed::{Wait, Waiting};
+use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
+use crate::replicas::Replicas;
+use crate::replicas::partitions::failed;
+use log::Disk;
+use replica::{Failure, Isolation, ListedOffset, OffsetSpec, Slice};
+use types::{ErrorCode, Instant, LeaderEpoch, Offset, Timestamp, TopicPartition};
+
+impl<D: Disk> Replicas<D> {
+    /// Performs the operation if its records are cached, and otherwise lets it wait. `None` if its outcome comes later.
+    pub(in crate::replicas) fn read_remote(
+        &mut self,
+        context: &mut Context<D>,
+        partition: TopicPartition,
+        op: PartitionOp,
+        until: Instant,
+        to: ReplyTo,
+    ) -> Option<Outcome<D>> {
+        let is_late = context.now.at >= until;
+        let wait = match &op {
+            PartitionOp::Fetch(read) => match self.download(context, partition, read.offset) {
+                Ok(()) => return self.perform_partition(context, partition, op, to),
+                // A consumer retries at once, so it gets even an error only after the wait.
+                Err(wait) => wait,
+            },
+            &PartitionOp::ListOffset { spec: OffsetSpec::At(timestamp), isolation, current_leader_epoch } => {
+                match self.offset_for_timestamp(context, partition, timestamp, (isolation, current_leader_epoch)) {
+                    Ok(Some(listed)) => return Some(Outcome::Listed(listed)),
+                    Ok(None) if is_late => {
+                        return Some(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out reading remote storage"));
+                    }
+                    Ok(None) => remote::Wait::Pending,
+                    Err(failure) => return Some(failed(failure)),
+                }
+            }
+            _ => unreachable!("no other operation reads remote records"),
+        };
+        if is_late {
+            return Some(self.give_up_download(partition, wait));
+        }
+        let waiter = context.next_id();
+        self.remote_waiters.insert((partition, waiter));
+        context.waits.insert(waiter, Waiting { to, wait: Wait::Remote { partition, op, until } });
+        context.set_timer(until, Deadline::Waiter(waiter));
+        None
+    }
+
+    fn give_up_download(&mut self, partition: TopicPartition, wait: remote::Wait) -> Outcome<D> {
+        match (wait, self.partitions.replica(partition).expect("it has remote records").empty_slice()) {
+            (_, Err(failure)) => failed(failure),
+            (remote::Wait::Pending, Ok(slice)) => Outcome::Fetched(Slice { is_pending: true, ..slice }),
+            (remote::Wait::Failed(message), Ok(_)) => failed(unreadable(message)),
+        }
+    }
+
+    /// Succeeds if the offset needs no download, or none any more.
+    fn download(
+        &mut self,
+        context: &Context<D>,
+        partition: TopicPartition,
+        offset: Offset,
+    ) -> Result<(), remote::Wait> {
+        let log = self.partitions.peek(partition).and_then(|replica| replica.log()).filter(|log| log.is_remote(offset));
+        match (log, &mut self.remote) {
+            (None, _) => Ok(()),
+            (Some(log), Some(remote)) => remote.manager.read(context.now, partition, log, offset),
+            (Some(_), None) => Err(no_bucket()),
+        }
+    }
+
+    /// A fetch was served from the cache.
+    pub(in crate::replicas) fn prefetch(&mut self, context: &Context<D>, partition: TopicPartition, offset: Offset) {
+        let _ = self.download(context, partition, offset);
+    }
+
+    /// The first record with this timestamp or a later one, remote or local. `None` while that needs a download.
+    pub(crate) fn offset_for_timestamp(
+        &mut self,
+        context: &Context<D>,
+        partition: TopicPartition,
+        timestamp: Timestamp,
+        (isolation, current_leader_epoch): (Isolation, LeaderEpoch),
+    ) -> Result<Option<ListedOffset>, Failure> {
+        let gone = || Failure {
+            code: ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            message: "this broker no longer hosts the partition".to_owned(),
+        };
+        let replica = self.partitions.replica(partition).ok_or_else(gone)?;
+        let local = replica.list_offset(OffsetSpec::At(timestamp), isolation, current_leader_epoch)?;
+        let Some(log) = replica.log().filter(|log| log.has_remote_records()) else { return Ok(Some(local)) };
+        let lookup = |remote: &mut super::RemoteStorage<D>| {
+            remote.manager.offset_for_timestamp(context.now, partition, log, timestamp)
+        };
+        match self.remote.as_deref_mut().map_or(Err(no_bucket()), lookup) {
+            Ok(Some(log::Dated { offset, timestamp, leader_epoch })) => {
+                Ok(Some(ListedOffset { offset, timestamp, leader_epoch }))
+            }
+            Ok(None) => Ok(Some(local)),
+            Err(remote::Wait::Pending) => Ok(None),
+            Err(remote::Wait::Failed(message)) => Err(unreadable(message)),
+        }
+    }
+
+    pub(super) fn retry_remote_reads(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+        let waiters: Vec<_> =
+            self.remote_waiters.extract_if((partition, 0)..=(partition, u64::MAX), |_| true).collect();
+        for (_, waiter) in waiters {
+            let Some(Waiting { to, wait: Wait::Remote { op, until, .. } }) = context.waits.take(waiter) else {
+                continue;
+            };
+            context.cancel_timer(until, Deadline::Waiter(waiter));
+            let outcome = self.read_remote(context, partition, op, until, to);
+            context.done.extend(outcome.map(|outcome| (to, outcome)));
+        }
+    }
+}
+
+fn no_bucket() -> remote::Wait {
+    remote::Wait::Failed(format!(
+        "the records are in remote storage, but this broker has no {}",
+        metadata::remote_storage::URL
+    ))
+}
+
+/// Kafka's error code. Clients report it and retry, and never skip the records.
+fn unreadable(message: String) -> Failure {
+    Failure { code: ErrorCode::UNKNOWN_SERVER_ERROR, message }
+}

@@ -1,0 +1,71 @@
+//! The metadata of a restored cluster: the backup without its nodes, and with every partition awaiting its first leader.
+
+use super::{Mode, PartitionReport, Restore};
+use crate::recovery::skip_ahead;
+use metadata::config::{METADATA_HOME, ResourceKind};
+use metadata::{Partition, PartitionRecord, Record, remote_storage};
+use std::collections::{BTreeMap, BTreeSet};
+use types::{NodeId, TopicId};
+
+pub(super) fn records(restore: &Restore, reports: &[PartitionReport], mode: Mode) -> Vec<Record> {
+    let names: BTreeSet<&str> = restore.topics().map(|topic| &*topic.name).collect();
+    let mut partitions: BTreeMap<TopicId, Vec<Record>> = BTreeMap::new();
+    for (number, report) in reports.iter().enumerate() {
+        partitions.entry(report.partition.topic).or_default().push(partition(restore, report, number));
+    }
+    let mut records = Vec::new();
+    // An unfinished metadata transaction is aborted.
+    for record in
+        restore.image.snapshot().into_iter().take_while(|record| !matches!(record, Record::BeginTransaction(_)))
+    {
+        match &record {
+            Record::Topic(topic) => records.extend(
+                partitions.remove(&topic.topic_id).into_iter().flat_map(|own| [record.clone()].into_iter().chain(own)),
+            ),
+            Record::Config(config)
+                if config.resource_type == ResourceKind::Topic.code() && !names.contains(&*config.resource_name) => {}
+            Record::Config(config) if config.name == METADATA_HOME || config.name == remote_storage::READ_ONLY => {}
+            Record::Partition(_)
+            | Record::RegisterBroker(_)
+            | Record::RegisterController(_)
+            | Record::ZkMigrationState(_) => {}
+            _ => records.push(record),
+        }
+    }
+    skip_ahead(&restore.image, &mut records);
+    records.push(remote_storage::fork_record(restore.image.offset));
+    records.extend((mode == Mode::ReadOnly).then(remote_storage::borrowed_record));
+    records
+}
+
+/// A reassignment counts as complete, because its new replicas are no emptier than the old ones.
+pub(super) fn target_replicas(partition: &Partition) -> impl Iterator<Item = NodeId> {
+    partition.replicas.iter().copied().filter(|id| !partition.removing_replicas.contains(id))
+}
+
+/// `number` spreads the partitions over the chosen brokers.
+fn partition(restore: &Restore, report: &PartitionReport, number: usize) -> Record {
+    let state = restore.image.partition(report.partition).expect("the partition is from the backup");
+    let mut replicas: Vec<i32> = target_replicas(state).map(|id| id.0).collect();
+    let brokers = &restore.selection.brokers;
+    if !brokers.is_empty() {
+        replicas = brokers
+            .iter()
+            .cycle()
+            .skip(number % brokers.len())
+            .take(replicas.len().min(brokers.len()))
+            .map(|id| id.0)
+            .collect();
+    }
+    Record::Partition(PartitionRecord {
+        partition_id: report.partition.partition.0,
+        topic_id: report.partition.topic,
+        isr: replicas.iter().copied().take(1).collect(),
+        replicas,
+        leader: -1,
+        leader_recovery_state: 1,
+        leader_epoch: report.epoch.0,
+        partition_epoch: state.partition_epoch,
+        ..Default::default()
+    })
+}

@@ -1,0 +1,138 @@
+//! Describes a run of local batches for upload: their chunks, checksums, leader epochs, aborted transactions and producers.
+
+use crate::producers::{Producers, read_marker};
+use crate::segment::log_path;
+use crate::{AbortedRange, Disk, DiskFile, Error, Log, Range, producer_snapshot};
+use record::{Batches, HEADER_BYTES, Header};
+use types::{LeaderEpoch, Offset, Timestamp};
+
+/// A job that reads batches of one segment. It holds the file open, so retention and compaction may go on.
+#[derive(Debug)]
+pub struct Export<F> {
+    file: F,
+    path: String,
+    positions: std::ops::Range<u64>,
+    aborted: Vec<AbortedRange>,
+    now: Timestamp,
+    producer_id_expiration_ms: u64,
+}
+
+/// Consecutive whole batches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChunkSummary {
+    /// The offset after the last batch.
+    pub end: Offset,
+    pub bytes: u32,
+    pub max_timestamp: Timestamp,
+    /// CRC-32C of all its bytes, because a batch's own checksum omits its offset and epoch.
+    pub crc: u32,
+}
+
+#[derive(Debug)]
+pub struct Exported<F> {
+    pub file: F,
+    /// Of the first chunk. The others follow without a gap.
+    pub position: u64,
+    /// Never empty.
+    pub chunks: Vec<ChunkSummary>,
+    /// Each epoch with its first batch's base offset.
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
+    /// Complete for these batches, also where the marker comes later.
+    pub aborted: Vec<AbortedRange>,
+    /// The producer snapshot after the last batch.
+    pub producers: Vec<u8>,
+}
+
+impl<D: Disk> Log<D> {
+    /// `range.upper` must not exceed the last stable offset. `None` if the range has no batch.
+    pub fn export(&mut self, now: Timestamp, range: &Range) -> Result<Option<Export<D::File>>, Error> {
+        let Some(piece) = self.read(range)? else { return Ok(None) };
+        let upper = self.offset_after(range.from, &piece)?;
+        let segment = self.locate(range.from)?.map_or(0, |(at, ..)| at);
+        Ok(Some(Export {
+            path: log_path(Self::place(&self.disk, &self.identity), self.segments[segment].base),
+            positions: piece.position..piece.position + u64::from(piece.length),
+            file: piece.file,
+            aborted: self.aborted_ranges(range.from, upper)?,
+            now,
+            producer_id_expiration_ms: self.config.producer_id_expiration_ms,
+        }))
+    }
+}
+
+impl<F: DiskFile> Export<F> {
+    /// Verifies every batch. `producers` is the snapshot before the first one, or empty if there is none.
+    pub fn run(self, producers: &[u8], chunk_bytes: u32) -> Result<Exported<F>, Error> {
+        let mut producers = producer_snapshot::decode(producers.to_vec()).unwrap_or_default();
+        let (mut chunks, mut epochs) = (Vec::new(), Vec::new());
+        let (mut position, mut buffer) = (self.positions.start, Vec::new());
+        while self.read_chunk(position, chunk_bytes, &mut buffer)? {
+            let chunk = self.summarize(position, &buffer, &mut producers, &mut epochs)?;
+            position += u64::from(chunk.bytes);
+            chunks.push(chunk);
+        }
+        if chunks.is_empty() {
+            return Err(self.corrupt(position, "the batch is incomplete".to_owned()));
+        }
+        producers.expire(self.now, self.producer_id_expiration_ms);
+        let producers = producer_snapshot::encode(&producers);
+        Ok(Exported {
+            file: self.file,
+            position: self.positions.start,
+            chunks,
+            epochs,
+            aborted: self.aborted,
+            producers,
+        })
+    }
+
+    /// Reads `chunk_bytes`, or one batch if that is larger. Returns false if no whole batch is left.
+    fn read_chunk(&self, position: u64, chunk_bytes: u32, buffer: &mut Vec<u8>) -> Result<bool, Error> {
+        let left = usize::try_from(self.positions.end - position).unwrap_or(usize::MAX);
+        if left < HEADER_BYTES {
+            return Ok(false);
+        }
+        let mut head = [0; HEADER_BYTES];
+        self.file.read_at(position, &mut head)?;
+        let first = Header::parse(&head).map_err(|why| self.corrupt(position, why.to_string()))?.size_bytes();
+        if first > left {
+            return Ok(false);
+        }
+        buffer.resize(left.min(chunk_bytes as usize).max(first), 0);
+        let read = self.file.read_at(position, buffer)?;
+        buffer.truncate(read);
+        Ok(read >= first)
+    }
+
+    fn summarize(
+        &self,
+        position: u64,
+        buffer: &[u8],
+        producers: &mut Producers,
+        epochs: &mut Vec<(LeaderEpoch, Offset)>,
+    ) -> Result<ChunkSummary, Error> {
+        let (mut end, mut max_timestamp, mut bytes) = (Offset::NONE, Timestamp::NONE, 0);
+        for (header, batch) in Batches::new(buffer).map_while(Result::ok) {
+            if !record::crc_matches(batch) {
+                return Err(self.corrupt(position + bytes as u64, "checksum mismatch".to_owned()));
+            }
+            if epochs.last().is_none_or(|(epoch, _)| *epoch < header.leader_epoch) {
+                epochs.push((header.leader_epoch, header.base_offset));
+            }
+            if !header.attributes.is_control() {
+                producers.note(&header);
+            } else if let Some(marker) = read_marker(batch).filter(|_| header.has_producer()) {
+                producers.note_marker(&header, marker);
+            }
+            (end, max_timestamp, bytes) =
+                (header.next_offset(), max_timestamp.max(header.max_timestamp), bytes + batch.len());
+        }
+        producers.set_high_watermark(end);
+        let crc = record::crc32c(&buffer[..bytes]);
+        Ok(ChunkSummary { end, bytes: u32::try_from(bytes).expect("a segment is below 4 GiB"), max_timestamp, crc })
+    }
+
+    fn corrupt(&self, position: u64, why: String) -> Error {
+        Error::Corrupt { path: self.path.clone(), position, why }
+    }
+}

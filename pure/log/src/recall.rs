@@ -1,0 +1,117 @@
+//! Turns remote records into local segments again.
+//!
+//! They are appended to a second log in a subdirectory, which builds the indexes and snapshots. Its segments then move in front of
+//! the first local one, newest first, so the log is valid after every step.
+
+use crate::epochs::Epochs;
+use crate::{Disk, DiskFile, Error, ErrorKind, FileRange, Identity, Log, Open, names};
+use types::{Now, Offset};
+
+/// Its methods block, and belong in a job.
+pub struct Recall<D: Disk> {
+    log: Log<D>,
+    start: Offset,
+    /// The base offset of the segment that its last one must precede.
+    target: Offset,
+    is_prepared: bool,
+}
+
+impl<D: Disk> Recall<D> {
+    /// The next offset to append.
+    #[must_use]
+    pub fn position(&self) -> Offset {
+        self.log.end.max(self.start)
+    }
+
+    pub fn append(&mut self, now: Now, piece: &FileRange<D::File>) -> Result<(), Error> {
+        self.prepare(now)?;
+        let mut batches = vec![0; piece.length as usize];
+        let read = piece.file.read_at(piece.position, &mut batches)?;
+        self.log.append_as_is(now, &batches[..read])?;
+        self.log.set_high_watermark(self.log.end);
+        self.sync_sealed()
+    }
+
+    /// Makes everything durable, after the last append.
+    pub fn seal(&mut self, now: Now) -> Result<(), Error> {
+        self.prepare(now)?;
+        if self.log.active_ref().bytes > 0 {
+            self.log.roll(now.wall)?;
+        }
+        self.sync_sealed()
+    }
+
+    fn prepare(&mut self, now: Now) -> Result<(), Error> {
+        if !std::mem::replace(&mut self.is_prepared, true) {
+            self.log.disk.remove_folder(&self.log.identity.folder)?;
+            self.log.truncate_fully_and_start_at(now, self.start)?;
+        }
+        Ok(())
+    }
+
+    fn sync_sealed(&mut self) -> Result<(), Error> {
+        if !self.log.has_sealed_unsynced() {
+            return Ok(());
+        }
+        let synced = self.log.start_sealed_sync().run();
+        synced.error().map_or(Ok(()), |error| Err(Error::from(error.clone())))?;
+        self.log.sync_done(synced)
+    }
+}
+
+impl<D: Disk> Log<D> {
+    pub fn begin_recall(&self, now: Now) -> Recall<D> {
+        let folder = self.recall_folder().into();
+        let log =
+            Log::create(self.disk.clone(), Identity { folder, topic: self.identity.topic }, self.config.clone(), now);
+        Recall { log, start: self.start, target: self.segments[0].base, is_prepared: false }
+    }
+
+    /// Whether a recall can still restore all remote records of this log.
+    #[must_use]
+    pub fn fits(&self, recall: &Recall<D>) -> bool {
+        recall.target == self.segments[0].base && recall.start <= self.start
+    }
+
+    /// Moves one segment of a sealed recall in front of the first local one.
+    pub fn adopt_segment(&mut self, recall: &mut Recall<D>) -> Result<(), Error> {
+        assert!(self.fits(recall), "a recall is discarded when its log changes");
+        let Some(at) = recall.log.segments.len().checked_sub(2) else {
+            // Compaction had left no record there.
+            self.start = self.local_start_offset();
+            return Ok(());
+        };
+        let (from, to) = (recall.log.identity.folder.clone(), self.identity.folder.clone());
+        let base = recall.log.segments[at].base;
+        if recall.log.end < recall.target {
+            self.disk.open(&names::path(&to, recall.target, names::GAP), Open::Create)?;
+        }
+        let older = recall.log.epochs.entries().iter();
+        let epochs = Epochs::from_entries(older.chain(self.epochs.entries()).copied());
+        if epochs != self.epochs {
+            (self.epochs, self.epochs_stale) = (epochs, true);
+            self.write_epochs()?;
+        }
+        // The segment exists once its `.log` file does, so that comes last.
+        for suffix in names::SEGMENT_SUFFIXES.into_iter().rev() {
+            if suffix == names::LOG {
+                self.disk.sync_folder(&to)?;
+            }
+            match self.disk.rename(&names::path(&from, base, suffix), &names::path(&to, base, suffix)) {
+                Err(error) if error.kind == ErrorKind::NotFound && suffix != names::LOG => {}
+                renamed => renamed?,
+            }
+        }
+        let mut segment = recall.log.segments.remove(at);
+        segment.file = None;
+        self.segments.insert(0, segment);
+        (self.cleaned_to, self.cleaned_synced, recall.target) = (self.start, self.start, base);
+        Ok(self.disk.sync_folder(&to)?)
+    }
+
+    /// The path of a recall's files, to be removed once it has ended.
+    #[must_use]
+    pub fn recall_folder(&self) -> String {
+        format!("{}/{}", self.identity.folder, names::RECALL)
+    }
+}

@@ -1,0 +1,139 @@
+//! The part of a log that is only in remote storage: the offsets from the log start to the first segment.
+//!
+//! The log knows nothing of buckets. It is told how far its records are uploaded, and serves remote offsets from the chunks
+//! that it is given.
+
+use crate::{Chunk, Dated, Disk, DiskResult, Error, FileRange, Log, Open, Range, names};
+use record::Header;
+use std::collections::BTreeMap;
+use types::{Offset, Timestamp};
+
+pub(crate) struct RemoteState<F> {
+    /// The offset in the name of the marker file. Without one, recovery starts the log at its first segment.
+    pub marker: Option<Offset>,
+    /// Everything below is durably recorded in remote storage.
+    uploaded: Offset,
+    /// By base offset.
+    chunks: BTreeMap<Offset, Chunk<F>>,
+}
+
+impl<D: Disk> Log<D> {
+    /// The first offset on the local disk.
+    #[must_use]
+    pub fn local_start_offset(&self) -> Offset {
+        self.start.max(self.segments[0].base)
+    }
+
+    /// Whether any retained record is only in remote storage.
+    #[must_use]
+    pub fn has_remote_records(&self) -> bool {
+        self.start < self.segments[0].base
+    }
+
+    #[must_use]
+    pub fn is_remote(&self, offset: Offset) -> bool {
+        (self.start..self.segments[0].base).contains(&offset)
+    }
+
+    /// The log directory.
+    #[must_use]
+    pub fn disk(&self) -> &D {
+        &self.disk
+    }
+
+    /// Compaction may have removed records below this offset.
+    #[must_use]
+    pub fn cleaned_offset(&self) -> Offset {
+        self.cleaned_to
+    }
+
+    /// The end of the segment that holds `offset`, unless that is the active one.
+    #[must_use]
+    pub fn sealed_end(&self, offset: Offset) -> Option<Offset> {
+        self.segments.get(self.segment_of(offset) + 1).map(|next| next.base)
+    }
+
+    /// The header of the first local batch that ends at or after `offset`.
+    pub fn header_at(&mut self, offset: Offset) -> Result<Option<Header>, Error> {
+        Ok(self.seek(offset)?.map(|(_, found)| found.header))
+    }
+
+    /// The size of the local batches from `offset` on. It reads no file, so a partial segment is estimated by its offsets.
+    #[must_use]
+    pub fn bytes_from(&self, offset: Offset) -> u64 {
+        let at = self.segment_of(offset);
+        let (segment, end) = (&self.segments[at], self.sealed_end(offset).unwrap_or(self.end));
+        let span = |from: Offset| u128::from(end.minus(from).max(0).unsigned_abs());
+        let partial = u128::from(segment.bytes) * span(offset.max(segment.base)) / span(segment.base).max(1);
+        let later: u64 = self.segments[at + 1..].iter().map(|segment| u64::from(segment.bytes)).sum();
+        later + u64::try_from(partial).expect("it is at most a segment")
+    }
+
+    #[must_use]
+    pub fn uploaded_offset(&self) -> Offset {
+        self.remote.as_ref().map_or(Offset::ZERO, |remote| remote.uploaded)
+    }
+
+    /// Allows local retention to delete the segments below `offset`.
+    pub fn set_uploaded_offset(&mut self, offset: Offset) {
+        if offset != self.uploaded_offset() {
+            self.remote_state().uploaded = offset;
+        }
+    }
+
+    /// After a truncation, the same offsets may get other records.
+    pub(crate) fn forget_uploads(&mut self) {
+        self.set_uploaded_offset(Offset::ZERO);
+    }
+
+    /// Returns the chunk that it replaces.
+    pub fn cache_chunk(&mut self, chunk: Chunk<D::File>) -> Option<Chunk<D::File>> {
+        self.remote_state().chunks.insert(chunk.offsets().start, chunk)
+    }
+
+    pub fn evict_chunk(&mut self, base: Offset) -> Option<Chunk<D::File>> {
+        self.remote.as_mut()?.chunks.remove(&base)
+    }
+
+    /// The cached chunk that covers `offset`.
+    pub fn cached_chunk(&self, offset: Offset) -> Result<&Chunk<D::File>, Error> {
+        let chunk = self.remote.as_ref().and_then(|remote| remote.chunks.range(..=offset).next_back());
+        chunk.map(|(_, chunk)| chunk).filter(|it| it.offsets().contains(&offset)).ok_or(Error::Remote { asked: offset })
+    }
+
+    pub(crate) fn read_remote(&self, range: &Range) -> Result<Option<FileRange<D::File>>, Error> {
+        self.cached_chunk(range.from)?.read(range)
+    }
+
+    /// The first record from `offset` to the end of its cached chunk whose timestamp is `timestamp` or later.
+    pub fn remote_offset_for_timestamp(&self, offset: Offset, timestamp: Timestamp) -> Result<Option<Dated>, Error> {
+        Ok(self.cached_chunk(offset)?.first_at(offset, timestamp)?.filter(|found| self.is_remote(found.offset)))
+    }
+
+    pub(crate) fn remote_state(&mut self) -> &mut RemoteState<D::File> {
+        let empty = || Box::new(RemoteState { marker: None, uploaded: Offset::ZERO, chunks: BTreeMap::new() });
+        self.remote.get_or_insert_with(empty)
+    }
+
+    /// Durably creates the marker file if there is none, or removes it. An existing one keeps its offset, which is a lower bound.
+    pub(crate) fn mark_remote_start(&mut self, start: Option<Offset>) -> Result<(), Error> {
+        let path = |offset| names::path(&self.identity.folder, offset, names::REMOTE);
+        match (self.remote.as_ref().and_then(|remote| remote.marker), start) {
+            (None, Some(start)) => drop(self.disk.open(&path(start), Open::Create)?),
+            (Some(marked), None) => self.disk.remove(&path(marked))?,
+            (None, None) | (Some(_), Some(_)) => return Ok(()),
+        }
+        self.disk.sync_folder(&self.identity.folder)?;
+        self.remote_state().marker = start;
+        Ok(())
+    }
+
+    pub(crate) fn has_obsolete_remote_marker(&self) -> bool {
+        self.remote.as_ref().is_some_and(|remote| remote.marker.is_some()) && !self.has_remote_records()
+    }
+}
+
+/// Whether a stopped node's partition directory may lack records that are only in remote storage.
+pub fn has_remote_records<D: Disk>(disk: &D, folder: &str) -> DiskResult<bool> {
+    Ok(disk.list(folder)?.iter().any(|name| matches!(names::parse(name), Some((_, names::REMOTE)))))
+}

@@ -1,0 +1,164 @@
+//! Remote storage in the cluster metadata: the rules for tiered topics, and what the cluster may do in its bucket.
+
+use crate::api_error::refuse;
+use crate::config::{Overrides, Resource, ResourceKind, Settings, TopicConfig};
+use crate::snapshot::config_record;
+use crate::{Image, KafkaRelease, Record, Refused, cluster_state, upgrade};
+use types::Text;
+
+pub const URL: &str = "vltava.remote.storage.url";
+pub const READ_ONLY: &str = "vltava.remote.read.only";
+pub const ENABLE: &str = "remote.storage.enable";
+
+/// Set while the cluster has tiered topics that Vltava tiered. Without it, they are those of a Kafka plugin.
+const TIERED: &str = "vltava.remote.tiered";
+/// Set for good in a cluster that was restored beside its source.
+const BORROWED: &str = "vltava.remote.borrowed";
+/// The last metadata offset that a recovered or restored cluster knows of its predecessor.
+const FORKED_AT: &str = "vltava.remote.forked.at";
+/// How far the metadata offsets skip ahead at such a fork.
+pub const FORK_OFFSETS: i64 = 1_000_000_000;
+
+#[must_use]
+pub fn is_configured(settings: &Settings) -> bool {
+    settings.text(URL).is_some_and(|url| !url.is_empty())
+}
+
+#[must_use]
+pub fn is_tiered(configs: &Overrides) -> bool {
+    configs.get(ENABLE).is_some_and(|value| is_true(value))
+}
+
+pub(crate) fn is_true(value: &str) -> bool {
+    value.trim().eq_ignore_ascii_case("true")
+}
+
+impl Image {
+    pub fn tiered_topics(&self) -> impl Iterator<Item = &Text> {
+        let topics = self.configured().filter(|(resource, set)| resource.kind == ResourceKind::Topic && is_tiered(set));
+        topics.map(|(resource, _)| &resource.name).filter(|name| self.topic_by_name(name).is_some())
+    }
+
+    /// Whether the tiered topics are in Vltava's bucket, and not in the remote tier of a Kafka plugin.
+    #[must_use]
+    pub fn owns_tiered_topics(&self) -> bool {
+        cluster_state::get(self, TIERED).is_some()
+    }
+
+    /// Whether every broker can take part: one that cannot would lead without regard to the bucket.
+    #[must_use]
+    pub fn allows_remote_storage(&self) -> bool {
+        let is_mixed = self.kafka_brokers().any(|broker| !broker.fenced);
+        self.require(upgrade::REMOTE_STORAGE).is_ok() && (!is_mixed || self.owns_tiered_topics())
+    }
+
+    /// Whether the bucket belongs to the cluster from which this one was restored.
+    #[must_use]
+    pub fn borrows_bucket(&self) -> bool {
+        cluster_state::get(self, BORROWED).is_some()
+    }
+
+    /// Whether this image descends from the one at `offset`. A topic that existed then and is absent now was deleted.
+    #[must_use]
+    pub fn descends_from(&self, offset: i64) -> bool {
+        let is_lost = |fork: i64| (fork + 1..fork.saturating_add(FORK_OFFSETS)).contains(&offset);
+        offset <= self.offset && !cluster_state::get_long(self, FORKED_AT).is_some_and(is_lost)
+    }
+}
+
+/// Records that the metadata after `offset` is lost, so that the objects of topics created then are never deleted.
+#[must_use]
+pub fn fork_record(offset: i64) -> Record {
+    cluster_state::long_record(FORKED_AT, Some(offset))
+}
+
+#[must_use]
+pub fn borrowed_record() -> Record {
+    cluster_state::record(BORROWED, Some(1))
+}
+
+/// Keeps `owns_tiered_topics` in step with the records that led from `before` to `after`.
+pub(crate) fn ownership(before: &Image, after: &Image, records: &[Record]) -> Option<Record> {
+    records.iter().find(|record| matches!(record, Record::Config(config) if config.name == ENABLE))?;
+    match (after.owns_tiered_topics(), after.tiered_topics().next()) {
+        (true, None) => Some(cluster_state::record(TIERED, None)),
+        (false, Some(_)) if before.tiered_topics().next().is_none() => Some(cluster_state::record(TIERED, Some(1))),
+        (true, Some(_)) | (false, _) => None,
+    }
+}
+
+/// Makes the bucket read-only for a cluster that may be a copy of a running one.
+pub(crate) fn protect(image: &Image, settings: &Settings) -> Option<Record> {
+    let is_needed = is_configured(settings) && image.allows_remote_storage() && !settings.boolean(READ_ONLY);
+    let (name, value) = (Text::from_static(READ_ONLY), Text::from_static("true"));
+    is_needed.then(|| config_record(ResourceKind::Broker, &Text::default(), &name, Some(&value)))
+}
+
+/// Kafka's rules for the values of a tiered topic.
+pub(crate) fn validate_topic(settings: &Settings, config: &TopicConfig) -> Result<(), Refused> {
+    if !config.remote_storage {
+        return Ok(());
+    }
+    if !is_configured(settings) {
+        return refuse!(
+            INVALID_CONFIG,
+            "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage. \
+             Set {URL} on every node."
+        );
+    }
+    if config.cleanup_policy.compact {
+        return refuse!(
+            INVALID_CONFIG,
+            "A compacted topic cannot be tiered: {ENABLE} needs cleanup.policy=delete. It is still backed up in the bucket."
+        );
+    }
+    let limits = [
+        ("bytes", config.local_retention_bytes, config.retention_bytes),
+        ("ms", config.local_retention_ms, config.retention_ms),
+    ];
+    for (unit, local, total) in limits.into_iter().filter(|(_, local, _)| *local != -2) {
+        if total >= 0 && !(0..=total).contains(&local) {
+            return refuse!(INVALID_CONFIG, "local.retention.{unit}={local} must not exceed retention.{unit}={total}.");
+        }
+        if config.remote_copy_disable && local != total {
+            return refuse!(
+                INVALID_CONFIG,
+                "With remote.log.copy.disable=true, local.retention.{unit} must be -2 or equal retention.{unit}, because \
+                 nothing more is uploaded."
+            );
+        }
+    }
+    Ok(())
+}
+
+/// The rules for enabling and disabling tiering. `kafka` is the oldest Kafka node, if there is any.
+pub(crate) fn check_change(
+    settings: &Settings,
+    kafka: Option<KafkaRelease>,
+    resource: &Resource,
+    (current, next): (&Overrides, &Overrides),
+) -> Result<(), Refused> {
+    if resource.kind != ResourceKind::Topic || is_tiered(current) == is_tiered(next) {
+        return Ok(());
+    }
+    let config = TopicConfig::effective(settings, next);
+    match (config.remote_storage, config.remote_delete_on_disable, config.remote_recall_on_disable) {
+        (true, ..) if crate::names::is_internal(&resource.name) => {
+            refuse!(INVALID_CONFIG, "The internal topic {} cannot be tiered.", resource.name)
+        }
+        (true, ..) if kafka.is_some() => refuse!(
+            INVALID_CONFIG,
+            "Cannot set {ENABLE} while a node runs Apache Kafka, which cannot read Vltava's bucket. Finish the migration first."
+        ),
+        (false, false, false) => refuse!(
+            INVALID_CONFIG,
+            "Disabling {ENABLE} needs a decision on the records that are only remote. `vltava topic recall` downloads them, \
+             remote.log.delete.on.disable=true deletes them, and remote.log.copy.disable=true keeps them and stops uploads."
+        ),
+        (false, true, true) => refuse!(
+            INVALID_CONFIG,
+            "remote.log.delete.on.disable and vltava.remote.recall.on.disable contradict each other. Set only one."
+        ),
+        (true, ..) | (false, ..) => Ok(()),
+    }
+}

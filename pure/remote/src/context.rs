@@ -1,0 +1,192 @@
+//! What the partitions of a shard share, and each one's access to it.
+
+use crate::backoff::Backoff;
+use crate::cache::{ChunkCache, DocumentCache};
+use crate::job::{Done, Job, JobClass, Outcome};
+use crate::{Bucket, PartitionKeys, Storage, Tuning};
+use log::Disk;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+use types::{Instant, Now, TopicPartition};
+
+/// The most segments that a shard uploads at once. Each holds a file open.
+const UPLOADS_MAX: usize = 16;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ProblemKind {
+    /// The manifest cannot be read.
+    Manifest,
+    /// A write has failed, and is retried.
+    Upload,
+    /// Uploads are behind by more than their interval.
+    Lag,
+    /// The bucket contradicts the log, or has another writer. Nothing is written.
+    Conflict,
+    /// A read has failed, and is retried.
+    Download,
+    /// An object is missing or corrupt.
+    Damage,
+    /// Remote records cannot be written to the local disk.
+    Recall,
+}
+
+#[derive(Clone, Debug)]
+pub struct Problem {
+    pub message: String,
+    /// When it last occurred.
+    pub at: Instant,
+}
+
+pub(crate) struct Shared<D: Disk> {
+    pub storage: Arc<Storage>,
+    pub tuning: Tuning,
+    pub now: Now,
+    pub metadata_offset: u64,
+    /// Begins the names of this shard's temporary files.
+    pub file_prefix: String,
+    pub documents: DocumentCache,
+    pub chunks: ChunkCache,
+    pub uploads: UploadSlots,
+    /// Of chunks, in flight.
+    pub downloads: BTreeSet<usize>,
+    pub jobs: Vec<Job<D>>,
+    pub timers: Timers,
+    pub problems: BTreeMap<(ProblemKind, TopicPartition), Problem>,
+    /// The problems that are new since they were last taken.
+    pub new_problems: Vec<(ProblemKind, TopicPartition, String)>,
+    pub last_token: u64,
+}
+
+impl<D: Disk> Shared<D> {
+    pub fn next_token(&mut self) -> u64 {
+        self.last_token += 1;
+        self.last_token
+    }
+}
+
+pub(crate) struct Context<'a, D: Disk> {
+    pub shared: &'a mut Shared<D>,
+    pub partition: TopicPartition,
+    pub token: u64,
+    pub keys: PartitionKeys,
+}
+
+impl<D: Disk> Deref for Context<'_, D> {
+    type Target = Shared<D>;
+
+    fn deref(&self) -> &Shared<D> {
+        self.shared
+    }
+}
+
+impl<D: Disk> DerefMut for Context<'_, D> {
+    fn deref_mut(&mut self) -> &mut Shared<D> {
+        self.shared
+    }
+}
+
+impl<D: Disk> Context<'_, D> {
+    pub fn start(&mut self, class: JobClass, work: impl FnOnce(&dyn Bucket) -> Outcome<D> + Send + 'static) {
+        let (partition, token, bucket) = (self.partition, self.token, self.storage.bucket.clone());
+        let work = Box::new(move || Done { partition, token, outcome: work(&*bucket) });
+        self.jobs.push(Job { class, writes_to: None, work });
+    }
+
+    /// As `start`, for a job in the partition's directory, which must not be moved or removed meanwhile.
+    pub fn start_in_directory(&mut self, work: impl FnOnce() -> Outcome<D> + Send + 'static) {
+        self.start(JobClass::Upload, |_| work());
+        let partition = self.partition;
+        self.jobs.last_mut().expect("it was just started").writes_to = Some(partition);
+    }
+
+    pub fn wake_at(&mut self, at: Instant) {
+        self.shared.timers.set(self.partition, at);
+    }
+
+    /// If not, the partition is driven again at that time.
+    pub fn is_due(&mut self, at: Instant) -> bool {
+        if self.now.at < at {
+            self.wake_at(at);
+        }
+        self.now.at >= at
+    }
+
+    pub fn delay(&self, backoff: &mut Backoff) {
+        backoff.delay(self.now.at, self.tuning.backoff_max_ms);
+    }
+
+    pub fn report(&mut self, kind: ProblemKind, message: String) {
+        let (partition, problem) = (self.partition, Problem { message: message.clone(), at: self.now.at });
+        if self.problems.insert((kind, partition), problem).is_none() {
+            self.new_problems.push((kind, partition, message));
+        }
+    }
+
+    pub fn resolve(&mut self, kind: ProblemKind) {
+        self.shared.problems.remove(&(kind, self.partition));
+    }
+}
+
+/// The earliest time at which each partition wants to be driven.
+#[derive(Default)]
+pub(crate) struct Timers {
+    by_time: BTreeSet<(Instant, TopicPartition)>,
+    by_partition: BTreeMap<TopicPartition, Instant>,
+}
+
+impl Timers {
+    fn set(&mut self, partition: TopicPartition, at: Instant) {
+        if self.by_partition.get(&partition).is_none_or(|planned| at < *planned) {
+            self.cancel(partition);
+            self.by_partition.insert(partition, at);
+            self.by_time.insert((at, partition));
+        }
+    }
+
+    pub fn cancel(&mut self, partition: TopicPartition) {
+        if let Some(at) = self.by_partition.remove(&partition) {
+            self.by_time.remove(&(at, partition));
+        }
+    }
+
+    pub fn first(&self) -> Option<(Instant, TopicPartition)> {
+        self.by_time.first().copied()
+    }
+}
+
+/// Lets partitions upload in turn.
+#[derive(Default)]
+pub(crate) struct UploadSlots {
+    /// Each upload holds a clone, so that it cannot end without releasing its slot.
+    slots: Arc<()>,
+    queue: VecDeque<TopicPartition>,
+    queued: BTreeSet<TopicPartition>,
+    called: Option<TopicPartition>,
+}
+
+impl UploadSlots {
+    pub fn acquire(&mut self, partition: TopicPartition) -> Option<Arc<()>> {
+        let is_next = self.called.take_if(|called| *called == partition).is_some() || self.queue.is_empty();
+        if is_next && self.has_room() {
+            return Some(self.slots.clone());
+        }
+        self.queue.extend(self.queued.insert(partition).then_some(partition));
+        None
+    }
+
+    fn has_room(&self) -> bool {
+        Arc::strong_count(&self.slots) <= UPLOADS_MAX
+    }
+
+    pub fn can_call(&self) -> bool {
+        !self.queue.is_empty() && self.has_room()
+    }
+
+    /// The partition whose turn has come.
+    pub fn call(&mut self) -> Option<TopicPartition> {
+        self.called = if self.has_room() { self.queue.pop_front() } else { None };
+        self.queued.remove(self.called.as_ref()?);
+        self.called
+    }
+}

@@ -1,0 +1,138 @@
+//! The index of a remote segment: where its chunks are, their checksums, its aborted transactions and its producers.
+
+use crate::document::{self, Decoded, Writer, ensure};
+use crate::{Bucket, Error, Extent, ObjectId, PartitionKeys, Result};
+use bytes::Bytes;
+use log::{AbortedRange, ChunkSummary, Exported};
+use std::ops::Range;
+use types::{Offset, ProducerId, Timestamp};
+
+const BYTES_MAX: u64 = 512 << 20;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Index {
+    pub chunks: Vec<ChunkLocation>,
+    /// Every aborted transaction that overlaps the segment, wherever its marker is.
+    pub aborted: Vec<AbortedRange>,
+    /// Kafka's producer snapshot at the segment's end.
+    pub producers: Bytes,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChunkLocation {
+    pub part: u32,
+    /// Within the part.
+    pub position: u32,
+    pub summary: ChunkSummary,
+}
+
+impl Index {
+    pub(crate) fn of<F>(exported: &Exported<F>, part_chunks: usize) -> Index {
+        let locate = |(summaries, part): (&[ChunkSummary], u32)| {
+            let mut end = 0;
+            Vec::from_iter(summaries.iter().map(|&summary| {
+                end += summary.bytes;
+                ChunkLocation { part, position: end - summary.bytes, summary }
+            }))
+        };
+        let chunks = exported.chunks.chunks(part_chunks).zip(0..).flat_map(locate).collect();
+        Index { chunks, aborted: exported.aborted.clone(), producers: Bytes::copy_from_slice(&exported.producers) }
+    }
+
+    /// The manifest's entry for this segment.
+    pub(crate) fn extent(&self, id: ObjectId, base: Offset, now: Timestamp) -> Extent {
+        let last = self.chunks.last().expect("a segment has a chunk");
+        let newest = self.chunks.iter().map(|chunk| chunk.summary.max_timestamp).max();
+        Extent {
+            id,
+            base,
+            end: last.summary.end,
+            bytes: self.chunks.iter().map(|chunk| u64::from(chunk.summary.bytes)).sum(),
+            max_timestamp: newest.filter(|newest| *newest >= Timestamp(0)).unwrap_or(now),
+            parts: last.part + 1,
+        }
+    }
+
+    /// The number of the chunk that covers an offset of the segment.
+    pub(crate) fn chunk_at(&self, offset: Offset) -> usize {
+        self.chunks.partition_point(|chunk| chunk.summary.end <= offset)
+    }
+
+    pub(crate) fn offsets(&self, segment: &Extent, chunk: usize) -> Range<Offset> {
+        chunk.checked_sub(1).map_or(segment.base, |before| self.chunks[before].summary.end)
+            ..self.chunks[chunk].summary.end
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        size_of_val(&*self.chunks) + size_of_val(&*self.aborted) + self.producers.len()
+    }
+
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let mut out = Writer::default();
+        for ChunkLocation { part, position, summary: ChunkSummary { end, bytes, max_timestamp, crc } } in &self.chunks {
+            out.line(format_args!("chunk {part} {position} {bytes} {end} {} {crc}", max_timestamp.0));
+        }
+        for AbortedRange { producer_id, first_offset, last_offset } in &self.aborted {
+            out.line(format_args!("aborted {producer_id} {first_offset} {last_offset}"));
+        }
+        out.binary("producers", &self.producers);
+        out.finish("index")
+    }
+
+    /// The error says what is wrong.
+    pub fn decode(bytes: &[u8]) -> std::result::Result<Index, String> {
+        let mut index = Index::default();
+        document::decode(bytes, "index", &mut |name, fields| {
+            match name {
+                "chunk" => {
+                    let (part, position, bytes, end) =
+                        (fields.next()?, fields.next()?, fields.next()?, Offset(fields.next()?));
+                    let summary =
+                        ChunkSummary { end, bytes, max_timestamp: Timestamp(fields.next()?), crc: fields.next()? };
+                    ensure(index.chunks.last().is_none_or(|last| last.summary.end < end), "the offsets do not ascend")?;
+                    index.chunks.push(ChunkLocation { part, position, summary });
+                }
+                "aborted" => index.aborted.push(AbortedRange {
+                    producer_id: ProducerId(fields.next()?),
+                    first_offset: Offset(fields.next()?),
+                    last_offset: Offset(fields.next()?),
+                }),
+                "producers" => index.producers = fields.binary()?,
+                _ => {}
+            }
+            Ok(())
+        })?;
+        Ok(index)
+    }
+
+    pub(crate) fn read(bucket: &dyn Bucket, keys: &PartitionKeys, segment: &Extent) -> Result<Index> {
+        document::read(bucket, &keys.document(segment), BYTES_MAX, |bytes| Index::decode(bytes)?.matching(segment))
+    }
+
+    fn matching(self, segment: &Extent) -> Decoded<Index> {
+        let ends =
+            self.chunks.first().zip(self.chunks.last()).map(|(first, last)| (first.summary.end, last.summary.end));
+        ensure(
+            ends.is_some_and(|(first, last)| first > segment.base && last == segment.end),
+            "it does not match the manifest",
+        )?;
+        Ok(self)
+    }
+}
+
+impl ChunkLocation {
+    /// Downloads and verifies the chunk from its part.
+    pub(crate) fn read(&self, bucket: &dyn Bucket, key: &str) -> Result<Bytes> {
+        let range = u64::from(self.position)..u64::from(self.position) + u64::from(self.summary.bytes);
+        let bytes = bucket.get_range(key, range.clone())?;
+        if bytes.len() != self.summary.bytes as usize || record::crc32c(&bytes) != self.summary.crc {
+            return Err(Error::corrupt(
+                bucket,
+                key,
+                format_args!("checksum mismatch in bytes {} to {}", range.start, range.end),
+            ));
+        }
+        Ok(bytes)
+    }
+}

@@ -1,0 +1,56 @@
+//! Jobs: the bucket requests and file reads that a shard hands to other threads, and their results.
+
+use crate::cache::Document;
+use crate::reader::Request;
+use crate::{Result, View, writer};
+use log::{Chunk, Disk, Recall};
+use types::TopicPartition;
+
+/// Jobs of different classes must not wait for each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum JobClass {
+    /// Small requests: manifests, indexes and deletions.
+    Control,
+    /// Each holds one chunk in memory.
+    Download,
+    /// Each holds one part in memory.
+    Upload,
+    /// Long listings.
+    Sweep,
+    /// The metadata backup.
+    Backup,
+}
+
+pub struct Job<D: Disk> {
+    pub class: JobClass,
+    /// The partition whose directory it writes to.
+    pub writes_to: Option<TopicPartition>,
+    pub(crate) work: Box<dyn FnOnce() -> Done<D> + Send>,
+}
+
+impl<D: Disk> Job<D> {
+    #[must_use]
+    pub fn run(self) -> Done<D> {
+        (self.work)()
+    }
+}
+
+/// The result of a job, for the `Manager` that started it.
+pub struct Done<D: Disk> {
+    pub partition: TopicPartition,
+    /// Of the partition's state, which may have been replaced meanwhile.
+    pub(crate) token: u64,
+    pub(crate) outcome: Outcome<D>,
+}
+
+pub(crate) enum Outcome<D: Disk> {
+    Loaded(Result<View>),
+    Fetched(Request, Result<Document>),
+    Downloaded(Request, Result<Chunk<D::File>>),
+    /// With the writer's token.
+    Written(u64, writer::Outcome<D::File>),
+    Recalled(Box<Recall<D>>, std::result::Result<(), log::Error>),
+    /// The files of a recall are removed.
+    Cleared,
+    Nothing,
+}

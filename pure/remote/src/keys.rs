@@ -1,0 +1,145 @@
+//! The names of objects.
+
+use crate::Extent;
+use std::fmt::{self, Write};
+use std::str::FromStr;
+use std::sync::Arc;
+use types::{LeaderEpoch, TopicPartition};
+
+/// One leader's right to write a partition's objects. It is part of every name, and the highest one wins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Term {
+    pub leader_epoch: LeaderEpoch,
+    /// Counts the restarts within a leader epoch.
+    pub generation: u32,
+    /// An offset of the metadata log at which the topic existed.
+    pub metadata_offset: u64,
+}
+
+/// Names a remote segment or a page.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ObjectId {
+    pub term: Term,
+    pub number: u64,
+}
+
+/// Manifests are numbered from the same counter.
+pub type ManifestId = ObjectId;
+
+impl Term {
+    /// The term after `newest` for a leader, unless a later leader has been there.
+    pub(crate) fn after(newest: Option<Term>, leader_epoch: LeaderEpoch, metadata_offset: u64) -> Option<Term> {
+        let generation = match newest {
+            Some(newest) if newest.leader_epoch > leader_epoch => return None,
+            Some(newest) if newest.leader_epoch == leader_epoch => newest.generation.checked_add(1)?,
+            Some(_) | None => 0,
+        };
+        Some(Term { leader_epoch, generation, metadata_offset })
+    }
+}
+
+impl fmt::Display for ObjectId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Term { leader_epoch, generation, metadata_offset } = self.term;
+        write!(f, "{leader_epoch}_{generation}_{metadata_offset}_{}", self.number)
+    }
+}
+
+impl FromStr for ObjectId {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<ObjectId, ()> {
+        let mut numbers = text.split('_').map(|digits| digits.parse::<u64>().map_err(drop));
+        let mut next = || numbers.next().ok_or(())?;
+        let leader_epoch = LeaderEpoch(next()?.try_into().map_err(drop)?);
+        let term = Term { leader_epoch, generation: next()?.try_into().map_err(drop)?, metadata_offset: next()? };
+        let id = ObjectId { term, number: next()? };
+        if id.to_string() == text { Ok(id) } else { Err(()) }
+    }
+}
+
+/// The id in a key of a partition, and what follows it. `None` for an object that Vltava did not write.
+pub(crate) fn parse(key: &str) -> Option<(ObjectId, &str)> {
+    let (stem, suffix) = key.rsplit('/').next()?.split_once('.')?;
+    Some((stem.rsplit('-').next()?.parse().ok()?, suffix))
+}
+
+pub(crate) const CLAIM: &str = "claim";
+pub(crate) const MANIFEST: &str = "manifest";
+
+/// The keys of one partition.
+#[derive(Clone, Debug)]
+pub struct PartitionKeys(Arc<str>);
+
+impl PartitionKeys {
+    #[must_use]
+    pub fn new(cluster_id: &str, partition: TopicPartition) -> PartitionKeys {
+        PartitionKeys(format!("{}/{}/{}", topics(cluster_id), partition.topic, partition.partition).into())
+    }
+
+    #[must_use]
+    pub fn manifests(&self) -> String {
+        format!("{}/manifests", self.0)
+    }
+
+    #[must_use]
+    pub fn segments(&self) -> String {
+        format!("{}/segments", self.0)
+    }
+
+    #[must_use]
+    pub fn claim(&self, term: Term) -> String {
+        format!("{}/{}.{CLAIM}", self.manifests(), ObjectId { term, number: 0 })
+    }
+
+    #[must_use]
+    pub fn manifest(&self, id: ManifestId) -> String {
+        format!("{}/{id}.{MANIFEST}", self.manifests())
+    }
+
+    /// The page, or the index of a segment.
+    #[must_use]
+    pub fn document(&self, extent: &Extent) -> String {
+        self.object(extent, if extent.is_page() { "page" } else { "index" })
+    }
+
+    #[must_use]
+    pub fn part(&self, segment: &Extent, part: u32) -> String {
+        self.object(segment, format_args!("{part}.log"))
+    }
+
+    /// All objects of an extent, but not the segments of a page.
+    #[must_use]
+    pub fn all(&self, extent: &Extent) -> Vec<String> {
+        (0..extent.parts).map(|part| self.part(extent, part)).chain([self.document(extent)]).collect()
+    }
+
+    fn object(&self, extent: &Extent, suffix: impl fmt::Display) -> String {
+        format!("{}/{:020}-{}.{suffix}", self.segments(), extent.base.0, extent.id)
+    }
+}
+
+pub(crate) fn topics(cluster_id: &str) -> String {
+    format!("{}/topics", escape(cluster_id))
+}
+
+/// A cluster id can be any text. The result is one path segment that needs no URL encoding.
+pub(crate) fn escape(text: &str) -> String {
+    text.bytes().fold(String::new(), |mut escaped, byte| {
+        match byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_' {
+            true => escaped.push(char::from(byte)),
+            false => write!(escaped, "={byte:02x}").expect("a string takes everything"),
+        }
+        escaped
+    })
+}
+
+pub(crate) fn unescape(name: &str) -> Option<String> {
+    let mut pieces = name.split('=');
+    let mut bytes = Vec::from(pieces.next()?);
+    for piece in pieces {
+        bytes.push(u8::from_str_radix(piece.get(..2)?, 16).ok()?);
+        bytes.extend(piece[2..].bytes());
+    }
+    String::from_utf8(bytes).ok()
+}

@@ -1,0 +1,212 @@
+//! Remote storage for the partitions of one shard. The caller passes in each log, runs the jobs and keeps the timer.
+
+use crate::context::{Context, Problem, ProblemKind, Shared};
+use crate::job::{Done, Job, JobClass, Outcome};
+use crate::partition::{Needs, Partition, Restart, Role};
+use crate::{PartitionKeys, Storage, Tuning, Wait};
+use log::{Chunk, Dated, Disk, Error, Log};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use types::{Instant, LeaderEpoch, Now, Offset, ShardId, Text, Timestamp, TopicPartition};
+
+/// A failed read is reported for this long after its last attempt.
+const READ_PROBLEM_MS: u64 = 300_000;
+
+pub struct Manager<D: Disk> {
+    cluster_id: Text,
+    shared: Shared<D>,
+    partitions: BTreeMap<TopicPartition, Partition<D>>,
+}
+
+/// What a replica knows of its objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PartitionStatus {
+    /// The offset after the last uploaded record.
+    pub end: Offset,
+    pub bytes: u64,
+}
+
+impl<D: Disk> Manager<D> {
+    #[must_use]
+    pub fn new(storage: Arc<Storage>, cluster_id: Text, shard: ShardId, now: Now) -> Manager<D> {
+        let shared = Shared {
+            storage,
+            tuning: Tuning::default(),
+            now,
+            metadata_offset: 0,
+            file_prefix: format!(".vltava_download_{shard}_"),
+            documents: Default::default(),
+            chunks: Default::default(),
+            uploads: Default::default(),
+            downloads: Default::default(),
+            jobs: Vec::new(),
+            timers: Default::default(),
+            problems: BTreeMap::new(),
+            new_problems: Vec::new(),
+            last_token: 0,
+        };
+        Manager { cluster_id, shared, partitions: BTreeMap::new() }
+    }
+
+    /// `metadata_offset` is that of an image with every topic that is driven from now on.
+    pub fn configure(&mut self, tuning: Tuning, metadata_offset: u64) {
+        (self.shared.tuning, self.shared.metadata_offset) = (tuning, metadata_offset);
+    }
+
+    #[must_use]
+    pub fn tuning(&self) -> &Tuning {
+        &self.shared.tuning
+    }
+
+    /// Does whatever is due for a replica. Call it after any change of its log or role, and when `take_due` names it.
+    pub fn drive(
+        &mut self,
+        now: Now,
+        partition: TopicPartition,
+        log: &mut Log<D>,
+        role: Role,
+        may_recall: bool,
+    ) -> Result<Needs, Error> {
+        let has_work = match role {
+            Role::Follower { .. } => log.awaits_upload(now.wall) || log.has_remote_records(),
+            Role::Elected { .. } => true,
+            Role::Leader { .. } => log.end_offset() > Offset::ZERO,
+        };
+        if !has_work && !self.partitions.contains_key(&partition) {
+            return Ok(Needs::default());
+        }
+        let (state, mut context) = self.open(now, partition);
+        state.drive(&mut context, log, role, may_recall)
+    }
+
+    /// Succeeds if the log can serve a remote offset now. Otherwise its download is under way.
+    pub fn read(&mut self, now: Now, partition: TopicPartition, log: &Log<D>, offset: Offset) -> Result<(), Wait> {
+        let (state, mut context) = self.open(now, partition);
+        state.reader.read(&mut context, log, offset)
+    }
+
+    /// The first remote record whose timestamp is `timestamp` or later.
+    pub fn offset_for_timestamp(
+        &mut self,
+        now: Now,
+        partition: TopicPartition,
+        log: &Log<D>,
+        timestamp: Timestamp,
+    ) -> Result<Option<Dated>, Wait> {
+        let (state, mut context) = self.open(now, partition);
+        state.reader.offset_for_timestamp(&mut context, log, timestamp)
+    }
+
+    /// Has a follower restart its log behind `remote`, the offsets that its leader has only in the bucket.
+    pub fn restart_follower(
+        &mut self,
+        now: Now,
+        partition: TopicPartition,
+        log: &Log<D>,
+        epoch: LeaderEpoch,
+        remote: Range<Offset>,
+    ) {
+        let (state, mut context) = self.open(now, partition);
+        let restart =
+            Restart { epoch, position: log.end_offset(), leader_start: remote.start, leader_local_start: remote.end };
+        if state.restart.replace(restart).is_none() {
+            state.reader.loader.invalidate();
+            context.wake_at(now.at);
+        }
+    }
+
+    /// `log` is `None` if the replica is gone or offline. Drive the partition afterwards.
+    pub fn job_done(&mut self, now: Now, done: Done<D>, log: Option<&mut Log<D>>) -> Result<(), Error> {
+        if let Outcome::Downloaded(request, _) = &done.outcome {
+            self.shared.downloads.retain(|slot| Some(*slot) != request.slot);
+        }
+        let is_current = self.partitions.get(&done.partition).is_some_and(|state| state.token == done.token);
+        let Some(log) = log.filter(|_| is_current) else { return Ok(()) };
+        let (state, mut context) = self.open(now, done.partition);
+        state.job_done(&mut context, log, done.outcome)
+    }
+
+    /// Makes `take_due` name the partition at once.
+    pub fn wake(&mut self, now: Now, partition: TopicPartition) {
+        self.open(now, partition).1.wake_at(now.at);
+    }
+
+    /// Forgets a replica. The results of its jobs are ignored.
+    pub fn remove(&mut self, partition: TopicPartition) {
+        if self.partitions.remove(&partition).is_some() {
+            self.shared.timers.cancel(partition);
+            self.shared.problems.retain(|(_, of), _| *of != partition);
+        }
+    }
+
+    pub fn take_jobs(&mut self) -> Vec<Job<D>> {
+        std::mem::take(&mut self.shared.jobs)
+    }
+
+    #[must_use]
+    pub fn next_wake(&self, now: Instant) -> Option<Instant> {
+        let Shared { uploads, timers, chunks, .. } = &self.shared;
+        [uploads.can_call().then_some(now), timers.first().map(|(at, _)| at), chunks.next_expiry()]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// The next partition to drive.
+    pub fn take_due(&mut self, now: Instant) -> Option<TopicPartition> {
+        let Some((_, partition)) = self.shared.timers.first().filter(|(at, _)| *at <= now) else {
+            return self.shared.uploads.call();
+        };
+        self.shared.timers.cancel(partition);
+        Some(partition)
+    }
+
+    /// The next chunk that its log must give up, by base offset. Pass it to `release`.
+    pub fn take_evicted(&mut self, now: Instant) -> Option<(TopicPartition, Offset)> {
+        self.shared.chunks.evict(&self.shared.storage, now, self.shared.tuning.cache_bytes)
+    }
+
+    /// Closes a chunk's file in a job, because freeing its blocks may wait for the disk.
+    pub fn release(&mut self, partition: TopicPartition, chunk: Chunk<D::File>) {
+        let work = Box::new(move || {
+            drop(chunk);
+            Done { partition, token: 0, outcome: Outcome::Nothing }
+        });
+        self.shared.jobs.push(Job { class: JobClass::Control, writes_to: None, work });
+    }
+
+    /// The problems that have begun since the last call.
+    pub fn take_new_problems(&mut self) -> Vec<(ProblemKind, TopicPartition, String)> {
+        std::mem::take(&mut self.shared.new_problems)
+    }
+
+    /// By kind, then by partition.
+    pub fn problems(&mut self, now: Instant) -> impl Iterator<Item = (&(ProblemKind, TopicPartition), &Problem)> {
+        let is_of_read = |kind| matches!(kind, ProblemKind::Manifest | ProblemKind::Download | ProblemKind::Damage);
+        self.shared
+            .problems
+            .retain(|(kind, _), problem| !is_of_read(*kind) || now.ms_since(problem.at) < READ_PROBLEM_MS);
+        self.shared.problems.iter()
+    }
+
+    #[must_use]
+    pub fn status(&self, partition: TopicPartition) -> Option<PartitionStatus> {
+        let manifest = &self.partitions.get(&partition)?.reader.loader.view.as_ref()?.manifest;
+        Some(PartitionStatus { end: manifest.end, bytes: manifest.bytes() })
+    }
+
+    #[must_use]
+    pub fn cached_bytes(&self) -> u64 {
+        self.shared.chunks.bytes()
+    }
+
+    fn open(&mut self, now: Now, partition: TopicPartition) -> (&mut Partition<D>, Context<'_, D>) {
+        let shared = &mut self.shared;
+        shared.now = now;
+        let new = || Partition::new(shared.next_token(), PartitionKeys::new(&self.cluster_id, partition));
+        let state = self.partitions.entry(partition).or_insert_with(new);
+        let context = Context { shared, partition, token: state.token, keys: state.keys.clone() };
+        (state, context)
+    }
+}

@@ -1,0 +1,201 @@
+//! A partition's manifest: which offsets the bucket holds, and in which objects.
+//!
+//! Older segments are listed in pages, which the manifest only summarizes, so that its size hardly depends on the history.
+
+use crate::document::{self, Decoded, Fields, Writer, ensure};
+use crate::{Bucket, ObjectId, PartitionKeys, Result};
+use bytes::Bytes;
+use types::{LeaderEpoch, Offset, Text, Timestamp};
+
+pub(crate) const BYTES_MAX: u64 = 64 << 20;
+/// No segment has more, because it is below 4 GiB. It bounds the keys that a manifest can name.
+const PARTS_MAX: u32 = 1 << 16;
+
+/// A remote segment, or a page of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Extent {
+    pub id: ObjectId,
+    pub base: Offset,
+    /// The offset after its last batch.
+    pub end: Offset,
+    pub bytes: u64,
+    /// The time of the upload if no record has a timestamp.
+    pub max_timestamp: Timestamp,
+    /// The number of a segment's data objects. A page has none.
+    pub parts: u32,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Manifest {
+    pub topic: Text,
+    /// The log start offset. It may be within the first extent, or beyond `end`.
+    pub start: Offset,
+    /// The offset after the last record that was ever uploaded.
+    pub end: Offset,
+    /// The leader's high watermark when this was written.
+    pub high_watermark: Offset,
+    /// When records were last added.
+    pub uploaded_at: Timestamp,
+    /// Each leader epoch with its first offset.
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
+    /// Contiguous, and up to `end`.
+    pub extents: Vec<Extent>,
+}
+
+impl Extent {
+    #[must_use]
+    pub fn is_page(&self) -> bool {
+        self.parts == 0
+    }
+
+    fn encode(&self, out: &mut Writer) {
+        let Extent { id, base, end, bytes, max_timestamp: Timestamp(max_timestamp), parts } = self;
+        match self.is_page() {
+            true => out.line(format_args!("page {id} {base} {end} {bytes} {max_timestamp}")),
+            false => out.line(format_args!("segment {id} {base} {end} {bytes} {max_timestamp} {parts}")),
+        }
+    }
+
+    /// Adds the extent of an entry to those before it, if the entry is one.
+    fn decode(name: &str, fields: &mut Fields<'_>, extents: &mut Vec<Extent>) -> Decoded<()> {
+        if name != "page" && name != "segment" {
+            return Ok(());
+        }
+        let extent = Extent {
+            id: fields.next()?,
+            base: Offset(fields.next()?),
+            end: Offset(fields.next()?),
+            bytes: fields.next()?,
+            max_timestamp: Timestamp(fields.next()?),
+            parts: if name == "page" { 0 } else { fields.next()? },
+        };
+        ensure(name == "page" || (1..=PARTS_MAX).contains(&extent.parts), "the number of parts is invalid")?;
+        let follows = extents.last().map_or(extent.base >= Offset::ZERO, |last| last.end == extent.base);
+        ensure(follows && extent.base < extent.end, "the offsets are not contiguous")?;
+        extents.push(extent);
+        Ok(())
+    }
+}
+
+impl Manifest {
+    /// The offset at which the log goes on.
+    #[must_use]
+    pub fn next_offset(&self) -> Offset {
+        self.start.max(self.end)
+    }
+
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        total_bytes(&self.extents)
+    }
+
+    #[must_use]
+    pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.epochs.iter().rev().find(|(_, first)| *first <= offset).map(|(epoch, _)| *epoch)
+    }
+
+    /// Raises the start, and returns the extents that end at or below it.
+    pub(crate) fn trim(&mut self, start: Offset) -> Vec<Extent> {
+        self.start = self.start.max(start);
+        let ended = self.epochs.partition_point(|(_, first)| *first <= self.start).saturating_sub(1);
+        self.epochs.drain(..ended);
+        self.extents.drain(..self.extents.partition_point(|extent| extent.end <= self.start)).collect()
+    }
+
+    /// Adds a segment. Unless it begins at `end`, everything before it must have been trimmed.
+    pub(crate) fn push(&mut self, segment: Extent, epochs: &[(LeaderEpoch, Offset)]) {
+        assert!(self.extents.last().is_none_or(|last| last.end == segment.base), "extents are contiguous");
+        if self.extents.is_empty() {
+            self.epochs.clear();
+        }
+        for &(epoch, first) in epochs {
+            match self.epochs.last() {
+                None => self.epochs.push((epoch, first.min(segment.base))),
+                Some((last, _)) if *last < epoch => self.epochs.push((epoch, first)),
+                Some(_) => {}
+            }
+        }
+        self.end = segment.end;
+        self.extents.push(segment);
+    }
+
+    /// The next `count` segments to move into a page. The oldest and the newest stay, because retention and uploads need them.
+    pub(crate) fn next_page(&self, count: usize) -> Option<std::ops::Range<usize>> {
+        let candidates = self.extents.get(count..self.extents.len().checked_sub(1)?)?;
+        let at = candidates.windows(count).position(|run| !run.iter().any(Extent::is_page))?;
+        Some(count + at..2 * count + at)
+    }
+
+    /// Replaces segments by their page, and returns the page with its contents.
+    pub(crate) fn make_page(&mut self, segments: std::ops::Range<usize>, id: ObjectId) -> (Extent, Bytes) {
+        let listed = &self.extents[segments.clone()];
+        let max_timestamp = listed.iter().map(|segment| segment.max_timestamp).max().unwrap_or(Timestamp::NONE);
+        let (base, end) = (listed[0].base, listed[listed.len() - 1].end);
+        let page = Extent { id, base, end, bytes: total_bytes(listed), max_timestamp, parts: 0 };
+        let mut out = Writer::default();
+        self.extents.splice(segments, [page]).for_each(|segment| segment.encode(&mut out));
+        (page, out.finish("page"))
+    }
+
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let mut out = Writer::default();
+        out.line(format_args!("topic {}", self.topic));
+        out.line(format_args!("offsets {} {} {}", self.start, self.end, self.high_watermark));
+        out.line(format_args!("uploaded {}", self.uploaded_at.0));
+        self.epochs.iter().for_each(|(epoch, first)| out.line(format_args!("epoch {epoch} {first}")));
+        self.extents.iter().for_each(|extent| extent.encode(&mut out));
+        out.finish("manifest")
+    }
+
+    /// The error says what is wrong.
+    pub fn decode(bytes: &[u8]) -> std::result::Result<Manifest, String> {
+        let mut manifest = Manifest::default();
+        document::decode(bytes, "manifest", &mut |name, fields| {
+            match name {
+                "topic" => manifest.topic = fields.next::<String>()?.into(),
+                "offsets" => {
+                    (manifest.start, manifest.end) = (Offset(fields.next()?), Offset(fields.next()?));
+                    manifest.high_watermark = Offset(fields.next()?);
+                }
+                "uploaded" => manifest.uploaded_at = Timestamp(fields.next()?),
+                "epoch" => manifest.epochs.push((LeaderEpoch(fields.next()?), Offset(fields.next()?))),
+                _ => Extent::decode(name, fields, &mut manifest.extents)?,
+            }
+            Ok(())
+        })?;
+        ensure(manifest.start.min(manifest.end).min(manifest.high_watermark) >= Offset::ZERO, "an offset is negative")?;
+        let covers = |(first, last): (&Extent, &Extent)| first.base <= manifest.start && last.end == manifest.end;
+        let ends = manifest.extents.first().zip(manifest.extents.last());
+        ensure(ends.map_or(manifest.start >= manifest.end, covers), "its extents do not cover its offsets")?;
+        Ok(manifest)
+    }
+}
+
+pub(crate) fn total_bytes(extents: &[Extent]) -> u64 {
+    extents.iter().fold(0, |sum, extent| sum.saturating_add(extent.bytes))
+}
+
+/// The extent that covers `offset`.
+pub(crate) fn covering(extents: &[Extent], offset: Offset) -> Option<Extent> {
+    extents.get(extents.partition_point(|extent| extent.end <= offset)).filter(|extent| extent.base <= offset).copied()
+}
+
+pub(crate) fn decode_page(bytes: &[u8], page: &Extent) -> Decoded<Vec<Extent>> {
+    let mut segments = Vec::new();
+    document::decode(bytes, "page", &mut |name, fields| Extent::decode(name, fields, &mut segments))?;
+    let offsets = segments.first().zip(segments.last()).map(|(first, last)| (first.base, last.end));
+    ensure(
+        offsets == Some((page.base, page.end)) && !segments.iter().any(Extent::is_page),
+        "it does not match the manifest",
+    )?;
+    Ok(segments)
+}
+
+/// The segments of a page, or the segment itself.
+pub(crate) fn read_segments(bucket: &dyn Bucket, keys: &PartitionKeys, extent: &Extent) -> Result<Vec<Extent>> {
+    if !extent.is_page() {
+        return Ok(vec![*extent]);
+    }
+    document::read(bucket, &keys.document(extent), BYTES_MAX, |bytes| decode_page(bytes, extent))
+}

@@ -1,0 +1,276 @@
+//! One replica's part in remote storage, by its role.
+
+use crate::cache::Document;
+use crate::context::{Context, ProblemKind};
+use crate::job::Outcome;
+use crate::reader::{Lookup, Reader};
+use crate::recall::Recalling;
+use crate::writer::{Leader, Writer};
+use crate::{Index, Manifest, PartitionKeys, View, retention};
+use log::{Disk, Error, Log, Resume};
+use std::sync::Arc;
+use types::{LeaderEpoch, Offset};
+
+/// What the replica is at the moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Follower {
+        epoch: LeaderEpoch,
+    },
+    /// It may lack records that are in the bucket, and does not lead before it has them.
+    Elected {
+        epoch: LeaderEpoch,
+        /// Its readers cannot wait for downloads.
+        needs_local_records: bool,
+    },
+    Leader {
+        epoch: LeaderEpoch,
+        /// The last epoch that began with an unclean election.
+        unclean_epoch: LeaderEpoch,
+        high_watermark: Offset,
+        last_stable_offset: Offset,
+    },
+}
+
+/// What the caller has to do for the replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Needs {
+    /// Only durable records are uploaded.
+    pub sync: bool,
+    /// An elected replica may lead now.
+    pub leadership: bool,
+    /// The log was discarded, and goes on behind the remote records.
+    pub has_restarted: bool,
+}
+
+/// A follower's log cannot go on, because the leader has the next records only in the bucket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Restart {
+    pub epoch: LeaderEpoch,
+    /// The follower's log end offset.
+    pub position: Offset,
+    pub leader_start: Offset,
+    pub leader_local_start: Offset,
+}
+
+/// How a log relates to a manifest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Agreement {
+    Agrees,
+    /// It has a prefix of the uploaded records.
+    Behind,
+    /// It has other records at uploaded offsets.
+    Diverged,
+    /// Some of its remote records are not in the manifest.
+    Hole,
+}
+
+pub(crate) struct Partition<D: Disk> {
+    pub token: u64,
+    pub keys: PartitionKeys,
+    pub reader: Reader,
+    pub writer: Option<Box<Writer<D::File>>>,
+    pub restart: Option<Restart>,
+    recalling: Recalling<D>,
+    /// The epoch in which it has caught up as the elected replica.
+    caught_up: Option<LeaderEpoch>,
+}
+
+impl<D: Disk> Partition<D> {
+    pub fn new(token: u64, keys: PartitionKeys) -> Partition<D> {
+        Partition {
+            token,
+            keys,
+            reader: Reader::default(),
+            writer: None,
+            restart: None,
+            recalling: Recalling::Idle,
+            caught_up: None,
+        }
+    }
+
+    /// Does whatever is due. `may_recall` is false while the partition's directory is being moved.
+    pub fn drive(
+        &mut self,
+        context: &mut Context<'_, D>,
+        log: &mut Log<D>,
+        role: Role,
+        may_recall: bool,
+    ) -> Result<Needs, Error> {
+        self.take_role(context, role);
+        if let Some(view) = &self.reader.loader.view {
+            // A leader has deleted these, and the log start offset here is from an old checkpoint.
+            log.set_start_offset(view.manifest.start.min(log.local_start_offset()));
+        }
+        let mut needs = Needs::default();
+        let mut recalls = may_recall && !log.config().remote.is_tiered;
+        match role {
+            Role::Follower { epoch } => needs.has_restarted = self.follow(context, log, epoch)?,
+            Role::Elected { epoch, needs_local_records } => {
+                needs.has_restarted = self.catch_up(context, log, epoch)?;
+                recalls &= self.caught_up == Some(epoch);
+                let is_waiting = needs_local_records && (log.has_remote_records() || !self.recalling.is_idle());
+                needs.leadership = self.caught_up == Some(epoch) && !is_waiting;
+            }
+            Role::Leader { unclean_epoch, high_watermark, last_stable_offset, .. } => {
+                if log.config().remote.drops_remote_records {
+                    log.set_start_offset(log.local_start_offset());
+                }
+                self.reader.loader.view.iter().for_each(|view| retention::expire(context, log, &view.manifest));
+                let writer = self.writer.as_mut().expect("a leader has a writer");
+                let leader = Leader { unclean_epoch, high_watermark, last_stable_offset };
+                needs.sync = writer.drive(context, &mut self.reader, log, Some(leader))?;
+            }
+        }
+        let was_recalling = !self.recalling.is_idle();
+        self.recalling.drive(context, &mut self.reader, log, recalls)?;
+        if was_recalling && self.recalling.is_idle() {
+            let now = context.now.at;
+            context.wake_at(now);
+        }
+        self.reader.prefetch(context, log);
+        Ok(needs)
+    }
+
+    fn take_role(&mut self, context: &mut Context<'_, D>, role: Role) {
+        let epoch = match role {
+            Role::Follower { .. } => None,
+            Role::Elected { epoch, .. } | Role::Leader { epoch, .. } => Some(epoch),
+        };
+        let is_read_only = context.tuning.is_read_only;
+        if self.writer.as_ref().map(|writer| (writer.epoch, writer.is_read_only))
+            != epoch.map(|epoch| (epoch, is_read_only))
+        {
+            self.writer = epoch.map(|epoch| Box::new(Writer::new(context.next_token(), epoch, is_read_only)));
+            self.reader.loader.invalidate();
+            for kind in [ProblemKind::Manifest, ProblemKind::Upload, ProblemKind::Lag, ProblemKind::Conflict] {
+                context.resolve(kind);
+            }
+        }
+    }
+
+    /// Learns what may be deleted locally. Returns whether the log was restarted.
+    fn follow(&mut self, context: &mut Context<'_, D>, log: &mut Log<D>, epoch: LeaderEpoch) -> Result<bool, Error> {
+        self.restart.take_if(|restart| (restart.epoch, restart.position) != (epoch, log.end_offset()));
+        if let Some(restart) = self.restart {
+            return self.restart_follower(context, log, restart);
+        }
+        if context.tuning.is_read_only || !log.awaits_upload(context.now.wall) {
+            return Ok(false);
+        }
+        if let Some(view) = self.reader.loader.view.as_ref().filter(|view| view.is_confirmed())
+            && matches!(compare(log, &view.manifest)?, Agreement::Agrees | Agreement::Behind)
+        {
+            log.set_uploaded_offset(view.manifest.end.min(log.end_offset()));
+        }
+        if log.awaits_upload(context.now.wall) {
+            self.reader.loader.request(context);
+        }
+        Ok(false)
+    }
+
+    fn restart_follower(
+        &mut self,
+        context: &mut Context<'_, D>,
+        log: &mut Log<D>,
+        restart: Restart,
+    ) -> Result<bool, Error> {
+        let Some(view) = self.reader.loader.fresh(context) else { return Ok(false) };
+        let is_empty = log.local_start_offset() == log.end_offset();
+        let skips = context.tuning.skips_uploaded && is_empty && view.is_confirmed() && !context.tuning.is_read_only;
+        let first_needed =
+            if skips { view.manifest.end.max(restart.leader_local_start) } else { restart.leader_local_start };
+        let Ok((end, index)) = self.state_at(context, first_needed) else { return Ok(false) };
+        let start = restart.leader_start.max(view.manifest.start);
+        self.restart = None;
+        log.resume(context.now, &Resume { start, end, producers: &index.producers, epochs: &view.manifest.epochs })?;
+        Ok(true)
+    }
+
+    /// The first end of a remote segment at or after `offset`, with that segment's index.
+    fn state_at(&mut self, context: &mut Context<'_, D>, offset: Offset) -> Lookup<(Offset, Arc<Index>)> {
+        let segment = self.reader.segment_at(context, offset.plus(-1))?;
+        Ok((segment.end, self.reader.index(context, &segment)?))
+    }
+
+    /// Fences earlier leaders, then adopts what they have uploaded. Returns whether the log was restarted.
+    fn catch_up(&mut self, context: &mut Context<'_, D>, log: &mut Log<D>, epoch: LeaderEpoch) -> Result<bool, Error> {
+        let writer = self.writer.as_mut().expect("an elected replica has a writer");
+        writer.drive(context, &mut self.reader, log, None)?;
+        let view = self.reader.loader.view.clone().filter(|_| writer.is_settled() && self.caught_up != Some(epoch));
+        let Some(View { manifest, .. }) = view else { return Ok(false) };
+        let is_lacking = log.end_offset() < manifest.next_offset() || compare(log, &manifest)? == Agreement::Diverged;
+        // The source of a read-only cluster may have gone on with other records than this one has.
+        let may_change = !writer.is_read_only || log.end_offset() == Offset::ZERO;
+        let has_open = log.first_unstable_offset().is_some_and(|first| first < manifest.end);
+        if may_change && (is_lacking || has_open) {
+            let index = match manifest.extents.is_empty() {
+                true => Arc::default(),
+                false => match self.state_at(context, manifest.end) {
+                    Ok((_, index)) => index,
+                    Err(_) => return Ok(false),
+                },
+            };
+            if is_lacking {
+                let (start, end) = (manifest.start, manifest.next_offset());
+                log.resume(context.now, &Resume { start, end, producers: &index.producers, epochs: &manifest.epochs })?;
+            }
+            if !manifest.extents.is_empty() {
+                log.end_uploaded_transactions(context.now, epoch, manifest.end, &index.aborted)?;
+            }
+        }
+        self.caught_up = Some(epoch);
+        Ok(may_change && is_lacking)
+    }
+
+    pub fn job_done(
+        &mut self,
+        context: &mut Context<'_, D>,
+        log: &mut Log<D>,
+        outcome: Outcome<D>,
+    ) -> Result<(), Error> {
+        match outcome {
+            Outcome::Loaded(loaded) => self.reader.loader.loaded(context, loaded),
+            Outcome::Fetched(request, result) => {
+                if let Some((id, document)) = self.reader.finish::<D, Document>(context, request, result) {
+                    context.shared.documents.insert(context.partition, id, document);
+                }
+            }
+            Outcome::Downloaded(request, result) => {
+                if let Some((_, chunk)) = self.reader.finish(context, request, result) {
+                    let (key, shared) = ((context.partition, chunk.offsets().start), &mut *context.shared);
+                    shared.chunks.insert(&shared.storage, shared.now.at, key, chunk.size_bytes());
+                    log.cache_chunk(chunk);
+                }
+            }
+            Outcome::Written(token, outcome) => {
+                if let Some(writer) = self.writer.as_mut().filter(|writer| writer.token == token) {
+                    writer.job_done(context, &mut self.reader, outcome)?;
+                }
+            }
+            Outcome::Recalled(recall, result) => self.recalling.job_done(context, recall, result),
+            Outcome::Cleared => self.recalling = Recalling::Idle,
+            Outcome::Nothing => {}
+        }
+        Ok(())
+    }
+}
+
+/// Two logs with the same leader epoch at an offset are equal up to there, so one batch decides.
+pub(crate) fn compare<D: Disk>(log: &mut Log<D>, manifest: &Manifest) -> Result<Agreement, Error> {
+    let (local_start, last) = (log.local_start_offset(), manifest.end.min(log.end_offset()).plus(-1));
+    if log.has_remote_records() && manifest.next_offset() < local_start {
+        return Ok(Agreement::Hole);
+    }
+    if last >= local_start.max(manifest.start)
+        && let Some((header, epoch)) = log.header_at(last)?.zip(manifest.epoch_at(last))
+    {
+        // Compaction may have removed the batch here.
+        let agrees =
+            if header.base_offset > last { header.leader_epoch >= epoch } else { header.leader_epoch == epoch };
+        if !agrees {
+            return Ok(Agreement::Diverged);
+        }
+    }
+    Ok(if log.end_offset() < manifest.end { Agreement::Behind } else { Agreement::Agrees })
+}

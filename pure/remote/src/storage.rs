@@ -1,0 +1,79 @@
+//! What the shards of a broker share: the bucket, its rate limits and the size of the cache.
+
+use crate::Bucket;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use types::Instant;
+
+/// The longest wait before a rate limit is consulted again, because it may have been raised.
+const RATE_RECHECK_MS: u64 = 1000;
+
+pub struct Storage {
+    pub bucket: Arc<dyn Bucket>,
+    pub(crate) layout: Layout,
+    pub(crate) uploads: RateLimiter,
+    pub(crate) downloads: RateLimiter,
+    pub(crate) cached_bytes: AtomicU64,
+}
+
+impl Storage {
+    #[must_use]
+    pub fn new(bucket: Arc<dyn Bucket>, layout: Layout) -> Arc<Storage> {
+        let (uploads, downloads, cached_bytes) = Default::default();
+        Arc::new(Storage { bucket, layout, uploads, downloads, cached_bytes })
+    }
+}
+
+types::with_defaults! {
+    /// The sizes of what is written. Readers take them from the objects.
+    #[derive(Clone, Copy, Debug)]
+    pub struct Layout {
+        /// The unit of checksums, downloads and the cache.
+        pub chunk_bytes: u32 = 4 << 20,
+        /// Chunks per data object. An object is written with one request, so no multipart upload can be left behind.
+        pub part_chunks: usize = 2,
+        /// A longer local segment becomes several remote ones, so that it is read twice from the page cache, not the disk.
+        pub segment_bytes: u32 = 256 << 20,
+        /// Segments per page of the manifest.
+        pub page_segments: usize = 128,
+    }
+}
+
+/// The broker's current settings.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tuning {
+    pub upload_interval_ms: u64,
+    pub sweep_interval_ms: u64,
+    pub backoff_max_ms: u64,
+    pub upload_bytes_per_second: u64,
+    pub download_bytes_per_second: u64,
+    pub cache_bytes: u64,
+    pub is_read_only: bool,
+    /// `follower.fetch.last.tiered.offset.enable`.
+    pub skips_uploaded: bool,
+}
+
+/// Admits a transfer once the previous one has been paid for at the current rate.
+#[derive(Default)]
+pub(crate) struct RateLimiter {
+    last_at: AtomicU64,
+    last_bytes: AtomicU64,
+}
+
+impl RateLimiter {
+    /// The error says when to try again.
+    pub fn admit(&self, now: Instant, bytes: u64, bytes_per_second: u64) -> Result<(), Instant> {
+        let last_at = self.last_at.load(Relaxed);
+        let cost_us = self.last_bytes.load(Relaxed).saturating_mul(1_000_000) / bytes_per_second.max(1);
+        let free_at = Instant(last_at.saturating_add(cost_us));
+        if cost_us > 0 && now < free_at {
+            return Err(free_at.min(now.plus_ms(RATE_RECHECK_MS)));
+        }
+        // Another shard may have been admitted meanwhile.
+        if self.last_at.compare_exchange(last_at, now.0, Relaxed, Relaxed).is_err() && cost_us > 0 {
+            return Err(now.plus_ms(1));
+        }
+        self.last_bytes.store(bytes, Relaxed);
+        Ok(())
+    }
+}

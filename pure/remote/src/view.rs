@@ -1,0 +1,151 @@
+//! Finds a partition's current manifest, and keeps a replica's view of it up to date.
+
+use crate::backoff::Backoff;
+use crate::context::{Context, ProblemKind};
+use crate::job::{JobClass, Outcome};
+use crate::keys::{self, CLAIM, MANIFEST};
+use crate::{Bucket, ErrorKind, Manifest, ManifestId, PartitionKeys, Result, Term, document, manifest};
+use log::Disk;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// A manifest may be replaced and deleted between its listing and its download.
+const LOAD_ATTEMPTS: usize = 3;
+
+/// What a partition's manifest directory holds.
+#[derive(Debug, Default)]
+pub(crate) struct Listing {
+    manifests: Vec<ManifestId>,
+    claims: Vec<Term>,
+}
+
+impl Listing {
+    pub fn read(bucket: &dyn Bucket, keys: &PartitionKeys) -> Result<Listing> {
+        let mut listing = Listing::default();
+        bucket.list(&keys.manifests(), &mut |key, _| {
+            match keys::parse(key) {
+                Some((id, MANIFEST)) => listing.manifests.push(id),
+                Some((id, CLAIM)) => listing.claims.push(id.term),
+                Some(_) | None => {}
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(listing)
+    }
+
+    pub fn newest_term(&self) -> Option<Term> {
+        self.manifests.iter().map(|id| id.term).chain(self.claims.iter().copied()).max()
+    }
+
+    /// The keys that a confirmed manifest supersedes.
+    pub fn older_than(&self, current: ManifestId, keys: &PartitionKeys) -> Vec<String> {
+        let manifests = self.manifests.iter().filter(|id| **id < current).map(|id| keys.manifest(*id));
+        manifests.chain(self.claims.iter().filter(|term| **term < current.term).map(|term| keys.claim(*term))).collect()
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct View {
+    /// `None` if the partition has no manifest.
+    pub id: Option<ManifestId>,
+    pub manifest: Arc<Manifest>,
+    /// The highest term that was claimed after the manifest had been written.
+    pub newest_term: Option<Term>,
+}
+
+impl View {
+    /// Whether every later leader builds on this manifest: none had claimed the partition when it was already there.
+    #[must_use]
+    pub fn is_confirmed(&self) -> bool {
+        self.id.map(|id| id.term) == self.newest_term
+    }
+
+    pub fn read(bucket: &dyn Bucket, keys: &PartitionKeys) -> Result<View> {
+        View::refresh(bucket, keys, &View::default())
+    }
+
+    fn refresh(bucket: &dyn Bucket, keys: &PartitionKeys, known: &View) -> Result<View> {
+        let mut attempts = 0;
+        loop {
+            let listing = Listing::read(bucket, keys)?;
+            let id = listing.manifests.iter().max().copied();
+            let Some(newest) = id.filter(|_| id != known.id) else {
+                let manifest = if id.is_some() { known.manifest.clone() } else { Arc::default() };
+                return Ok(View { id, manifest, newest_term: listing.newest_term() });
+            };
+            attempts += 1;
+            match document::read(bucket, &keys.manifest(newest), manifest::BYTES_MAX, Manifest::decode) {
+                Err(error) if error.kind == ErrorKind::NotFound && attempts < LOAD_ATTEMPTS => {}
+                // One listing is not a snapshot, so it cannot show that the manifest preceded every claim.
+                read => {
+                    return Ok(View {
+                        id,
+                        manifest: Arc::new(read?),
+                        newest_term: Listing::read(bucket, keys)?.newest_term(),
+                    });
+                }
+            }
+        }
+    }
+}
+
+/// Loads views one at a time, and less often while they do not change.
+#[derive(Default)]
+pub(crate) struct Loader {
+    pub view: Option<View>,
+    /// This replica's writer maintains the view.
+    pub is_own: bool,
+    is_loading: bool,
+    /// The running load began before the last `invalidate`.
+    is_outdated: bool,
+    is_fresh: bool,
+    backoff: Backoff,
+}
+
+impl Loader {
+    /// Makes `fresh` wait for a load that begins after this call.
+    pub fn invalidate(&mut self) {
+        (self.is_fresh, self.is_outdated, self.is_own, self.backoff) =
+            (false, self.is_loading, false, Backoff::default());
+    }
+
+    pub fn fresh<D: Disk>(&mut self, context: &mut Context<'_, D>) -> Option<View> {
+        if !self.is_fresh {
+            self.request(context);
+        }
+        self.view.clone().filter(|_| self.is_fresh)
+    }
+
+    /// As `request`, without regard to the back-off.
+    pub fn reload<D: Disk>(&mut self, context: &mut Context<'_, D>) {
+        self.backoff = Backoff::default();
+        self.request(context);
+    }
+
+    pub fn request<D: Disk>(&mut self, context: &mut Context<'_, D>) {
+        if self.is_own || self.is_loading || !context.is_due(self.backoff.until) {
+            return;
+        }
+        self.is_loading = true;
+        let (keys, known) = (context.keys.clone(), self.view.clone().unwrap_or_default());
+        context.start(JobClass::Control, move |bucket| Outcome::Loaded(View::refresh(bucket, &keys, &known)));
+    }
+
+    pub fn loaded<D: Disk>(&mut self, context: &mut Context<'_, D>, loaded: Result<View>) {
+        self.is_loading = false;
+        if std::mem::take(&mut self.is_outdated) || self.is_own {
+            return;
+        }
+        match loaded {
+            Ok(view) => {
+                context.resolve(ProblemKind::Manifest);
+                if self.view.as_ref().is_none_or(|known| known.id != view.id) {
+                    self.backoff = Backoff::default();
+                }
+                (self.view, self.is_fresh) = (Some(view), true);
+            }
+            Err(error) => context.report(ProblemKind::Manifest, error.message),
+        }
+        context.delay(&mut self.backoff);
+    }
+}

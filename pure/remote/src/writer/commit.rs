@@ -1,0 +1,129 @@
+//! Commits a manifest: writes it, then lists the claims to confirm it.
+
+use super::{Leader, Outcome, Phase, Writer, is_discarded};
+use crate::backoff::Backoff;
+use crate::context::{Context, ProblemKind};
+use crate::reader::Reader;
+use crate::view::Listing;
+use crate::{Extent, Manifest, ManifestId, View};
+use bytes::Bytes;
+use log::{Disk, Log};
+use std::sync::Arc;
+
+pub(super) struct Commit {
+    id: ManifestId,
+    manifest: Arc<Manifest>,
+    /// In order, the manifest last. Empty once they are written.
+    objects: Vec<(String, Bytes)>,
+    /// What the previous manifest refers to and this one does not.
+    garbage: Vec<String>,
+    /// There is more of that than its keys are known.
+    needs_sweep: bool,
+}
+
+impl Commit {
+    pub fn written(&mut self) {
+        self.objects.clear();
+    }
+}
+
+impl<F: log::DiskFile> Writer<F> {
+    /// Commits a manifest without new records if the log start has moved, or its pages need work.
+    pub(super) fn tidy<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        reader: &mut Reader,
+        log: &Log<D>,
+        current: &Manifest,
+        leader: Leader,
+    ) {
+        let Some(first) = current.extents.first() else { return };
+        if is_discarded(log) {
+            self.rebuild = None;
+            return self.replace(context, log, Manifest::default(), leader);
+        }
+        if first.is_page()
+            && first.end > log.start_offset()
+            && let Ok(segments) = reader.page(context, first)
+        {
+            // Retention goes on segment by segment.
+            let mut manifest = current.clone();
+            manifest.extents.splice(..1, segments.iter().copied());
+            let page = context.keys.document(first);
+            self.begin_commit(context, log, manifest, Some(leader)).garbage.push(page);
+        } else if log.start_offset() > current.start
+            || current.next_page(context.storage.layout.page_segments).is_some()
+        {
+            self.begin_commit(context, log, current.clone(), Some(leader));
+        }
+    }
+
+    /// Commits a manifest that shares nothing with the current one.
+    pub(super) fn replace<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        log: &Log<D>,
+        manifest: Manifest,
+        leader: Leader,
+    ) {
+        self.begin_commit(context, log, manifest, Some(leader)).needs_sweep = true;
+    }
+
+    /// The log of a replica that does not lead yet says nothing about the manifest.
+    pub(super) fn begin_commit<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        log: &Log<D>,
+        mut manifest: Manifest,
+        leader: Option<Leader>,
+    ) -> &mut Commit {
+        let folder = &log.identity().folder;
+        manifest.topic = folder.rsplit_once('-').map_or("", |(topic, _)| topic).into();
+        let mut expired = Vec::new();
+        if let Some(leader) = leader {
+            manifest.high_watermark = leader.high_watermark;
+            expired = manifest.trim(log.start_offset());
+        }
+        let mut objects = Vec::new();
+        if let Some(segments) = manifest.next_page(context.storage.layout.page_segments) {
+            let (page, bytes) = manifest.make_page(segments, self.next_id());
+            objects.push((context.keys.document(&page), bytes));
+        }
+        let id = self.next_id();
+        objects.push((context.keys.manifest(id), manifest.encode()));
+        let garbage = expired.iter().flat_map(|extent| context.keys.all(extent)).collect();
+        let needs_sweep = expired.iter().any(Extent::is_page);
+        self.commit.insert(Commit { id, manifest: Arc::new(manifest), objects, garbage, needs_sweep })
+    }
+
+    pub(super) fn continue_commit<D: Disk<File = F>>(&mut self, context: &mut Context<'_, D>) {
+        let Some(commit) = self.commit.as_ref().filter(|_| !self.is_busy) else { return };
+        let (objects, keys) = (commit.objects.clone(), context.keys.clone());
+        self.step(context, move |bucket| match objects.is_empty() {
+            false => Outcome::Written(objects.into_iter().try_for_each(|(key, bytes)| bucket.put(&key, bytes))),
+            true => Outcome::Listed(Listing::read(bucket, &keys)),
+        });
+    }
+
+    pub(super) fn confirm<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        reader: &mut Reader,
+        listing: &Listing,
+    ) {
+        let Commit { id, manifest, garbage, needs_sweep, .. } =
+            self.commit.take().expect("only a commit lists the claims");
+        let newest_term = listing.newest_term();
+        context.resolve(ProblemKind::Upload);
+        if newest_term != Some(id.term) {
+            self.phase = Phase::Fenced { since: context.now.at, by: newest_term };
+            return reader.loader.invalidate();
+        }
+        self.backoff = Backoff::default();
+        reader.loader.view = Some(View { id: Some(id), manifest, newest_term });
+        self.garbage.add(garbage.into_iter().chain(listing.older_than(id, &context.keys)));
+        if needs_sweep {
+            self.garbage.request_sweep();
+        }
+    }
+}

@@ -1,0 +1,298 @@
+//! The leader's side: claims the partition's objects, uploads segments, and commits manifests.
+//!
+//! A leader writes its claim and then reads the manifest. After each manifest that it writes, it lists the claims. So either a
+//! deposed leader sees its successor and stops, or the successor sees its manifest. Only a manifest that is confirmed in this way
+//! allows anything to be deleted, locally or in the bucket.
+
+mod commit;
+mod garbage;
+mod upload;
+
+use crate::backoff::Backoff;
+use crate::context::{Context, ProblemKind};
+use crate::job::{self, JobClass};
+use crate::partition::{Agreement, compare};
+use crate::reader::Reader;
+use crate::view::Listing;
+use crate::{Bucket, Manifest, ObjectId, Result, Term, View};
+use bytes::Bytes;
+use commit::Commit;
+use garbage::Garbage;
+use log::{Disk, Error, Exported, Log};
+use types::{Instant, LeaderEpoch, Offset};
+use upload::{Schedule, Upload};
+
+/// A leader that has been replaced learns of it within this time. After that, the other writer is another cluster.
+const DEPOSED_MS: u64 = 60_000;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Leader {
+    pub unclean_epoch: LeaderEpoch,
+    pub high_watermark: Offset,
+    pub last_stable_offset: Offset,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// Reads the manifest, and stays here while it has no reason or no right to write.
+    Survey {
+        is_passive: bool,
+    },
+    Claim,
+    /// Reads the manifest again, after the claim.
+    Adopt,
+    Write,
+    Fenced {
+        since: Instant,
+        by: Option<Term>,
+    },
+}
+
+pub(crate) enum Outcome<F> {
+    Claimed(Result<()>),
+    /// With the number of the segment.
+    Scanned(u64, std::result::Result<Exported<F>, Error>),
+    Uploaded(u64, Result<()>),
+    Written(Result<()>),
+    Listed(Result<Listing>),
+    Deleted(Result<()>),
+    Swept(Result<()>),
+}
+
+pub(crate) struct Writer<F> {
+    pub token: u64,
+    pub epoch: LeaderEpoch,
+    pub is_read_only: bool,
+    phase: Phase,
+    /// The last id that was given out.
+    last_id: ObjectId,
+    /// A step of the claim or of a commit is running.
+    is_busy: bool,
+    backoff: Backoff,
+    commit: Option<Commit>,
+    upload: Option<Upload<F>>,
+    schedule: Schedule,
+    /// The copy of a compacted log that replaces the manifest once it is complete.
+    rebuild: Option<Manifest>,
+    garbage: Garbage,
+}
+
+impl<F: log::DiskFile> Writer<F> {
+    pub fn new(token: u64, epoch: LeaderEpoch, is_read_only: bool) -> Writer<F> {
+        Writer {
+            token,
+            epoch,
+            is_read_only,
+            phase: Phase::Survey { is_passive: false },
+            last_id: ObjectId::default(),
+            is_busy: false,
+            backoff: Backoff::default(),
+            commit: None,
+            upload: None,
+            schedule: Schedule::default(),
+            rebuild: None,
+            garbage: Garbage::default(),
+        }
+    }
+
+    /// Whether no earlier leader can add to the manifest any more, or this one will not write at all.
+    pub fn is_settled(&self) -> bool {
+        self.phase == Phase::Write && self.commit.is_none() || self.phase == Phase::Survey { is_passive: true }
+    }
+
+    /// `leader` is `None` for an elected replica that does not lead yet. Returns whether the log needs a sync.
+    pub fn drive<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        reader: &mut Reader,
+        log: &mut Log<D>,
+        leader: Option<Leader>,
+    ) -> std::result::Result<bool, Error> {
+        if matches!(self.phase, Phase::Survey { .. } | Phase::Adopt)
+            && let Some(view) = reader.loader.fresh(context)
+        {
+            self.examine(context, reader, log, leader, &view)?;
+        }
+        match self.phase {
+            Phase::Survey { .. } | Phase::Adopt => {}
+            Phase::Claim => {
+                let key = context.keys.claim(self.last_id.term);
+                self.step(context, move |bucket| Outcome::Claimed(bucket.put(&key, Bytes::new())));
+            }
+            Phase::Write => return self.write(context, reader, log, leader),
+            Phase::Fenced { since, by } if context.is_due(since.plus_ms(DEPOSED_MS)) => {
+                let epoch = by.map_or(LeaderEpoch::NONE, |term| term.leader_epoch);
+                let directory = context.storage.bucket.describe(&context.keys.manifests());
+                let message = format!(
+                    "another leader has claimed {directory} in epoch {epoch}, and this one has epoch {}; a restored or copied \
+                     cluster uses the same bucket",
+                    self.epoch
+                );
+                context.report(ProblemKind::Conflict, message);
+            }
+            Phase::Fenced { .. } => {}
+        }
+        Ok(false)
+    }
+
+    /// Decides from a fresh view whether to claim the partition or, after the claim, to write.
+    fn examine<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        reader: &mut Reader,
+        log: &mut Log<D>,
+        leader: Option<Leader>,
+        view: &View,
+    ) -> std::result::Result<(), Error> {
+        let is_needless = !log.config().remote.uploads && view.newest_term.is_none() && !log.has_remote_records();
+        let agreement = if self.is_read_only || is_needless { None } else { Some(compare(log, &view.manifest)?) };
+        let next = Term::after(view.newest_term, self.epoch, context.metadata_offset);
+        let is_fenced =
+            if self.phase == Phase::Adopt { view.newest_term > Some(self.last_id.term) } else { next.is_none() };
+        if agreement.is_some() && is_fenced {
+            self.phase = Phase::Fenced { since: context.now.at, by: view.newest_term };
+            return Ok(());
+        }
+        let is_superseded = |leader: Leader| {
+            let is_older = view.id.is_some_and(|id| id.term.leader_epoch < leader.unclean_epoch);
+            !log.has_remote_records() && (is_older || is_discarded(log))
+        };
+        let base = match (agreement, leader) {
+            (None, _) => None,
+            (Some(Agreement::Agrees), _) | (Some(Agreement::Behind | Agreement::Diverged), None) => {
+                Some(Manifest::clone(&view.manifest))
+            }
+            (Some(Agreement::Behind | Agreement::Diverged), Some(leader)) if is_superseded(leader) => {
+                Some(Manifest::default())
+            }
+            (Some(conflict), _) => {
+                context.report(ProblemKind::Conflict, describe_conflict(context, log, &view.manifest, conflict));
+                reader.loader.request(context);
+                None
+            }
+        };
+        if base.is_some() {
+            context.resolve(ProblemKind::Conflict);
+        }
+        match (base, next) {
+            (Some(base), _) if self.phase == Phase::Adopt => {
+                (self.phase, reader.loader.is_own) = (Phase::Write, true);
+                self.schedule = Schedule::after(context, &base);
+                self.begin_commit(context, log, base, leader);
+                self.garbage.request_sweep();
+            }
+            (Some(_), Some(term)) => (self.phase, self.last_id) = (Phase::Claim, ObjectId { term, number: 0 }),
+            (None, _) | (_, None) => self.phase = Phase::Survey { is_passive: true },
+        }
+        Ok(())
+    }
+
+    /// One change at a time: a commit, or the upload that leads to one.
+    fn write<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        reader: &mut Reader,
+        log: &mut Log<D>,
+        leader: Option<Leader>,
+    ) -> std::result::Result<bool, Error> {
+        let view = reader.loader.view.clone().filter(|view| view.id.is_some_and(|id| id.term == self.last_id.term));
+        let mut needs_sync = false;
+        if let Some((View { id: Some(id), manifest, .. }, leader)) = view.zip(leader) {
+            log.set_uploaded_offset(manifest.end);
+            self.continue_upload(context, log, &manifest, leader);
+            if self.commit.is_none() && self.upload.is_none() {
+                let may_sweep = self.rebuild.is_none().then_some((id, &manifest));
+                self.garbage.sweep(context, self.token, may_sweep, self.last_id);
+                self.tidy(context, reader, log, &manifest, leader);
+            }
+            needs_sync = self.plan_upload(context, reader, log, &manifest, leader)?;
+            self.garbage.delete(context, self.token);
+        }
+        self.continue_commit(context);
+        Ok(needs_sync)
+    }
+
+    /// Starts the next step of the claim or of a commit, unless one is running or has just failed.
+    fn step<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        work: impl FnOnce(&dyn Bucket) -> Outcome<F> + Send + 'static,
+    ) {
+        if !self.is_busy && context.is_due(self.backoff.until) {
+            self.is_busy = true;
+            start(context, self.token, JobClass::Control, work);
+        }
+    }
+
+    fn next_id(&mut self) -> ObjectId {
+        self.last_id.number += 1;
+        self.last_id
+    }
+
+    pub fn job_done<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        reader: &mut Reader,
+        outcome: Outcome<F>,
+    ) -> std::result::Result<(), Error> {
+        self.is_busy &= !matches!(outcome, Outcome::Claimed(_) | Outcome::Written(_) | Outcome::Listed(_));
+        match outcome {
+            Outcome::Claimed(Ok(())) => {
+                (self.phase, self.backoff) = (Phase::Adopt, Backoff::default());
+                reader.loader.invalidate();
+            }
+            Outcome::Written(Ok(())) => self.commit.iter_mut().for_each(Commit::written),
+            Outcome::Listed(Ok(listing)) => self.confirm(context, reader, &listing),
+            Outcome::Claimed(Err(error)) | Outcome::Written(Err(error)) | Outcome::Listed(Err(error)) => {
+                self.failed(context, error.message)
+            }
+            Outcome::Scanned(number, scanned) => return self.scanned(context, number, scanned),
+            Outcome::Uploaded(number, result) => self.uploaded(context, number, result),
+            Outcome::Deleted(result) => self.garbage.deleted(result.is_ok()),
+            Outcome::Swept(result) => self.garbage.swept(context, result.is_ok()),
+        }
+        Ok(())
+    }
+
+    fn failed<D: Disk>(&mut self, context: &mut Context<'_, D>, message: String) {
+        context.report(ProblemKind::Upload, message);
+        context.delay(&mut self.backoff);
+    }
+}
+
+fn start<D: Disk>(
+    context: &mut Context<'_, D>,
+    token: u64,
+    class: JobClass,
+    work: impl FnOnce(&dyn Bucket) -> Outcome<D::File> + Send + 'static,
+) {
+    context.start(class, move |bucket| job::Outcome::Written(token, work(bucket)));
+}
+
+/// Whether the topic wants nothing in the bucket, and needs nothing from it.
+fn is_discarded<D: Disk>(log: &Log<D>) -> bool {
+    let remote = log.config().remote;
+    !remote.uploads && !remote.is_tiered && !log.has_remote_records()
+}
+
+fn describe_conflict<D: Disk>(
+    context: &Context<'_, D>,
+    log: &Log<D>,
+    manifest: &Manifest,
+    conflict: Agreement,
+) -> String {
+    let directory = context.storage.bucket.describe(&context.keys.manifests());
+    let (local_start, end) = (log.local_start_offset(), manifest.end);
+    match conflict {
+        Agreement::Hole => format!(
+            "offsets {} to {} are neither on disk nor in a manifest in {directory}; check vltava.remote.storage.url, restore the \
+             objects, or delete the records before offset {local_start} to accept the loss",
+            manifest.next_offset().max(log.start_offset()),
+            local_start.plus(-1)
+        ),
+        Agreement::Agrees | Agreement::Behind | Agreement::Diverged => format!(
+            "the manifest in {directory} has records before offset {end} that this leader lacks; these disks are an older copy, or \
+             another cluster has the same id"
+        ),
+    }
+}

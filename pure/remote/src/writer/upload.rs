@@ -1,0 +1,301 @@
+//! Decides when records are uploaded, and uploads them as one remote segment: a scan, then its parts and index in parallel.
+
+use super::{Leader, Outcome, Writer, start};
+use crate::cache::Document;
+use crate::context::{Context, ProblemKind};
+use crate::job::JobClass;
+use crate::reader::{Reader, Wait};
+use crate::{Bucket, Error, Extent, Index, Manifest, ObjectId, Result};
+use bytes::Bytes;
+use log::{ChunkSummary, Disk, DiskFile, Exported, Log, Range};
+use std::sync::Arc;
+use types::{Instant, Offset};
+
+/// The most requests of one upload at a time.
+const IN_FLIGHT_MAX: usize = 4;
+/// How long an overdue upload may take before it counts as lag, unless the upload interval is longer.
+const LAG_MIN_MS: u64 = 30_000;
+
+pub(super) struct Upload<F> {
+    id: ObjectId,
+    base: Offset,
+    /// `None` during the scan.
+    transfer: Option<Transfer<F>>,
+    _slot: Arc<()>,
+}
+
+struct Transfer<F> {
+    exported: Exported<F>,
+    index: Arc<Index>,
+    segment: Extent,
+    /// The parts, and then the index.
+    started: u32,
+    in_flight: usize,
+}
+
+/// When records that wait in the active segment must be uploaded.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Schedule {
+    pending: Option<Pending>,
+    /// The deadline that the previous leader had for the records that it left.
+    inherited: Option<Instant>,
+}
+
+#[derive(Clone, Copy)]
+struct Pending {
+    /// The schedule starts again once everything below is uploaded.
+    offset: Offset,
+    due: Instant,
+    is_due: bool,
+}
+
+impl Schedule {
+    /// Frequent leader changes must not delay the recovery point.
+    pub fn after<D: Disk>(context: &Context<'_, D>, manifest: &Manifest) -> Schedule {
+        let age_ms = u64::try_from(context.now.wall.0.saturating_sub(manifest.uploaded_at.0)).unwrap_or(0);
+        let due = context.now.at.plus_ms(context.tuning.upload_interval_ms.saturating_sub(age_ms));
+        Schedule { pending: None, inherited: (manifest.end > Offset::ZERO).then_some(due) }
+    }
+
+    /// The offset up to which an upload is due by time. `from` is the first offset that is not uploaded.
+    fn due_offset<D: Disk>(&mut self, context: &mut Context<'_, D>, from: Offset, stable: Offset) -> Option<Offset> {
+        let (interval_ms, inherited) = (context.tuning.upload_interval_ms, self.inherited.take());
+        let latest = context.now.at.plus_ms(interval_ms);
+        let fresh =
+            (from < stable).then_some(Pending { offset: stable, due: inherited.unwrap_or(latest), is_due: false });
+        self.pending = self.pending.filter(|pending| from < pending.offset).or(fresh);
+        if self.pending.is_none_or(|pending| !pending.is_due) {
+            context.resolve(ProblemKind::Lag);
+        }
+        let pending = self.pending.as_mut()?;
+        pending.due = pending.due.min(latest);
+        if !pending.is_due && context.is_due(pending.due) {
+            (pending.offset, pending.is_due) = (stable, true);
+        }
+        if pending.is_due && context.is_due(pending.due.plus_ms(interval_ms.max(LAG_MIN_MS))) {
+            let seconds = context.now.at.ms_since(pending.due) / 1000;
+            context.report(
+                ProblemKind::Lag,
+                format!("{} records are not uploaded, the oldest {seconds} s overdue", stable.minus(from)),
+            );
+        }
+        pending.is_due.then_some(pending.offset)
+    }
+}
+
+impl<F: DiskFile> Writer<F> {
+    /// Starts an upload if one is due and nothing else is running. Returns whether it waits for a sync.
+    pub(super) fn plan_upload<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        reader: &mut Reader,
+        log: &mut Log<D>,
+        current: &Manifest,
+        leader: Leader,
+    ) -> std::result::Result<bool, log::Error> {
+        let stable = if log.config().remote.uploads { leader.last_stable_offset } else { Offset::ZERO };
+        let due = self.schedule.due_offset(context, current.end.max(log.start_offset()), stable);
+        if self.upload.is_some() || self.commit.is_some() {
+            return Ok(false);
+        }
+        self.plan_rebuild(context, log, current, stable);
+        let base = self.rebuild.as_ref().unwrap_or(current);
+        let from = base.next_offset().max(log.start_offset());
+        let due = self.rebuild.as_ref().map_or(due, |_| Some(required_end(log, current).max(from.next()).min(stable)));
+        let upper = stable.min(log.synced_offset());
+        let is_ready = |end: Offset| from < end && end <= upper;
+        if !log.sealed_end(from).is_some_and(is_ready) && !due.is_some_and(is_ready) {
+            return Ok(due.is_some_and(|due| log.synced_offset() < due));
+        }
+        if log.is_remote(from) || !context.is_due(self.backoff.until) {
+            return Ok(false);
+        }
+        let previous = base.extents.last().filter(|last| last.end == from).copied();
+        let producers = match previous.map(|segment| reader.index(context, &segment)) {
+            Some(Ok(index)) => index.producers.clone(),
+            Some(Err(Wait::Pending)) => return Ok(false),
+            // Without the old snapshot, producers are learned from their next batches. That is better than no upload.
+            Some(Err(Wait::Failed(_))) | None => Bytes::new(),
+        };
+        let Some(slot) = context.shared.uploads.acquire(context.partition) else { return Ok(false) };
+        let layout = context.storage.layout;
+        match log
+            .export(context.now.wall, &Range { from, upper, max_bytes: layout.segment_bytes, min_one_batch: true })?
+        {
+            Some(export) => {
+                let id = self.next_id();
+                self.upload = Some(Upload { id, base: from, transfer: None, _slot: slot });
+                start(context, self.token, JobClass::Upload, move |_| {
+                    Outcome::Scanned(id.number, export.run(&producers, layout.chunk_bytes))
+                });
+            }
+            // Compaction has left nothing there.
+            None => self.schedule.pending = None,
+        }
+        Ok(false)
+    }
+
+    /// The bucket's copy of a compacted log is never compacted. It is uploaded again when it has grown too large, or when
+    /// compaction may have removed tombstones before they were uploaded.
+    fn plan_rebuild<D: Disk<File = F>>(
+        &mut self,
+        context: &Context<'_, D>,
+        log: &Log<D>,
+        current: &Manifest,
+        stable: Offset,
+    ) {
+        let config = log.config();
+        if !config.cleanup.compact
+            || log.has_remote_records()
+            || current.extents.is_empty()
+            || stable <= log.start_offset()
+        {
+            return self.rebuild.take().into_iter().for_each(|_| self.garbage.request_sweep());
+        }
+        let age_ms = u64::try_from(context.now.wall.0.saturating_sub(current.uploaded_at.0)).unwrap_or(0);
+        let is_stale = log.cleaned_offset() > current.end && age_ms >= config.delete_retention_ms / 2;
+        let is_bloated = current.bytes() / 2 > log.size_bytes() + u64::from(context.storage.layout.chunk_bytes);
+        if self.rebuild.is_none() && (is_stale || is_bloated) {
+            self.rebuild = Some(Manifest::default());
+        }
+    }
+
+    pub(super) fn scanned<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        number: u64,
+        scanned: std::result::Result<Exported<F>, log::Error>,
+    ) -> std::result::Result<(), log::Error> {
+        let Some(upload) = self.upload.as_mut().filter(|upload| upload.id.number == number) else { return Ok(()) };
+        match scanned {
+            Ok(exported) => {
+                let index = Arc::new(Index::of(&exported, context.storage.layout.part_chunks));
+                let segment = index.extent(upload.id, upload.base, context.now.wall);
+                upload.transfer = Some(Transfer { exported, index, segment, started: 0, in_flight: 0 });
+                Ok(())
+            }
+            Err(error) => {
+                self.uploaded(context, number, Err(Error::local(&error)));
+                Err(error)
+            }
+        }
+    }
+
+    /// A failed upload is given up, so that it cannot keep its slot from other partitions.
+    pub(super) fn uploaded<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        number: u64,
+        result: Result<()>,
+    ) {
+        match (result, self.upload.as_mut().filter(|upload| upload.id.number == number)) {
+            (Ok(()), Some(upload)) => upload.transfer.iter_mut().for_each(|transfer| transfer.in_flight -= 1),
+            (Err(error), Some(_)) => {
+                self.upload = None;
+                self.garbage.request_sweep();
+                self.failed(context, error.message);
+            }
+            (_, None) => self.garbage.request_sweep(),
+        }
+    }
+
+    /// Starts the next requests of the upload, or the commit once all have succeeded.
+    pub(super) fn continue_upload<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        log: &Log<D>,
+        current: &Manifest,
+        leader: Leader,
+    ) {
+        let Some(transfer) = self.upload.as_mut().and_then(|upload| upload.transfer.as_mut()) else { return };
+        while transfer.in_flight < IN_FLIGHT_MAX && transfer.started <= transfer.segment.parts {
+            if let Err(at) = transfer.start_next(context, self.token) {
+                return context.wake_at(at);
+            }
+        }
+        if transfer.in_flight > 0 {
+            return;
+        }
+        let Transfer { exported, index, segment, .. } =
+            self.upload.take().and_then(|upload| upload.transfer).expect("it was just used");
+        context.shared.documents.insert(context.partition, segment.id, Document::Index(index));
+        let is_rebuild = self.rebuild.is_some();
+        let mut manifest = self.rebuild.take().unwrap_or_else(|| current.clone());
+        if manifest.extents.last().is_none_or(|last| last.end != segment.base) {
+            // The log start has passed everything before it.
+            manifest = Manifest { start: segment.base, ..Manifest::default() };
+        }
+        let is_replacement = is_rebuild || manifest.extents.is_empty() && !current.extents.is_empty();
+        manifest.push(segment, &exported.epochs);
+        manifest.uploaded_at = context.now.wall;
+        if is_rebuild && manifest.end < required_end(log, current) {
+            self.rebuild = Some(manifest);
+        } else if is_replacement {
+            self.replace(context, log, manifest, leader);
+        } else {
+            self.begin_commit(context, log, manifest, Some(leader));
+        }
+    }
+}
+
+/// A copy of a compacted log has every key only if it reaches past all that compaction has seen.
+fn required_end<D: Disk>(log: &Log<D>, current: &Manifest) -> Offset {
+    current.end.max(log.cleaned_offset())
+}
+
+impl<F: DiskFile> Transfer<F> {
+    /// The error says when the rate limit allows it.
+    fn start_next<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        token: u64,
+    ) -> std::result::Result<(), Instant> {
+        let (number, part) = (self.segment.id.number, self.started);
+        if part == self.segment.parts {
+            let (key, index) = (context.keys.document(&self.segment), self.index.clone());
+            start(context, token, JobClass::Control, move |bucket| {
+                Outcome::Uploaded(number, bucket.put(&key, index.encode()))
+            });
+        } else {
+            let of = |wanted: &dyn Fn(u32) -> bool| -> Vec<ChunkSummary> {
+                self.index.chunks.iter().filter(|chunk| wanted(chunk.part)).map(|chunk| chunk.summary).collect()
+            };
+            let (chunks, position) = (of(&|it| it == part), self.exported.position + size(&of(&|it| it < part)));
+            context.storage.uploads.admit(context.now.at, size(&chunks), context.tuning.upload_bytes_per_second)?;
+            let (key, file) = (context.keys.part(&self.segment, part), self.exported.file.clone());
+            start(context, token, JobClass::Upload, move |bucket| {
+                Outcome::Uploaded(number, put_part(bucket, &key, &file, position, &chunks))
+            });
+        }
+        (self.started, self.in_flight) = (self.started + 1, self.in_flight + 1);
+        Ok(())
+    }
+}
+
+fn size(chunks: &[ChunkSummary]) -> u64 {
+    chunks.iter().map(|chunk| u64::from(chunk.bytes)).sum()
+}
+
+/// The bytes are read a second time, so they are checked against the index again.
+fn put_part<F: DiskFile>(
+    bucket: &dyn Bucket,
+    key: &str,
+    file: &F,
+    position: u64,
+    chunks: &[ChunkSummary],
+) -> Result<()> {
+    let mut bytes = vec![0; chunks.iter().map(|chunk| chunk.bytes as usize).sum()];
+    file.read_at(position, &mut bytes).map_err(Error::local)?;
+    let mut rest = bytes.as_slice();
+    for chunk in chunks {
+        let (own, later) = rest.split_at(chunk.bytes as usize);
+        if record::crc32c(own) != chunk.crc {
+            return Err(Error::local(format_args!(
+                "the local segment changed during the upload of {}",
+                bucket.describe(key)
+            )));
+        }
+        rest = later;
+    }
+    bucket.put(key, bytes.into())
+}
