@@ -149,6 +149,11 @@ impl Restore {
         }
     }
 
+    /// Where the source's brokers were registered.
+    pub fn source_addresses(&self) -> impl Iterator<Item = (&Text, u16)> {
+        self.image.brokers().filter_map(|broker| broker.endpoints.first()).map(|endpoint| (&endpoint.host, endpoint.port))
+    }
+
     /// The numbers of ACLs, SCRAM credentials and quota settings.
     #[must_use]
     pub fn security_counts(&self) -> (usize, usize, usize) {

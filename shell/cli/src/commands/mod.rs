@@ -45,6 +45,7 @@ pub mod perf;
 pub mod produce;
 pub mod quota;
 mod reassignment;
+pub mod restore;
 pub mod secure;
 pub mod serve;
 pub mod takeover;

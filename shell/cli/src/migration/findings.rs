@@ -248,7 +248,8 @@ fn topics(inventory: &Inventory) -> Vec<Finding> {
     let having = |test: &dyn Fn(&Settings) -> bool| {
         listed(inventory.topics.iter().filter(|topic| topic.settings.as_ref().is_ok_and(test)).map(|topic| &topic.name))
     };
-    let tiered = having(&|settings| is_true(settings, "remote.storage.enable")).map(|topics| {
+    let tiered = having(&|settings| is_true(settings, "remote.storage.enable"));
+    let tiered = tiered.filter(|_| inventory.remote_topics().is_empty()).map(|topics| {
         Blocker.finding(
             "tiered_topics",
             format!("Vltava cannot read the remote tier of these topics: {topics}"),

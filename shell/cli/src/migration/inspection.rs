@@ -134,7 +134,10 @@ async fn contact(id: NodeId, member: &Member, access: &Access) -> Contact {
     let directories =
         async { if member.broker_address.is_some() { client.log_dirs(id, None).await } else { Ok(Vec::new()) } };
     let (configs, directories) = tokio::join!(configs, directories);
+    let replicas = directories.iter().flatten().flat_map(|directory| &directory.replicas);
+    let incomplete = replicas.filter(|replica| replica.offset_lag > 0 && !replica.is_future);
     let report = Report {
+        incomplete_topics: incomplete.map(|replica| replica.spot.0.to_string()).collect(),
         zookeeper: match (versions.is_zookeeper_broker, versions.is_migrating_from_zookeeper) {
             (true, _) => Some(ZooKeeperUse::Broker),
             (false, is_migrating) => is_migrating.then_some(ZooKeeperUse::MigratingController),

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{Features, NodeId, Partition};
 
 const MIN_ISR: &str = "min.insync.replicas";
+const BUCKET_URL: &str = "vltava.remote.storage.url";
 const VLTAVA_VERSION: &str = "vltava.version";
 
 #[derive(Clone, Debug)]
@@ -46,6 +47,8 @@ pub struct Report {
     pub features: Features,
     pub zookeeper: Option<ZooKeeperUse>,
     pub settings: Result<Settings, String>,
+    /// The topics with a replica here that lacks committed records, such as remote ones that it has yet to download.
+    pub incomplete_topics: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,6 +98,22 @@ impl Inventory {
     pub fn uses_zookeeper(&self) -> bool {
         matches!(self.quorum, Quorum::ZooKeeper)
             || self.reports().any(|(_, report)| report.zookeeper == Some(ZooKeeperUse::Broker))
+    }
+
+    /// The topics that may have records only in Vltava's bucket. A Vltava node does not start beside topics that Kafka has tiered.
+    pub fn remote_topics(&self) -> BTreeSet<&str> {
+        let has_bucket = |report: &&Report| {
+            report.software() == Software::Vltava
+                && report.settings.as_ref().is_ok_and(|it| value(it, BUCKET_URL).is_some())
+        };
+        let reports: Vec<&Report> = self.reports().map(|(_, report)| report).filter(has_bucket).collect();
+        let is_tiered = |settings: &Settings| {
+            value(settings, "remote.storage.enable").is_some_and(|it| it.eq_ignore_ascii_case("true"))
+        };
+        let tiered =
+            self.topics.iter().filter(|topic| !reports.is_empty() && topic.settings.as_ref().is_ok_and(is_tiered));
+        let incomplete = reports.iter().flat_map(|report| &report.incomplete_topics);
+        tiered.map(|topic| &topic.name).chain(incomplete).map(String::as_str).collect()
     }
 
     /// The default `min.insync.replicas` of each broker whose settings are known.

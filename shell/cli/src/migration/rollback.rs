@@ -1,6 +1,6 @@
 //! Decides whether the Vltava nodes of a running cluster can be rolled back, and to which Kafka releases.
 
-use super::{Inventory, Quorum, Software};
+use super::{Inventory, Quorum, Software, listed};
 use server::inspect::compatibility::{kafka_releases, unsupported_feature};
 
 #[derive(Clone, Debug, Default)]
@@ -26,6 +26,9 @@ pub fn rollback(inventory: &Inventory) -> Rollback {
         return without_releases(None, &unsupported.problem);
     }
     let (mut blockers, mut unknown) = (Vec::new(), Vec::new());
+    blockers.extend(listed(inventory.remote_topics()).map(|topics| {
+        format!("these topics may have records only in the bucket, which Kafka cannot read: {topics}. Run `vltava topic recall --all`")
+    }));
     if matches!(inventory.quorum, Quorum::Unknown(_)) {
         unknown.push("the quorum could not be described".to_owned());
     }

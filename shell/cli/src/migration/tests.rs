@@ -25,8 +25,12 @@ fn ids<T: FromIterator<NodeId>>(digits: &str) -> T {
 /// Starts from three healthy combined nodes of Kafka 4.3, and applies statements that are separated by `;`. Node ids are digits.
 fn inventory(script: &str) -> Inventory {
     let features = BTreeMap::from([(METADATA_VERSION.to_owned(), Feature { supported: (7, 30), level: 30 })]);
-    let report =
-        Report { features: Features { epoch: Some(1), features }, zookeeper: None, settings: settings(KAFKA_SETTINGS) };
+    let report = Report {
+        features: Features { epoch: Some(1), features },
+        zookeeper: None,
+        settings: settings(KAFKA_SETTINGS),
+        incomplete_topics: BTreeSet::new(),
+    };
     let node = Node { broker: Some(BrokerState::Unfenced), is_controller: true, report: Ok(report) };
     let mut inventory = Inventory {
         nodes: (1..=3).map(|id| (NodeId(id), node.clone())).collect(),

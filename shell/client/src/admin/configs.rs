@@ -12,6 +12,14 @@ impl Client {
         self.call(owner(&resource), DescribeConfigs(resource)).await
     }
 
+    /// As [`configs`](Self::configs), as one broker knows them. A change reaches the brokers at different times.
+    ///
+    /// # Errors
+    /// As for `configs`.
+    pub async fn configs_from(&self, node: NodeId, resource: Resource) -> Result<Vec<Config>, Error> {
+        self.call(Target::Node(node), DescribeConfigs(resource)).await
+    }
+
     /// Changes the given settings and keeps the others. With `validate_only`, checks the request without applying it.
     ///
     /// # Errors

@@ -119,6 +119,7 @@ async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse 
                 disks,
                 usage: platform::usage(),
                 tls: tls::certificates(),
+                bucket: sources.watchdog.bucket(),
             };
             (StatusCode::OK, [(header::CONTENT_TYPE, PROMETHEUS_TEXT)], metrics::text(shards, process, &mut history))
         }

@@ -2,6 +2,7 @@
 //! certificates. They run on the background thread, which continues when a disk blocks the shards.
 
 use crate::network::dns::resolve;
+use crate::remote::ObjectBucket;
 use crate::security::tls;
 use crate::storage::disk_latency::DiskLatency;
 use broker::HealthIssue;
@@ -23,11 +24,20 @@ pub struct Watchdog {
     advertised: Vec<(String, u16)>,
     /// The unreachable ones, with the connection error.
     unreachable: Mutex<BTreeMap<(String, u16), String>>,
+    bucket: Option<Arc<ObjectBucket>>,
 }
 
 impl Watchdog {
     pub fn new(latencies: Vec<Arc<DiskLatency>>, advertised: Vec<(String, u16)>) -> Watchdog {
-        Watchdog { latencies, advertised, unreachable: Mutex::default() }
+        Watchdog { latencies, advertised, unreachable: Mutex::default(), bucket: None }
+    }
+
+    pub(crate) fn with_bucket(self, bucket: Option<Arc<ObjectBucket>>) -> Watchdog {
+        Watchdog { bucket, ..self }
+    }
+
+    pub(crate) fn bucket(&self) -> Option<Arc<ObjectBucket>> {
+        self.bucket.clone()
     }
 
     pub fn latencies(&self) -> &[Arc<DiskLatency>] {

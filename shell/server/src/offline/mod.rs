@@ -2,3 +2,4 @@
 
 pub mod inspect;
 pub(crate) mod quorum_recovery;
+pub mod restore;

@@ -24,3 +24,10 @@ pub struct Usage {
     pub open_files: u64,
     pub max_files: u64,
 }
+
+/// Lets the shards run first when the cores are busy. Only Linux has a priority for each thread.
+pub fn lower_thread_priority() {
+    #[cfg(target_os = "linux")]
+    // If it is refused, the thread keeps its priority.
+    let _ = rustix::process::nice(5);
+}

@@ -65,6 +65,7 @@ impl Server {
             shards: mailboxes.clone(),
             doors: config.doors.clone(),
             audit,
+            remote_pools: Default::default(),
         };
         let mut frontend = Some(Frontend { listeners, placement, signals: config.signals });
         let (sender, events) = threads::channel();

@@ -8,6 +8,7 @@ use crate::observability::logging;
 use crate::observability::watchdog::Watchdog;
 use crate::offline::inspect::reimport;
 use crate::platform::descriptors;
+use crate::remote::{self, Location, ObjectBucket};
 use crate::runtime::clock::Clock;
 use crate::storage::disk::{DirectoryLock, LocalDisk, Unclaimed};
 use crate::storage::write_back;
@@ -18,6 +19,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::thread;
 use std::time::Instant;
 
@@ -36,6 +38,7 @@ pub(super) struct Prepared {
 
 pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     descriptors::raise_limit();
+    let location = Location::of(&config.settings)?;
     discovery::refuse_outdated_controllers(config)?;
     discovery::refuse_unsupported_cluster(config)?;
     let running_id = discovery::running_cluster_id(config)?;
@@ -52,6 +55,7 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     let data_dirs = data_dirs.collect();
     let present: Vec<LocalDisk> = disks.iter().flatten().cloned().collect();
     limit_dirty_bytes(config, &present);
+    let bucket = location.map(|location| open_bucket(config, location, broker::is_new(&disks))).transpose()?;
     let import = reimport::refuse_stale(config, &present)?;
     apply_stored_security(config, &present)?;
     let has_metadata = broker::has_metadata(&present);
@@ -62,7 +66,7 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     let sockets: Vec<SocketAddr> = addresses.iter().copied().chain(peer).collect();
     let (join, join_cluster_id) = find_cluster(config, &sockets, broker::is_new(&disks), zookeeper_id)?;
     broker::takeover::reimport::fence_zookeeper_mode(&present, import)?;
-    let booted = broker::boot(broker::Start {
+    let start = broker::Start {
         disks,
         settings: config.settings.clone(),
         shards,
@@ -83,8 +87,9 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
             validator: Some(config.doors.clone()),
             ..config.doors.current().outward.security.clone()
         },
-    })
-    .map_err(|error| error.to_string())?;
+    };
+    let storage = bucket.clone().map(|bucket| broker::remote::Storage::new(bucket, Default::default()));
+    let booted = broker::boot_with_bucket(start, storage).map_err(|error| error.to_string())?;
     let exposed =
         config.listeners.iter().zip(&addresses).filter_map(|(listener, at)| unauthenticated_warning(listener, *at));
     for note in config.notes.iter().cloned().chain(exposed) {
@@ -94,9 +99,27 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
         logging::log(level, &text, &LogFields::default());
     }
     let advertised = booted.advertised.iter().map(|(host, port)| (host.to_string(), *port)).collect();
-    let watchdog = Watchdog::new(present.iter().map(|disk| disk.latency().clone()).collect(), advertised);
+    let watchdog =
+        Watchdog::new(present.iter().map(|disk| disk.latency().clone()).collect(), advertised).with_bucket(bucket);
     let locks = present.iter().map(LocalDisk::lock).collect();
     Ok(Prepared { listeners, addresses, peer, data_dirs, locks, clock, shards: booted.shards, watchdog })
+}
+
+fn open_bucket(config: &Config, location: Location, is_new: bool) -> Result<Arc<ObjectBucket>, String> {
+    if let Some(directory) = location.directory() {
+        let absolute = |path: &Path| {
+            path.canonicalize().or_else(|_| std::path::absolute(path)).unwrap_or_else(|_| path.to_owned())
+        };
+        if let Some(data_dir) =
+            config.data_dirs.iter().find(|data_dir| absolute(directory).starts_with(absolute(data_dir)))
+        {
+            return Err(format!("vltava.remote.storage.url must be outside the data directory {}", data_dir.display()));
+        }
+    }
+    location.create_directory()?;
+    let bucket = Arc::new(ObjectBucket::open(location)?);
+    remote::check_access(&bucket, is_new, config.settings.boolean("vltava.remote.read.only"))?;
+    Ok(bucket)
 }
 
 /// The bootstrap servers to join, and the cluster id if it comes from them or from ZooKeeper.

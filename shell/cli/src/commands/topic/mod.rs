@@ -2,6 +2,7 @@
 
 mod describe;
 mod partitions;
+mod recall;
 mod replication_factor;
 
 use super::config::alter_settings;
@@ -26,6 +27,7 @@ actions! {
         Offsets(partitions::Offsets),
         DeleteRecords(partitions::DeleteRecords),
         Producers(partitions::Producers),
+        Recall(recall::Recall),
         Delete(Delete),
     }
 }

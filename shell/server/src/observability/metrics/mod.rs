@@ -6,6 +6,7 @@
 mod definition;
 mod kafka;
 mod lag;
+mod remote;
 mod scrape;
 mod share;
 #[cfg(test)]
@@ -32,6 +33,7 @@ const SECTIONS: &[(&str, &[Metric])] = &[
     ("Throughput", vltava::THROUGHPUT),
     ("Partitions", vltava::PARTITIONS),
     ("Disks", vltava::DISKS),
+    ("Tiered storage", remote::METRICS),
     ("Consumer groups and consumer lag", vltava::GROUPS),
     ("Share groups", share::METRICS),
     ("Transactions", vltava::TRANSACTIONS),

@@ -3,6 +3,7 @@
 use super::definition::{Definition, Sample, Value, sample, single};
 use super::lag::{History, Lag};
 use crate::platform::Usage;
+use crate::remote::ObjectBucket;
 use crate::security::tls;
 use crate::storage::disk_latency::{CallTotals, DiskLatency};
 use crate::storage::write_back::WriteBack;
@@ -27,6 +28,7 @@ pub struct Process {
     pub disks: Vec<Arc<DiskLatency>>,
     pub usage: Option<Usage>,
     pub tls: Vec<tls::TlsMetrics>,
+    pub(crate) bucket: Option<Arc<ObjectBucket>>,
 }
 
 /// Everything that metrics are computed from.

@@ -53,7 +53,7 @@ fn fixture() -> (Vec<MetricsSnapshot>, Process) {
     one.directories.push(DirectoryMetrics::default());
     let usage = Some(Usage { cpu_seconds: 1.5, memory_bytes: 2, open_files: 3, max_files: 4 });
     let tls = vec![tls::TlsMetrics { listener: "SSL".to_owned(), ends: 1234, made: 2, failed: 1 }];
-    (vec![one, other], Process { request_memory_bytes: 7, now: Timestamp(66_000), disks, usage, tls })
+    (vec![one, other], Process { request_memory_bytes: 7, now: Timestamp(66_000), disks, usage, tls, bucket: None })
 }
 
 #[track_caller]

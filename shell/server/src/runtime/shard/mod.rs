@@ -23,6 +23,7 @@ use broker::types::limits::LINK_RESPONSE_EXTRA_BYTES;
 use broker::types::{HashMap, ShardId};
 use broker::{ConnId, Input, MetricsSnapshot, Outbox, Shard, Ticket};
 use jobs::JobPools;
+pub use jobs::RemotePools;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -59,6 +60,7 @@ pub struct Resources {
     /// Set for the first shard if `zookeeper.connect` is configured.
     pub zookeeper: Option<ZooKeeperHandle>,
     pub audit: Audit,
+    pub remote_pools: RemotePools,
     pub doors: Arc<config::DynamicSecurity>,
 }
 
@@ -108,7 +110,7 @@ impl ShardDriver {
             connections: RefCell::default(),
             links: Rc::default(),
             handshakes: Handshakes::default(),
-            jobs: RefCell::default(),
+            jobs: RefCell::new(JobPools::new(resources.remote_pools.clone())),
             must_yield: Cell::new(false),
             dirty: RefCell::default(),
             stalled: RefCell::default(),

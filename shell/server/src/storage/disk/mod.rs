@@ -6,7 +6,7 @@ use crate::platform;
 use crate::platform::descriptors;
 use crate::storage::disk_latency::{Call, DiskLatency};
 use crate::storage::file::LocalFile;
-use crate::storage::write_back::{Limit, PacedFile};
+use crate::storage::write_back::{Limit, PacedFile, WriteBack};
 use broker::log::{Disk, DiskError, DiskResult, ErrorKind, Open, Space};
 use broker::types::{Rng, Uuid};
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
@@ -290,6 +290,15 @@ impl Disk for LocalDisk {
 
     fn preferred(&self) -> LocalDisk {
         LocalDisk { is_preferred: true, ..self.clone() }
+    }
+
+    fn temporary_file(&self, name: &str) -> DiskResult<LocalFile> {
+        let file = self.on("create", name, |full| {
+            let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(0o600).open(full)?;
+            std::fs::remove_file(full).map(|()| file)
+        })?;
+        // Without a limit, its pages are usually dropped before they are written, and never delay appends.
+        Ok(LocalFile::new(PacedFile::new(file, WriteBack::new()), self.full(name), self.inner.latency.clone()))
     }
 
     fn describe(&self, path: &str) -> String {

@@ -1,0 +1,215 @@
+//! `vltava restore`: rebuilds a cluster, or some of its topics, from the bucket on an empty node.
+
+use crate::commands::serve::read_config;
+use crate::error::CliError;
+use crate::output::write_out;
+use crate::table::{Table, count, size};
+use clap::Args;
+use serde_json::{Value, json};
+use server::config::{Config, Options};
+use server::restore::{self, Mode, PartitionReport, Selection};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use vltava_client::{NodeId, Timestamp};
+
+/// Rebuild a cluster, or some of its topics, from its bucket on one empty node.
+#[derive(Debug, Args)]
+#[command(after_help = "Without --replace or --read-only this is a dry run that reports what the bucket holds.
+Afterwards, start this node, then the other brokers with empty directories and --join.
+
+Examples:
+  vltava restore --from s3://backups/kafka
+  vltava restore --config server.properties --replace
+  vltava restore --from s3://backups/kafka --data-dir scratch \\
+    --topic rivers --brokers 1 --read-only")]
+pub struct Restore {
+    /// The bucket [default: vltava.remote.storage.url]
+    #[arg(long, value_name = "URL")]
+    from: Option<String>,
+    /// The new node's configuration file, as given to `serve`
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Set a broker setting, such as the bucket's endpoint; may be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
+    /// The new node's data directories, as given to `serve`
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// The new node's id, as given to `serve`
+    #[arg(long, value_name = "ID")]
+    node_id: Option<i32>,
+    /// The cluster to restore, if the bucket holds several
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
+    cluster_id: Option<String>,
+    /// Restore only this topic; may be repeated
+    #[arg(long, value_name = "TOPIC", conflicts_with = "replace")]
+    topic: Vec<String>,
+    /// Spread the replicas over these brokers [default: the original assignments]
+    #[arg(long, value_name = "ID,...", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
+    brokers: Vec<i32>,
+    /// Restore, and take over the bucket: the original cluster is gone for good
+    #[arg(long, conflicts_with = "read_only")]
+    replace: bool,
+    /// Restore a cluster that never writes to the bucket: the original may still run
+    #[arg(long)]
+    read_only: bool,
+    /// Proceed although objects are missing, or the original's addresses accept connections
+    #[arg(long)]
+    force: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// What was found, and what was done about it.
+struct Report {
+    plan: restore::Restore,
+    partitions: Vec<PartitionReport>,
+    offsets_ahead: usize,
+    node: NodeId,
+    applied: Option<Mode>,
+}
+
+impl Restore {
+    pub fn run(self) -> Result<(), CliError> {
+        let set = self
+            .set
+            .iter()
+            .cloned()
+            .chain(self.from.iter().map(|url| format!("vltava.remote.storage.url={url}")))
+            .collect();
+        let (data_dir, config) = (self.data_dir.clone(), self.config.clone());
+        let config = read_config(&Options { data_dir, config, set, node_id: self.node_id, ..Options::default() })?;
+        let brokers = self.brokers.iter().copied().map(NodeId).collect::<BTreeSet<_>>().into_iter().collect();
+        let selection =
+            Selection { cluster_id: self.cluster_id.clone(), topics: self.topic.iter().cloned().collect(), brokers };
+        let (plan, partitions) = restore::plan(&config, selection).map_err(CliError::failed)?;
+        let offsets_ahead = plan.offsets_ahead(&partitions).map_err(CliError::failed)?;
+        let mut report = Report { plan, partitions, offsets_ahead, node: config.settings.node_id(), applied: None };
+        let result = self.apply(&config, &mut report);
+        write_out(if self.json { format!("{}\n", report.json()) } else { report.text(result.is_ok()) })?;
+        result
+    }
+
+    fn apply(&self, config: &Config, report: &mut Report) -> Result<(), CliError> {
+        let damaged = report.partitions.iter().filter(|partition| !partition.damage.is_empty()).count();
+        if damaged > 0 && !self.force {
+            return Err(CliError::failed(format!(
+                "objects of {} are missing or corrupt; nothing was changed. Put them back, or add --force to restore the rest",
+                count(damaged, "partition")
+            )));
+        }
+        let Some(mode) = self.replace.then_some(Mode::Replace).or(self.read_only.then_some(Mode::ReadOnly)) else {
+            return Ok(());
+        };
+        let running =
+            if mode == Mode::Replace && !self.force { restore::running_brokers(&report.plan) } else { Vec::new() };
+        if !running.is_empty() {
+            return Err(CliError::failed(format!(
+                "the original cluster seems to be running at {}; nothing was changed. Stop it, or use --read-only. If something else \
+                 listens there, add --force",
+                list(&running)
+            )));
+        }
+        restore::apply(config, report.node, (&report.plan, &report.partitions), mode).map_err(CliError::failed)?;
+        report.applied = Some(mode);
+        Ok(())
+    }
+}
+
+impl Report {
+    fn json(&self) -> Value {
+        let partition = |it: &PartitionReport| {
+            let damage = it
+                .damage
+                .iter()
+                .map(|it| json!({ "start": it.offsets.start.0, "end": it.offsets.end.0, "reason": it.reason }));
+            json!({
+                "topic": it.topic.as_str(), "partition": it.partition.partition.0, "start": it.offsets.start.0, "end": it.offsets.end.0,
+                "size_bytes": it.bytes, "uploaded_at": it.uploaded_at.map(time), "lost_records": it.lost_records,
+                "damage": damage.collect::<Value>(),
+            })
+        };
+        let (acls, credentials, quotas) = self.plan.security_counts();
+        json!({
+            "cluster": self.plan.cluster_id, "backed_up_at": time(self.plan.backed_up_at), "node": self.node.0,
+            "applied": self.applied.is_some(), "read_only": self.applied == Some(Mode::ReadOnly),
+            "brokers": self.plan.brokers().iter().map(|id| id.0).collect::<Value>(),
+            "acls": acls, "credentials": credentials, "quotas": quotas, "offsets_ahead": self.offsets_ahead, "notes": self.plan.notes,
+            "partitions": self.partitions.iter().map(partition).collect::<Value>(),
+        })
+    }
+
+    fn text(&self, has_succeeded: bool) -> String {
+        let mut table = Table::new("topic, >partition, >start, >end, >size, uploaded, missing");
+        let mut notes = self.plan.notes.clone();
+        // Most partitions of `__consumer_offsets` never get a record.
+        for it in self
+            .partitions
+            .iter()
+            .filter(|it| !it.topic.starts_with("__") || it.uploaded_at.is_some() || !it.damage.is_empty())
+        {
+            let damaged = it
+                .damage
+                .iter()
+                .map(|damage| format!("offsets {} to {}", damage.offsets.start, damage.offsets.end.plus(-1)));
+            let lost = (it.lost_records > 0).then(|| format!("at least {} records after the end", it.lost_records));
+            let missing: Vec<String> = damaged.filter(|text| !text.ends_with(" -1")).chain(lost).collect();
+            let (index, uploaded) = (it.partition.partition.0, it.uploaded_at.map_or_else(|| "never".to_owned(), time));
+            table.row(json!([
+                it.topic.as_str(),
+                index,
+                it.offsets.start.0,
+                it.offsets.end.0,
+                size(it.bytes),
+                uploaded,
+                missing.join(", ")
+            ]));
+            notes.extend(it.damage.iter().map(|damage| format!("{}-{index}: {}", it.topic, damage.reason)));
+        }
+        if self.offsets_ahead > 0 {
+            let fate = match self.applied {
+                Some(Mode::Replace) => "lowered to it",
+                Some(Mode::ReadOnly) => "kept, so their consumers apply auto.offset.reset",
+                None => "--replace lowers them",
+            };
+            notes.push(format!("committed offsets beyond the end of their partition: {} ({fate})", self.offsets_ahead));
+        }
+        let (acls, credentials, quotas) = self.plan.security_counts();
+        let notes: String = notes.iter().map(|note| format!("note: {note}\n")).collect();
+        format!(
+            "cluster {}: metadata of {}, with {}, {} and {}\n\n{table}\nRecords that were written after a partition's last upload are lost.\n{notes}{}",
+            self.plan.cluster_id,
+            time(self.plan.backed_up_at),
+            count(acls, "ACL"),
+            count(credentials, "SCRAM credential"),
+            count(quotas, "quota"),
+            if has_succeeded { self.next_steps() } else { String::new() }
+        )
+    }
+
+    fn next_steps(&self) -> String {
+        if self.applied.is_none() {
+            return "\nDry run: nothing was changed. Add --replace if the original cluster is gone, or --read-only.\n"
+                .to_owned();
+        }
+        let others: Vec<NodeId> = self.plan.brokers().into_iter().filter(|id| *id != self.node).collect();
+        let join = format!(
+            "Then start these brokers with the same bucket, empty directories and --join: {}.\n",
+            list(&others)
+        );
+        format!(
+            "\nRestored node {}. Start it with the same vltava.remote.storage.url.\n{}",
+            self.node,
+            if others.is_empty() { "" } else { &join }
+        )
+    }
+}
+
+fn time(at: Timestamp) -> String {
+    jiff::Timestamp::from_second(at.0 / 1000).map_or_else(|_| at.0.to_string(), |time| time.to_string())
+}
+
+fn list(items: &[impl ToString]) -> String {
+    items.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,134 @@
+//! `vltava topic recall`: disables tiering, and waits until every replica has all records on its disk again.
+
+use crate::error::CliError;
+use crate::output::grouped;
+use crate::session::{DryRun, Session};
+use clap::Args;
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use vltava_client::{ConfigChange, NodeId, Resource, Spot, Text, Topic};
+
+const ENABLE: &str = "remote.storage.enable";
+const RECALL: &str = "vltava.remote.recall.on.disable";
+const DELETE: &str = "remote.log.delete.on.disable";
+const POLL: Duration = Duration::from_millis(500);
+const POLLS_PER_REPORT: u64 = 20;
+
+/// Disable tiered storage for topics, and download their remote records to every replica.
+#[derive(Debug, Args)]
+#[command(after_help = "Each replica needs disk space for the whole partition. The topics stay readable and
+writable. If this command is interrupted, the brokers go on; run it again to wait.
+
+Examples:
+  vltava topic recall rivers
+  vltava topic recall --all")]
+pub struct Recall {
+    /// Topic names
+    #[arg(required_unless_present = "all", conflicts_with = "all", value_name = "TOPIC")]
+    topics: Vec<String>,
+    /// Every topic, as before a rollback to Kafka
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    mode: DryRun,
+}
+
+impl Recall {
+    pub async fn run(&self, session: &Session) -> Result<(), CliError> {
+        let mut topics = Vec::new();
+        for name in &self.topics {
+            topics.push(session.topic(name).await?);
+        }
+        if self.all {
+            topics = session.request("listing topics", session.client.overview()).await?.topics;
+        }
+        let mut tiered = BTreeSet::new();
+        for topic in &topics {
+            tiered.extend(self.disable(session, &topic.name).await?.then(|| topic.name.clone()));
+        }
+        if !self.mode.dry_run {
+            wait_until_local(session, &topics).await?;
+        }
+        for topic in topics.iter().filter(|topic| !self.all || tiered.contains(&topic.name)) {
+            let what = format!("topic {}", topic.name);
+            session.report_change(self.mode, ["recall", "recalled"], &what, json!({ "topic": topic.name.as_str() }))?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the topic was tiered.
+    async fn disable(&self, session: &Session, name: &Text) -> Result<bool, CliError> {
+        let (resource, doing) = (Resource::Topic(name.clone()), format!("disabling tiered storage for topic `{name}`"));
+        let configs = session.request(doing.clone(), session.client.configs(resource.clone())).await?;
+        let is_true = |name: &str| {
+            configs
+                .iter()
+                .any(|it| it.name == name && it.value.as_deref().is_some_and(|it| it.eq_ignore_ascii_case("true")))
+        };
+        let delete = |name| (Text::from_static(name), ConfigChange::Delete);
+        let alter = |changes| {
+            session.request(doing.clone(), session.client.alter_configs(resource.clone(), changes, self.mode.dry_run))
+        };
+        if is_true(ENABLE) {
+            alter(vec![
+                delete(ENABLE),
+                delete(DELETE),
+                (Text::from_static(RECALL), ConfigChange::Set(Text::from_static("true"))),
+            ])
+            .await?;
+        }
+        // It only permits the change above, and Kafka does not know it.
+        if is_true(ENABLE) || is_true(RECALL) {
+            alter(vec![delete(RECALL)]).await?;
+        }
+        Ok(is_true(ENABLE))
+    }
+}
+
+async fn wait_until_local(session: &Session, topics: &[Topic]) -> Result<(), CliError> {
+    let mut hosted: BTreeMap<NodeId, Vec<Spot>> = BTreeMap::new();
+    for (topic, partition) in
+        topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
+    {
+        partition
+            .replicas
+            .iter()
+            .for_each(|node| hosted.entry(*node).or_default().push((topic.name.clone(), partition.index)));
+    }
+    for (node, spots) in &hosted {
+        for poll in 0.. {
+            match remaining(session, *node, spots).await? {
+                None => break,
+                Some(what) if poll % POLLS_PER_REPORT == 1 && !session.connection.json => {
+                    eprintln!("waiting: broker {node} {what}")
+                }
+                Some(_) => {}
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+    Ok(())
+}
+
+/// What a broker still lacks. A replica of a topic without tiering reports its remote records as lag.
+async fn remaining(session: &Session, node: NodeId, spots: &[Spot]) -> Result<Option<String>, CliError> {
+    let doing = || format!("checking the replicas of broker {node}, which must be running");
+    let names: BTreeSet<&Text> = spots.iter().map(|(topic, _)| topic).collect();
+    for name in names {
+        let configs =
+            session.request(doing(), session.client.configs_from(node, Resource::Topic(name.clone()))).await?;
+        if configs.iter().any(|config| config.name == ENABLE && config.value.as_deref() == Some("true")) {
+            return Ok(Some(format!("has not seen the change of topic {name} yet")));
+        }
+    }
+    let directories = session.request(doing(), session.client.log_dirs(node, Some(spots.to_vec()))).await?;
+    let replicas = directories.iter().flat_map(|directory| &directory.replicas).filter(|replica| !replica.is_future);
+    let (count, records) = replicas
+        .fold((0, 0), |(count, records), replica| (count + 1, records + replica.offset_lag.max(0).unsigned_abs()));
+    Ok(match (spots.len().saturating_sub(count), records) {
+        (0, 0) => None,
+        (0, _) => Some(format!("has {} records left to download", grouped(records))),
+        (missing, _) => Some(format!("has {missing} replicas that are offline or still loading")),
+    })
+}

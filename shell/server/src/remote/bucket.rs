@@ -1,0 +1,261 @@
+//! Implements `remote::Bucket` with the `object_store` crate. Job threads block on the requests, and one more thread drives their
+//! connections.
+
+use super::Location;
+use broker::remote::{Bucket, Error, ErrorKind, Result};
+use bytes::Bytes;
+use futures_core::Stream;
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt};
+use std::future::poll_fn;
+use std::ops::{ControlFlow, Range};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+
+/// The most characters of a server's response that go into a message.
+const CAUSE_CHARS_MAX: usize = 600;
+/// A staging file of the directory back end that is this old belongs to a process that has died.
+const STAGING_AGE_MAX: Duration = Duration::from_secs(3600);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Put,
+    Get,
+    List,
+    Delete,
+}
+
+impl Operation {
+    pub const ALL: [Operation; 4] = [Operation::Put, Operation::Get, Operation::List, Operation::Delete];
+
+    pub fn name(self) -> &'static str {
+        ["put", "get", "list", "delete"][self as usize]
+    }
+}
+
+/// The library's own retries and the further pages of a listing are not counted.
+#[derive(Debug, Default)]
+pub(crate) struct Totals {
+    pub requests: AtomicU64,
+    pub errors: AtomicU64,
+    pub bytes: AtomicU64,
+}
+
+pub(crate) struct ObjectBucket {
+    store: Box<dyn ObjectStore>,
+    pub location: Location,
+    runtime: Handle,
+    totals: [Totals; 4],
+    /// Dropping it ends the runtime's thread.
+    _stop: oneshot::Sender<()>,
+}
+
+impl ObjectBucket {
+    /// Sends no request yet.
+    pub fn open(location: Location) -> std::result::Result<ObjectBucket, String> {
+        let failed = |error| format!("cannot start the thread of remote storage: {error}");
+        let runtime = Builder::new_current_thread().enable_all().thread_name("bucket-io").build().map_err(failed)?;
+        let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel::<()>());
+        let run = move || {
+            crate::platform::lower_thread_priority();
+            let _ = runtime.block_on(stopped);
+        };
+        std::thread::Builder::new().name("bucket".to_owned()).spawn(run).map_err(failed)?;
+        Ok(ObjectBucket {
+            store: location.connect()?,
+            location,
+            runtime: handle,
+            totals: Default::default(),
+            _stop: stop,
+        })
+    }
+
+    pub fn totals(&self, operation: Operation) -> &Totals {
+        &self.totals[operation as usize]
+    }
+
+    fn path(&self, key: &str) -> object_store::Result<Path> {
+        Ok(Path::parse(format!("{}/{key}", self.location.prefix))?)
+    }
+
+    fn key<'a>(&self, path: &'a Path) -> &'a str {
+        let path: &str = path.as_ref();
+        path.strip_prefix(self.location.prefix.as_ref()).unwrap_or(path).trim_start_matches('/')
+    }
+
+    fn request<T>(
+        &self,
+        operation: Operation,
+        key: &str,
+        request: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T> {
+        self.totals(operation).requests.fetch_add(1, Relaxed);
+        self.runtime.block_on(request).map_err(|error| {
+            self.totals(operation).errors.fetch_add(1, Relaxed);
+            let (cause, url) = (cause(&error), self.describe(key));
+            match classify(&error, &cause) {
+                // A missing bucket or endpoint looks the same as a missing object, except for the response's body.
+                ErrorKind::NotFound if operation == Operation::Get && !cause.contains("NoSuchBucket") => {
+                    Error { kind: ErrorKind::NotFound, message: format!("{url} does not exist") }
+                }
+                ErrorKind::NotFound => {
+                    Error { kind: ErrorKind::Denied, message: format!("the bucket of {url} does not exist: {cause}") }
+                }
+                kind => Error { kind, message: format!("failed to {} {url}: {cause}", operation.name()) },
+            }
+        })
+    }
+
+    fn received(&self, bytes: Bytes) -> Bytes {
+        self.totals(Operation::Get).bytes.fetch_add(bytes.len() as u64, Relaxed);
+        bytes
+    }
+
+    /// The directory back end writes `NAME#N` and renames it, and hides such files from listings.
+    fn remove_abandoned_uploads(&self, directory: &str) {
+        let Some(entries) = self.location.directory().and_then(|root| std::fs::read_dir(root.join(directory)).ok())
+        else {
+            return;
+        };
+        for entry in entries.flatten() {
+            let name = entry.file_name();
+            let is_staged = name
+                .to_str()
+                .and_then(|name| name.rsplit_once('#'))
+                .is_some_and(|(_, number)| number.parse::<u64>().is_ok());
+            let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
+            if is_staged && age().is_some_and(|age| age > STAGING_AGE_MAX) {
+                // The next deletion tries again.
+                let _ = std::fs::remove_file(entry.path());
+            }
+        }
+    }
+}
+
+impl Bucket for ObjectBucket {
+    fn put(&self, key: &str, bytes: Bytes) -> Result<()> {
+        let length = bytes.len() as u64;
+        self.request(Operation::Put, key, async { self.store.put(&self.path(key)?, bytes.into()).await })?;
+        self.totals(Operation::Put).bytes.fetch_add(length, Relaxed);
+        Ok(())
+    }
+
+    fn get(&self, key: &str, bytes_max: u64) -> Result<Bytes> {
+        let bytes = self.request(Operation::Get, key, async {
+            let object = self.store.get(&self.path(key)?).await?;
+            if object.meta.size > bytes_max { Ok(None) } else { object.bytes().await.map(Some) }
+        })?;
+        let too_large = || Error {
+            kind: ErrorKind::Corrupt,
+            message: format!("{} is corrupt: it exceeds {bytes_max} bytes", self.describe(key)),
+        };
+        Ok(self.received(bytes.ok_or_else(too_large)?))
+    }
+
+    fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes> {
+        let start = range.start;
+        let bytes = self.request(Operation::Get, key, async {
+            let path = self.path(key)?;
+            match self.store.get_range(&path, range).await {
+                // Each back end has its own error for a range beyond the end.
+                Err(object_store::Error::Generic { source, .. }) if is_beyond_end(&source.to_string(), start) => {
+                    Ok(Bytes::new())
+                }
+                result => result,
+            }
+        })?;
+        Ok(self.received(bytes))
+    }
+
+    fn list(&self, directory: &str, visit: &mut dyn FnMut(&str, u64) -> ControlFlow<()>) -> Result<()> {
+        self.request(Operation::List, directory, async {
+            let mut objects = self.store.list(Some(&self.path(directory)?));
+            while let Some(object) = poll_fn(|context| objects.as_mut().poll_next(context)).await.transpose()? {
+                if visit(self.key(&object.location), object.size).is_break() {
+                    break;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn list_directories(&self, directory: &str) -> Result<Vec<String>> {
+        let listed = self.request(Operation::List, directory, async {
+            self.store.list_with_delimiter(Some(&self.path(directory)?)).await
+        })?;
+        Ok(listed.common_prefixes.iter().filter_map(|prefix| Some(prefix.filename()?.to_owned())).collect())
+    }
+
+    fn delete(&self, keys: &[String]) -> Result<()> {
+        let Some(first) = keys.first() else { return Ok(()) };
+        let mut directories: Vec<&str> = keys.iter().filter_map(|key| Some(key.rsplit_once('/')?.0)).collect();
+        directories.dedup();
+        directories.into_iter().for_each(|directory| self.remove_abandoned_uploads(directory));
+        let paths: Vec<_> = keys.iter().map(|key| self.path(key)).collect();
+        self.request(Operation::Delete, first, async {
+            let mut deleted = self.store.delete_stream(Box::pin(Ready(paths.into_iter())));
+            while let Some(result) = poll_fn(|context| deleted.as_mut().poll_next(context)).await {
+                match result {
+                    Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn describe(&self, key: &str) -> String {
+        format!("{}/{key}", self.location.url)
+    }
+}
+
+/// The items of an iterator as a stream.
+struct Ready<I>(I);
+
+impl<I: Iterator + Unpin> Stream for Ready<I> {
+    type Item = I::Item;
+
+    fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<I::Item>> {
+        Poll::Ready(self.0.next())
+    }
+}
+
+fn is_beyond_end(message: &str, start: u64) -> bool {
+    message.contains("416 Range Not Satisfiable") || message.contains(&format!("range starting at {start}, but"))
+}
+
+/// The library classifies the errors of single objects, but not those of listings.
+fn classify(error: &object_store::Error, cause: &str) -> ErrorKind {
+    let has = |phrases: &[&str]| phrases.iter().any(|phrase| cause.contains(phrase));
+    match error {
+        object_store::Error::NotFound { .. } => ErrorKind::NotFound,
+        object_store::Error::PermissionDenied { .. } | object_store::Error::Unauthenticated { .. } => ErrorKind::Denied,
+        _ if has(&["404 Not Found"]) => ErrorKind::NotFound,
+        _ if has(&[
+            "400 Bad Request",
+            "401 Unauthorized",
+            "403 Forbidden",
+            "redirect without LOCATION",
+            "Permission denied",
+        ]) =>
+        {
+            ErrorKind::Denied
+        }
+        _ => ErrorKind::Unavailable,
+    }
+}
+
+/// One line, which ends with the innermost cause, such as a refused connection.
+fn cause(error: &object_store::Error) -> String {
+    let text = error.to_string();
+    let innermost =
+        std::iter::successors(std::error::Error::source(error), |error| error.source()).last().map(ToString::to_string);
+    let innermost = innermost.filter(|innermost| !text.contains(innermost)).map(|innermost| format!(": {innermost}"));
+    let shown: String =
+        text.chars().take(CAUSE_CHARS_MAX).chain(innermost.unwrap_or_default().chars().take(CAUSE_CHARS_MAX)).collect();
+    shown.split(char::is_control).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,215 @@
+//! Parses `vltava.remote.storage.url` with its related settings, and builds the client of the object store.
+
+use broker::Settings;
+use object_store::aws::AmazonS3Builder;
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::{BackoffConfig, ObjectStore, RetryConfig};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+const URL: &str = "vltava.remote.storage.url";
+const ENDPOINT: &str = "vltava.remote.storage.endpoint";
+const REGION: &str = "vltava.remote.storage.region";
+const KEY_ID: &str = "vltava.remote.storage.access.key.id";
+const SECRET: &str = "vltava.remote.storage.secret.access.key";
+
+/// The broker retries for ever, and reports each failure. These retries only hide single errors from it.
+const RETRY: RetryConfig = RetryConfig {
+    backoff: BackoffConfig { init_backoff: Duration::from_millis(100), max_backoff: Duration::from_secs(2), base: 2.0 },
+    max_retries: 3,
+    retry_timeout: Duration::from_secs(15),
+};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Service {
+    S3 { bucket: String },
+    Google { bucket: String },
+    Azure { container: String },
+    Directory(PathBuf),
+}
+
+/// It holds a secret, so it is not `Debug`.
+#[derive(Clone)]
+pub(crate) struct Location {
+    service: Service,
+    pub prefix: Path,
+    /// Without a trailing slash.
+    pub url: String,
+    pub endpoint: Option<String>,
+    region: Option<String>,
+    keys: Option<(String, String)>,
+}
+
+impl Location {
+    /// `None` if no bucket is configured. A setting that its service would ignore is an error.
+    pub fn of(settings: &Settings) -> Result<Option<Location>, String> {
+        let get = |name: &str| settings.text(name).filter(|value| !value.is_empty()).map(ToString::to_string);
+        let refuse = |names: &[&str], why: &str| match names.iter().find(|name| get(name).is_some()) {
+            Some(name) => Err(format!("{name} is set, but {why}")),
+            None => Ok(()),
+        };
+        let Some(url) = get(URL) else {
+            return refuse(&[ENDPOINT, REGION, KEY_ID, SECRET], &format!("{URL} is not")).map(|()| None);
+        };
+        let (service, prefix) = parse(&url).map_err(|why| format!("{URL}: {why}"))?;
+        match service {
+            Service::S3 { .. } => {}
+            Service::Azure { .. } => refuse(&[REGION], "it applies only to s3://")?,
+            Service::Google { .. } | Service::Directory(_) => {
+                refuse(&[ENDPOINT, REGION, KEY_ID, SECRET], "it applies only to s3:// and az://")?;
+            }
+        }
+        if get(KEY_ID).is_some() != get(SECRET).is_some() {
+            return Err(format!("{KEY_ID} and {SECRET} must be set together"));
+        }
+        let endpoint = get(ENDPOINT).map(|endpoint| endpoint.trim_end_matches('/').to_owned());
+        endpoint.iter().try_for_each(|endpoint| check_endpoint(endpoint))?;
+        let keys = get(KEY_ID).zip(get(SECRET));
+        // The library puts these into request headers, and panics at a character that a header cannot hold.
+        if [get(KEY_ID), get(REGION)].iter().flatten().any(|text| !text.bytes().all(|byte| byte.is_ascii_graphic())) {
+            return Err(format!("{KEY_ID} and {REGION} must not contain spaces or characters outside ASCII"));
+        }
+        let url = url.trim_end_matches('/').to_owned();
+        Ok(Some(Location { service, prefix, url, endpoint, region: get(REGION), keys }))
+    }
+
+    pub fn directory(&self) -> Option<&std::path::Path> {
+        match &self.service {
+            Service::Directory(path) => Some(path),
+            Service::S3 { .. } | Service::Google { .. } | Service::Azure { .. } => None,
+        }
+    }
+
+    /// Only the owner may read it, because the metadata backups hold credentials.
+    pub fn create_directory(&self) -> Result<(), String> {
+        let Some(path) = self.directory() else { return Ok(()) };
+        let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
+        created.map_err(|error| format!("{URL}: cannot create the directory {}: {error}", path.display()))
+    }
+
+    /// Whatever is not set comes from the provider's usual environment variables.
+    pub fn connect(&self) -> Result<Box<dyn ObjectStore>, String> {
+        let is_plain = self.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
+        let built: object_store::Result<Box<dyn ObjectStore>> = match &self.service {
+            Service::S3 { bucket } => {
+                let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(RETRY);
+                if let Some(endpoint) = &self.endpoint {
+                    builder = builder.with_endpoint(endpoint).with_allow_http(is_plain);
+                }
+                if let Some(region) = &self.region {
+                    builder = builder.with_region(region);
+                }
+                if let Some((id, secret)) = &self.keys {
+                    builder = builder.with_access_key_id(id).with_secret_access_key(secret);
+                }
+                builder.build().map(|store| Box::new(store) as _)
+            }
+            Service::Google { bucket } => {
+                let builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket).with_retry(RETRY);
+                builder.build().map(|store| Box::new(store) as _)
+            }
+            Service::Azure { container } => {
+                let mut builder = MicrosoftAzureBuilder::from_env().with_container_name(container).with_retry(RETRY);
+                if let Some(endpoint) = &self.endpoint {
+                    builder = builder.with_endpoint(endpoint.clone()).with_allow_http(is_plain);
+                }
+                if let Some((account, key)) = &self.keys {
+                    builder = builder.with_account(account).with_access_key(key);
+                }
+                builder.build().map(|store| Box::new(store) as _)
+            }
+            Service::Directory(path) => LocalFileSystem::new_with_prefix(path)
+                .map(|store| Box::new(store.with_fsync(true).with_automatic_cleanup(true)) as _),
+        };
+        built.map_err(|error| format!("cannot use {} ({URL}): {error}", self.url))
+    }
+}
+
+/// The errors do not repeat the URL, which may have a password in it by mistake.
+fn parse(url: &str) -> Result<(Service, Path), String> {
+    let expected = "expected s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file://DIRECTORY";
+    let (scheme, rest) = url.split_once("://").filter(|(_, rest)| !rest.is_empty()).ok_or(expected)?;
+    let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+    let name = name.to_owned();
+    let is_valid = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+    let service = match scheme.to_ascii_lowercase().as_str() {
+        "file" => return Ok((Service::Directory(rest.into()), Path::default())),
+        "s3" | "s3a" => Service::S3 { bucket: name },
+        "gs" => Service::Google { bucket: name },
+        "az" | "azure" => Service::Azure { container: name },
+        "http" | "https" => return Err(format!("{expected}; the server's address belongs in {ENDPOINT}")),
+        _ => return Err(expected.to_owned()),
+    };
+    if !is_valid || prefix.contains(['?', '#']) {
+        return Err(format!("{expected}; keys, the region and the server's address have their own settings"));
+    }
+    let invalid = |_| "the prefix must not have empty parts, `.`, `..` or control characters".to_owned();
+    Ok((service, Path::parse(prefix).map_err(invalid)?))
+}
+
+fn check_endpoint(endpoint: &str) -> Result<(), String> {
+    let uri = endpoint.parse::<axum::http::Uri>().ok().filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
+    let has_port =
+        |authority: &axum::http::uri::Authority| authority.as_str() == authority.host() || authority.port().is_some();
+    match uri.as_ref().and_then(|uri| uri.authority()) {
+        Some(authority) if !authority.host().is_empty() && !endpoint.contains('@') && has_port(authority) => Ok(()),
+        Some(_) | None => Err(format!("{ENDPOINT}: expected https://HOST:PORT or http://HOST:PORT")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(settings: &[(&str, &str)]) -> Result<String, String> {
+        let settings = Settings::read(settings.iter().copied()).expect("they are known");
+        Location::of(&settings)
+            .map(|found| found.map_or_else(String::new, |it| format!("{:?} {}", it.service, it.prefix)))
+    }
+
+    #[test]
+    fn a_url_names_its_service_and_prefix() {
+        for (url, expected) in [
+            ("s3://data/kafka/eu/", r#"S3 { bucket: "data" } kafka/eu"#),
+            ("S3://data", r#"S3 { bucket: "data" } "#),
+            ("gs://data/x", r#"Google { bucket: "data" } x"#),
+            ("az://data/x", r#"Azure { container: "data" } x"#),
+            ("file:///mnt/my bucket", r#"Directory("/mnt/my bucket") "#),
+            ("file://bucket", r#"Directory("bucket") "#),
+            ("", ""),
+        ] {
+            assert_eq!(check(&[(URL, url)]).as_deref(), Ok(expected), "{url}");
+        }
+    }
+
+    #[test]
+    fn mistakes_are_named_without_repeating_a_secret() {
+        for url in [
+            "data",
+            "/mnt/data",
+            "s3://",
+            "s3:///x",
+            "s3://key:hunter2@data",
+            "s3://data/a//b",
+            "s3://data/../x",
+            "s3://d/?a=hunter2",
+        ] {
+            assert!(check(&[(URL, url)]).is_err_and(|why| why.starts_with(URL) && !why.contains("hunter2")), "{url}");
+        }
+        for (settings, named) in [
+            (&[(URL, "https://minio:9000/data")][..], ENDPOINT),
+            (&[(URL, "s3://data"), (ENDPOINT, "minio:9000")], ENDPOINT),
+            (&[(URL, "s3://data"), (ENDPOINT, "http://minio:99999")], ENDPOINT),
+            (&[(URL, "s3://data"), (KEY_ID, "key")], SECRET),
+            (&[(URL, "s3://data"), (REGION, "eu west")], REGION),
+            (&[(URL, "file://data"), (REGION, "eu-west-1")], REGION),
+            (&[(ENDPOINT, "http://minio:9000")], URL),
+        ] {
+            assert!(check(settings).is_err_and(|why| why.contains(named)), "{settings:?}");
+        }
+    }
+}

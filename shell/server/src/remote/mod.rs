@@ -1,0 +1,9 @@
+//! Remote storage on a real object store: its configuration, its requests, and the check of its access at startup.
+
+mod access;
+mod bucket;
+mod location;
+
+pub(crate) use access::check_access;
+pub(crate) use bucket::{ObjectBucket, Operation, Totals};
+pub(crate) use location::Location;
