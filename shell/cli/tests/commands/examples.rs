@@ -92,8 +92,9 @@ fn every_example_works() {
         if line.contains("example.com") || line.contains("10.0.0.") {
             continue;
         }
-        // These would work on the default data directory of this machine, so only their options are checked.
-        let is_offline = line.contains("cluster recover") || line.contains("cluster repair-zookeeper");
+        // These would work on this machine's default data directory or on a real bucket, so only their options are checked.
+        let is_offline =
+            ["cluster recover", "cluster repair-zookeeper", "vltava restore"].iter().any(|it| line.contains(it));
         let line = if is_offline { format!("{line} --help") } else { line };
         let output = run(&world, &line);
         let said = format!(
@@ -147,9 +148,10 @@ fn every_command_of_the_manual_works() {
         }
         for (runs, line) in found {
             count += 1;
-            let output = match runs {
+            let names_cloud = ["s3://", "gs://", "az://"].iter().any(|scheme| line.contains(scheme));
+            let output = match runs && !names_cloud {
                 true => run(&world, &line),
-                // It starts a broker, or needs more of them than there are: its words must be understood.
+                // It starts a broker, or needs a real bucket or more brokers than there are: its words must be understood.
                 false if line.starts_with("vltava ") => run(&world, &format!("{line} --help")),
                 false => continue,
             };

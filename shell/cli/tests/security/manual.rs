@@ -89,11 +89,15 @@ fn identity_provider(node: &Node) -> String {
     url
 }
 
-/// Points every host at loopback and every absolute path into the node's directory.
+/// Points every host at loopback and every absolute path and bucket into the node's directory.
 fn localize(node: &Node, text: &str) -> String {
     assert!(!text.contains("zookeeper.connect"), "an example with ZooKeeper needs its own test");
+    // A broker would contact the bucket's provider. The tests on MinIO cover the settings that are dropped here.
+    let text = regex(r"(?m)^(vltava\.remote\.storage\.url)=.*$").replace_all(text, "$1=file://bucket");
+    let text = regex(r"(?m)^vltava\.remote\.storage\.(endpoint|region|access\.key\.id|secret\.access\.key)=.*\n")
+        .replace_all(&text, "");
     let mut ports = BTreeMap::new();
-    let text = regex(r"(\[[\w:]*\]|[\w.-]*):(\d{4,5})\b").replace_all(text, |found: &Captures<'_>| {
+    let text = regex(r"(\[[\w:]*\]|[\w.-]*):(\d{4,5})\b").replace_all(&text, |found: &Captures<'_>| {
         ports.entry(found[2].to_owned()).or_insert_with(free_address).clone()
     });
     let text = regex(r"url=https?://[^/\s]+")
