@@ -79,7 +79,7 @@ impl<D: Disk> Log<D> {
         let Some(at) = recall.log.segments.len().checked_sub(2) else {
             // Compaction had left no record there.
             self.start = self.local_start_offset();
-            return Ok(());
+            return self.mark_remote_start(None);
         };
         let (from, to) = (recall.log.identity.folder.clone(), self.identity.folder.clone());
         let base = recall.log.segments[at].base;
@@ -106,7 +106,9 @@ impl<D: Disk> Log<D> {
         segment.file = None;
         self.segments.insert(0, segment);
         (self.cleaned_to, self.cleaned_synced, recall.target) = (self.start, self.start, base);
-        Ok(self.disk.sync_folder(&to)?)
+        self.disk.sync_folder(&to)?;
+        // A rollback to Kafka may follow at once, and the marker would block it.
+        if self.has_obsolete_remote_marker() { self.mark_remote_start(None) } else { Ok(()) }
     }
 
     /// The path of a recall's files, to be removed once it has ended.

@@ -138,9 +138,9 @@ impl Levels {
 
 impl<S: Subscriber> Filter<S> for Levels {
     fn enabled(&self, line: &Metadata<'_>, context: &Context<'_, S>) -> bool {
-        // What it says of its connections is said here in other words.
-        if line.target().starts_with("zookeeper_client") && *line.level() > tracing::Level::ERROR && !self.is_detailed()
-        {
+        // The broker reports the connection failures and retries of these libraries itself.
+        let is_duplicate = ["zookeeper_client", "object_store"].iter().any(|name| line.target().starts_with(name));
+        if is_duplicate && *line.level() > tracing::Level::ERROR && !self.is_detailed() {
             return false;
         }
         match self.loggers.changed() {

@@ -255,7 +255,28 @@ fn cause(error: &object_store::Error) -> String {
     let innermost =
         std::iter::successors(std::error::Error::source(error), |error| error.source()).last().map(ToString::to_string);
     let innermost = innermost.filter(|innermost| !text.contains(innermost)).map(|innermost| format!(": {innermost}"));
+    let text = without_error_document(&text).unwrap_or(text);
     let shown: String =
         text.chars().take(CAUSE_CHARS_MAX).chain(innermost.unwrap_or_default().chars().take(CAUSE_CHARS_MAX)).collect();
     shown.split(char::is_control).collect::<Vec<_>>().join(" ")
+}
+
+/// Replaces the XML error document that ends `text` with its code and message.
+fn without_error_document(text: &str) -> Option<String> {
+    let (before, document) = text.split_once("<?xml").or_else(|| text.split_once("<Error>"))?;
+    let element = |name: &str| Some(document.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
+    Some(format!("{before}{}: {}", element("Code")?, element("Message").unwrap_or_default()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_error_document;
+
+    #[test]
+    fn an_error_document_is_reduced_to_its_code_and_message() {
+        let text = "403 Forbidden: <?xml version=\"1.0\"?>\n<Error><Code>AccessDenied</Code><Message>No.</Message><HostId>1</HostId></Error>";
+        assert_eq!(without_error_document(text).as_deref(), Some("403 Forbidden: AccessDenied: No."));
+        assert_eq!(without_error_document("connection refused"), None);
+        assert_eq!(without_error_document("502: <?xml version=\"1.0\"?><html/>"), None);
+    }
 }
