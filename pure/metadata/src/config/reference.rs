@@ -33,7 +33,7 @@ The `zookeeper.*` settings are described in [ZooKeeper](zookeeper.md).
 - An unknown name in `--set`, in a `VLTAVA_` variable or in a dynamic config change is an error. Service variables that
   Kubernetes or Docker inject are ignored.
 - The settings listed as [without effect](#broker-settings-without-effect) are validated and stored. Some values are rejected because
-  ignoring them would be unsafe, such as a custom `principal.builder.class` or `remote.storage.enable=true`.
+  ignoring them would be unsafe, such as a custom `principal.builder.class`.
 
 ## Update modes (dynamic configuration)
 

@@ -116,7 +116,7 @@ fn wrong_values_are_refused_in_words_of_kafka() {
         &["leader.replication.throttled.replicas=foo", "remote.storage.enable=true"],
         expect![[r#"
             INVALID_CONFIG: Invalid value [foo] for configuration leader.replication.throttled.replicas: leader.replication.throttled.replicas must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],...
-            INVALID_CONFIG: Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."#]],
+            INVALID_CONFIG: Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage. Set vltava.remote.storage.url on every node."#]],
     );
     check(
         &["min.compaction.lag.ms=9223372036854775807", "max.compaction.lag.ms=0", "min.cleanable.dirty.ratio=NaN"],
