@@ -95,9 +95,10 @@ impl<D: Disk> Replica<D> {
                 let (uploaded, is_tiered) = (log.uploaded_offset(), log.config().remote.is_tiered);
                 // A new leader does not know what is uploaded until it has read the manifest.
                 let is_known = is_tiered && (uploaded > Offset::ZERO || !log.has_remote_records());
+                let pending = uploaded.max(log.start_offset());
                 return Ok(match spec == OffsetSpec::LatestTiered {
                     true if is_known && uploaded > Offset::ZERO => at(log, uploaded.plus(-1)),
-                    false if is_known => at(log, uploaded.max(log.start_offset())),
+                    false if is_known && pending < end => at(log, pending),
                     true | false => ListedOffset::NONE,
                 });
             }
