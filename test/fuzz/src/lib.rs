@@ -2,6 +2,7 @@
 //! configuration and stored files. A case number determines its input.
 
 mod allocations;
+mod bucket_objects;
 mod cidr;
 mod consumer_groups;
 mod coordinator_records;
@@ -47,6 +48,7 @@ impl Tally {
             coordinator_records::run(&mut Rng::new(case));
             stores::run(case);
             local_copy::run(case);
+            bucket_objects::run(case);
             placeholders::run(&mut Rng::new(case));
             properties::run(&mut Rng::new(case));
         }
