@@ -1,12 +1,15 @@
 //! Fixture: a cluster on in-memory disks, with 1 ms of network latency each way. Jobs and messages between shards run
 //! immediately.
 
+use crate::remote_storage::bucket::TestBucket;
 use broker::{
-    Booted, ConnId, HealthIssue, Input, LinkId, Listener, Missing, Outbox, Output, Settings, Shard, Start, Ticket, boot,
+    Booted, ConnId, HealthIssue, Input, LinkId, Listener, Missing, Outbox, Output, Settings, Shard, Start, Ticket,
+    boot_with_bucket,
 };
 use bytes::Bytes;
 use log::MemoryDisk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use types::codec::Reader;
 use types::{Instant, NodeId, Now, ShardId, Text, Timestamp};
 use wire::Call;
@@ -35,6 +38,8 @@ pub struct Brokers {
     shards: Vec<Vec<Shard<MemoryDisk>>>,
     /// Of each broker.
     pub disks: Vec<Vec<MemoryDisk>>,
+    /// Used by the brokers that have `vltava.remote.storage.url`.
+    pub bucket: Arc<TestBucket>,
     settings: Vec<(String, String)>,
     /// What single brokers, numbered from 1, are given besides; it counts from their next start on.
     pub own: Vec<(i32, String, String)>,
@@ -89,6 +94,7 @@ impl Brokers {
         let mut brokers = Brokers {
             shards: Vec::new(),
             disks: Vec::new(),
+            bucket: Arc::default(),
             settings,
             own: own.iter().map(|(node, name, value)| (*node, (*name).to_owned(), (*value).to_owned())).collect(),
             shard_count: shards,
@@ -132,7 +138,8 @@ impl Brokers {
     fn boot(&mut self, at: usize, disks: Vec<Result<MemoryDisk, Missing>>) {
         let settings = settings_of(at, &self.settings, &self.own);
         let listeners = listeners(at, &settings);
-        let Booted { shards, cluster_id, .. } = boot(Start {
+        let storage = metadata::remote_storage::is_configured(&settings).then(|| self.bucket.storage());
+        let start = Start {
             disks,
             settings,
             shards: self.shard_count,
@@ -149,8 +156,8 @@ impl Brokers {
             is_controller_alone: false,
             in_zookeeper: None,
             security: Default::default(),
-        })
-        .expect("the broker starts");
+        };
+        let Booted { shards, cluster_id, .. } = boot_with_bucket(start, storage).expect("the broker starts");
         self.cluster_id = Some(cluster_id);
         self.shards[at] = shards;
         for shard in 0..self.shards[at].len() {

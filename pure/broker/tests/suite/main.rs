@@ -23,6 +23,7 @@ mod large_changes;
 mod listeners;
 mod producers;
 mod quotas;
+mod remote_storage;
 mod requests;
 mod settings;
 mod share_groups;

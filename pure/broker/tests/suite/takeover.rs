@@ -6,7 +6,7 @@ use metadata::{ConfigRecord, Record, TopicRecord, wire_version};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// A node whose topic `rivers` has had these values of `remote.storage.enable`.
-fn node(values: &[&str]) -> MemoryDisk {
+pub fn node(values: &[&str]) -> MemoryDisk {
     let disk = MemoryDisk::new(1);
     disk.write_small("meta.properties", b"version=1\nnode.id=1\ncluster.id=a\n", true).expect("there is space");
     let topic = Record::Topic(TopicRecord { name: "rivers".into(), ..Default::default() });

@@ -15,6 +15,7 @@ mod coordinators;
 mod coverage;
 mod fixture;
 mod quorum;
+mod remote_storage;
 mod replication;
 mod requests;
 mod share_groups;

@@ -15,7 +15,7 @@ macro_rules! message {
         wire::$($name)::+ { $($field $(: $value)?,)* ..Default::default() }
     };
 }
-pub(super) use message;
+pub(crate) use message;
 
 pub const ACCEPT: i8 = 1;
 pub const RELEASE: i8 = 2;

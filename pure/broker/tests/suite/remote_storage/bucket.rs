@@ -1,0 +1,64 @@
+//! Fixture: a bucket in memory that can be made unavailable.
+
+use bytes::Bytes;
+use remote::{Bucket, Error, ErrorKind, Layout, MemoryBucket, Result, Storage};
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+#[derive(Default)]
+pub struct TestBucket {
+    pub memory: MemoryBucket,
+    is_down: AtomicBool,
+}
+
+impl TestBucket {
+    /// A few records fill several chunks, segments and pages.
+    pub fn storage(self: &Arc<Self>) -> Arc<Storage> {
+        Storage::new(self.clone(), Layout { chunk_bytes: 256, part_chunks: 2, segment_bytes: 4096, page_segments: 2 })
+    }
+
+    pub fn set_down(&self, is_down: bool) {
+        self.is_down.store(is_down, Relaxed);
+    }
+
+    /// In ascending order.
+    pub fn keys(&self, suffix: &str) -> Vec<String> {
+        self.memory.objects().keys().filter(|key| key.ends_with(suffix)).cloned().collect()
+    }
+
+    fn reach(&self) -> Result<&MemoryBucket> {
+        let error = || Error { kind: ErrorKind::Unavailable, message: "the bucket is down".to_owned() };
+        if self.is_down.load(Relaxed) { Err(error()) } else { Ok(&self.memory) }
+    }
+}
+
+impl Bucket for TestBucket {
+    fn put(&self, key: &str, bytes: Bytes) -> Result<()> {
+        self.reach()?.put(key, bytes)
+    }
+
+    fn get(&self, key: &str, bytes_max: u64) -> Result<Bytes> {
+        self.reach()?.get(key, bytes_max)
+    }
+
+    fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes> {
+        self.reach()?.get_range(key, range)
+    }
+
+    fn list(&self, directory: &str, visit: &mut dyn FnMut(&str, u64) -> ControlFlow<()>) -> Result<()> {
+        self.reach()?.list(directory, visit)
+    }
+
+    fn list_directories(&self, directory: &str) -> Result<Vec<String>> {
+        self.reach()?.list_directories(directory)
+    }
+
+    fn delete(&self, keys: &[String]) -> Result<()> {
+        self.reach()?.delete(keys)
+    }
+
+    fn describe(&self, key: &str) -> String {
+        self.memory.describe(key)
+    }
+}

@@ -1,0 +1,143 @@
+//! Rebuilding a cluster from its bucket.
+
+use super::fixture::*;
+use crate::brokers::{Brokers, ROOTS};
+use crate::directories::delete_records;
+use crate::share_partitions::queue::{Queue, create_topic, message};
+use broker::restore::{Mode, PartitionReport, Restore, Selection};
+use bytes::Bytes;
+use log::MemoryDisk;
+use types::{ErrorCode, NodeId, Offset, Rng};
+
+const FREQUENT_UPLOADS: &[(&str, &str)] = &[("vltava.remote.upload.interval.ms", "2000")];
+
+fn plan(brokers: &Brokers, selection: Selection) -> (Restore, Vec<PartitionReport>) {
+    let restore = Restore::plan(brokers.bucket.clone(), selection).unwrap();
+    let reports = restore.partitions().into_iter().map(|partition| restore.inspect(partition).unwrap()).collect();
+    (restore, reports)
+}
+
+/// Replaces the broker by a restored one on an empty disk.
+fn restore(brokers: &mut Brokers, selection: Selection, mode: Mode) {
+    brokers.kill(1);
+    let ((restore, reports), disk) = (plan(brokers, selection), MemoryDisk::new(99).named(ROOTS[0]));
+    restore.apply((&disk, NodeId(1)), &reports, mode, brokers.now, &mut Rng::new(brokers.now.at.0)).unwrap();
+    brokers.disks[0] = vec![disk];
+    brokers.reboot();
+}
+
+fn commit(brokers: &mut Brokers, group: &str, committed_offset: i64) {
+    brokers.ask(1, 4, &message!(FindCoordinatorRequest { coordinator_keys: vec![group.into()] }));
+    brokers.sleep_ms(1000);
+    let partitions = vec![message!(offset_commit_request::OffsetCommitRequestPartition { committed_offset })];
+    let topics = vec![message!(offset_commit_request::OffsetCommitRequestTopic { name: "t".into(), partitions })];
+    let request = message!(OffsetCommitRequest { group_id: group.into(), generation_id_or_member_epoch: -1, topics });
+    assert_eq!(brokers.ask(1, 8, &request).topics[0].partitions[0].error_code, ErrorCode::NONE);
+}
+
+fn committed(brokers: &mut Brokers, group: &str) -> i64 {
+    let response = brokers.ask(1, 7, &message!(OffsetFetchRequest { group_id: group.into(), topics: None }));
+    assert_eq!(response.error_code, ErrorCode::NONE);
+    response.topics[0].partitions[0].committed_offset
+}
+
+#[test]
+fn records_return_at_their_offsets_up_to_the_recovery_point() {
+    for configs in
+        [&[TIERED, KEEPS_ACTIVE][..], &[], &[("cleanup.policy", "compact"), ("min.compaction.lag.ms", "900000")]]
+    {
+        let mut brokers = start(FREQUENT_UPLOADS, configs);
+        let timestamps = brokers.write(13);
+        brokers.offload(0).write(1);
+        restore(&mut brokers, Selection::default(), Mode::Replace);
+        assert_eq!(brokers.consume(), Vec::from_iter(0..13), "{configs:?}");
+        assert_eq!(brokers.offset(timestamps[5]), 5);
+        // Only a tiered topic leaves its records in the bucket.
+        assert_eq!(brokers.offset(EARLIEST_LOCAL), if configs.contains(&TIERED) { 13 } else { 0 });
+
+        brokers.offload(3);
+        restore(&mut brokers, Selection::default(), Mode::Replace);
+        assert_eq!((brokers.consume(), brokers.ailments(1)), (Vec::from_iter(0..16), Vec::new()), "{configs:?}");
+    }
+}
+
+#[test]
+fn a_transaction_keeps_its_outcome_although_its_marker_is_lost() {
+    for (configs, commits) in [&[TIERED][..], &[]].into_iter().flat_map(|it| [(it, true), (it, false)]) {
+        let mut brokers = start(FREQUENT_UPLOADS, configs);
+        let mut queue = Queue::open(&mut brokers, 0);
+        queue.produce_in_transaction(6, 0);
+        queue.end_transaction(6, false);
+        queue.write(1);
+        queue.produce_in_transaction(7, 0);
+        // This open transaction keeps the next marker above the last stable offset, and so out of the bucket.
+        queue.produce_in_transaction(8, 0);
+        queue.end_transaction(7, commits);
+        restore(queue.offload(0), Selection::default(), Mode::Replace);
+        let end = queue.offset(LATEST);
+        let expected = if commits { vec![3, 4, 5, end] } else { vec![3, end] };
+        assert_eq!(queue.offload(1).consume(), expected, "{configs:?}");
+    }
+}
+
+#[test]
+fn group_offsets_beyond_the_restored_end_are_lowered() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
+    brokers.write(5);
+    commit(&mut brokers, "behind", 2);
+    commit(&mut brokers, "ahead", 9);
+    let (planned, reports) = plan(brokers.offload(0), Selection::default());
+    assert_eq!(planned.offsets_ahead(&reports), Ok(1));
+    restore(&mut brokers, Selection::default(), Mode::Replace);
+    assert_eq!(["behind", "ahead"].map(|group| committed(&mut brokers, group)), [2, 5]);
+    commit(&mut brokers, "behind", 3);
+    restore(brokers.offload(2), Selection::default(), Mode::Replace);
+    assert_eq!(["behind", "ahead"].map(|group| committed(&mut brokers, group)), [3, 5]);
+}
+
+#[test]
+fn a_read_only_restore_never_changes_the_bucket() {
+    for topics in [&[][..], &["t"]] {
+        let mut brokers = start(FREQUENT_UPLOADS, &[TIERED, KEEPS_ACTIVE]);
+        create_topic(&mut brokers, "other", &[&[1]], &[]);
+        assert_eq!(crate::directories::produce(&mut brokers, 1, "other", 0, "value"), ErrorCode::NONE);
+        commit(&mut brokers, "ahead", 99);
+        let before = brokers.offload(7).bucket.memory.objects().clone();
+        let selection = Selection { topics: topics.iter().map(ToString::to_string).collect(), ..Selection::default() };
+        restore(&mut brokers, selection, Mode::ReadOnly);
+        assert!(brokers.warning("remote_read_only").contains("--read-only"));
+        delete_records(&mut brokers, "t", 2);
+        assert_eq!(brokers.offload(4).consume(), Vec::from_iter(2..11));
+        let request = message!(DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000 });
+        assert_eq!(brokers.ask(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
+        brokers.sleep_ms(SETTLE_MS);
+        assert!(*brokers.bucket.memory.objects() == before, "{:#?}", brokers.bucket.keys(""));
+    }
+}
+
+#[test]
+fn the_plan_names_damaged_objects_and_passes_over_a_damaged_backup() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
+    create_topic(brokers.offload(7), "later", &[&[1]], &[]);
+    let (data, backup) = (brokers.offload(0).objects(".log"), brokers.bucket.keys(".metadata").pop().unwrap());
+    brokers.bucket.memory.objects().remove(&data[1]);
+    brokers.bucket.memory.objects().insert(backup.clone(), Bytes::from_static(b"damaged"));
+    let (restore, reports) = plan(&brokers, Selection::default());
+    assert!(restore.notes[0].contains(&backup), "{:?}", restore.notes);
+    let [PartitionReport { offsets, damage, .. }] = &reports[..] else { panic!("{reports:?}") };
+    assert_eq!((offsets, damage.len()), (&(Offset(0)..Offset(7)), 1));
+    assert!(damage[0].offsets == (Offset(2)..Offset(4)) && damage[0].reason.contains(&data[1]), "{damage:?}");
+}
+
+#[test]
+fn a_used_directory_and_a_partial_replacement_are_refused() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
+    let only = |topic: &str| Selection { topics: [topic.to_owned()].into(), ..Selection::default() };
+    let (restore, reports) = plan(brokers.offload(1), only("t"));
+    let apply = |disk, mode| restore.apply((disk, NodeId(1)), &reports, mode, brokers.now, &mut Rng::new(1));
+    let empty = MemoryDisk::new(1);
+    assert!(apply(&empty, Mode::Replace).is_err_and(|error| error.contains("cannot replace its source")));
+    assert!(empty.files().is_empty());
+    assert!(apply(&brokers.disks[0][0], Mode::ReadOnly).is_err_and(|error| error.contains("is not empty")));
+    assert!(Restore::plan(brokers.bucket.clone(), only("u")).is_err_and(|error| error.contains("has no topic u")));
+}

@@ -1,0 +1,116 @@
+//! When a topic may be tiered, a node may start, and a cluster may write to its bucket.
+
+use super::fixture::*;
+use crate::brokers::Brokers;
+use crate::share_partitions::queue::{Queue, create_topic, message};
+use crate::world::World;
+use metadata::config::ResourceKind::{Broker, Topic};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use types::ErrorCode;
+
+const NOT_TIERED: (&str, &str) = ("remote.storage.enable", "false");
+
+#[test]
+fn invalid_combinations_are_refused() {
+    let mut brokers = start(&[], &[TIERED, ("retention.bytes", "5000")]);
+    for (configs, expected) in [
+        ("cleanup.policy=compact", "A compacted topic cannot be tiered"),
+        ("cleanup.policy=compact,delete", "A compacted topic cannot be tiered"),
+        ("local.retention.bytes=5001", "local.retention.bytes=5001 must not exceed retention.bytes=5000"),
+        ("local.retention.bytes=-1", "local.retention.bytes=-1 must not exceed"),
+        ("local.retention.ms=2 retention.ms=1", "local.retention.ms=2 must not exceed retention.ms=1"),
+        ("local.retention.ms=1 remote.log.copy.disable=true", "local.retention.ms must be -2 or equal"),
+        ("remote.storage.enable=false", "needs a decision on the records that are only remote"),
+        (
+            "remote.storage.enable=false remote.log.delete.on.disable=true vltava.remote.recall.on.disable=true",
+            "contradict each other",
+        ),
+    ] {
+        let pairs: Vec<_> = configs.split(' ').filter_map(|pair| pair.split_once('=')).collect();
+        let error = brokers.try_alter(Topic, "t", &pairs).expect_err(configs);
+        assert!(error.starts_with("INVALID_CONFIG") && error.contains(expected), "{configs}: {error}");
+    }
+    brokers.try_alter(Topic, "t", &[("local.retention.bytes", "5000"), ("remote.log.copy.disable", "true")]).unwrap();
+
+    Queue::open(&mut brokers, 0);
+    let error = brokers.try_alter(Topic, "__share_group_state", &[TIERED]).unwrap_err();
+    assert!(error.contains("The internal topic __share_group_state cannot be tiered"), "{error}");
+}
+
+#[test]
+fn tiering_needs_a_bucket() {
+    let mut brokers = Brokers::start(1, 1, 1, &[]);
+    create_topic(&mut brokers, "t", &[&[1]], &[]);
+    let error = brokers.try_alter(Topic, "t", &[TIERED]).unwrap_err();
+    assert!(error.starts_with("INVALID_CONFIG") && error.contains(URL.0), "{error}");
+}
+
+#[test]
+fn nothing_is_uploaded_or_tiered_before_finalizing() {
+    let mut brokers = Brokers::start_with(1, 1, 2, &[URL], &[(1, "vltava.version.max", "2")]);
+    create_topic(&mut brokers, "t", &[&[1]], &[SMALL_SEGMENTS]);
+    brokers.own.clear();
+    brokers.reboot();
+    assert_eq!(brokers.offload(7).bucket.keys(""), [""; 0]);
+    assert!(brokers.warning("remote_storage_off").contains("until the upgrade is finalized"));
+    for (kind, resource, config) in [(Topic, "t", TIERED), (Broker, "", ("vltava.remote.cache.bytes", "1"))] {
+        let error = brokers.try_alter(kind, resource, &[config]).unwrap_err();
+        assert!(error.contains("remote storage") && error.contains("finalize"), "{error}");
+    }
+
+    let update =
+        message!(update_features_request::FeatureUpdateKey { feature: "vltava.version".into(), max_version_level: 3 });
+    let finalize = message!(UpdateFeaturesRequest { feature_updates: vec![update] });
+    assert_eq!(brokers.ask(1, 2, &finalize).error_code, ErrorCode::NONE);
+    assert_eq!(brokers.offload(0).objects(".index").len(), 3);
+    brokers.try_alter(Topic, "t", &[TIERED, KEEPS_ACTIVE]).unwrap();
+    assert_eq!((brokers.offload(0).offset(EARLIEST_LOCAL), brokers.ailments(1)), (6, Vec::new()));
+}
+
+#[test]
+fn own_tiered_topics_need_the_bucket_and_block_a_rollback_until_they_are_recalled() {
+    let mut brokers = start(&[], &[TIERED, KEEPS_ACTIVE]);
+    brokers.offload(7).stop(1);
+    let disk = brokers.disks[0][0].clone();
+    let found = broker::inspect(&brokers.disks[0]).unwrap();
+    assert_eq!(found.refuse_tiered(), Ok(()));
+    assert!(found.refuse_remote().is_err_and(|error| error.contains("which Kafka cannot read: t.")));
+    let failure = catch_unwind(AssertUnwindSafe(|| drop(World::start(disk, 1, &[])))).expect_err("it must not start");
+    let failure = failure.downcast_ref::<String>().unwrap();
+    assert!(failure.contains("vltava.remote.storage.url is not set, but these topics are tiered: t."), "{failure}");
+
+    brokers.reboot();
+    brokers.try_alter(Topic, "t", &[NOT_TIERED, ("vltava.remote.recall.on.disable", "true")]).unwrap();
+    assert_eq!(brokers.offload(0).offset(EARLIEST_LOCAL), 0);
+    brokers.bucket.set_down(true);
+    brokers.reboot();
+    assert_eq!(brokers.consume(), Vec::from_iter(0..7));
+    brokers.stop(1);
+    assert_eq!(broker::inspect(&brokers.disks[0]).unwrap().refuse_remote(), Ok(()));
+}
+
+#[test]
+fn a_bucket_does_not_admit_the_tiered_topics_of_a_kafka_plugin() {
+    let mut brokers = start(&[], &[]);
+    brokers.disks[0][0] = crate::takeover::node(&["true"]);
+    let failure = catch_unwind(AssertUnwindSafe(|| brokers.restart(1, &[0]))).expect_err("it must not start");
+    let failure = failure.downcast_ref::<String>().unwrap();
+    assert!(failure.contains("Kafka plugin") && failure.contains("remote.storage.enable=true: rivers."), "{failure}");
+}
+
+#[test]
+fn a_node_at_a_new_address_only_reads_the_bucket() {
+    let mut brokers = start(&[], &[TIERED, KEEPS_ACTIVE]);
+    brokers.offload(7).stop(1);
+    let before = brokers.bucket.memory.objects().clone();
+    brokers.own.push((1, "listeners".to_owned(), "PLAINTEXT://elsewhere:9001".to_owned()));
+    brokers.reboot();
+    assert!(brokers.warning("remote_read_only").contains("vltava.remote.read.only=true"));
+    crate::directories::delete_records(&mut brokers, "t", 2);
+    assert_eq!(brokers.offload(6).consume(), Vec::from_iter(2..13));
+    assert_eq!(brokers.offset(EARLIEST_LOCAL), 6);
+    assert!(*brokers.bucket.memory.objects() == before, "{:#?}", brokers.bucket.keys(""));
+
+    brokers.try_alter(Broker, "", &[("vltava.remote.read.only", "false")]).unwrap();
+    assert_eq!((brokers.offload(0).offset(EARLIEST_LOCAL), brokers.ailments(1)), (12, Vec::new()));
+}
