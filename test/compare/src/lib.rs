@@ -3,6 +3,7 @@
 //! Depends on the protocol only, never on a broker's implementation.
 
 pub mod batches;
+pub mod buckets;
 pub mod differences;
 pub mod directories;
 pub mod peers;

@@ -2,10 +2,11 @@
 
 use compare_suite::peers::Peers;
 use compare_suite::run::{self, Options};
-use compare_suite::{differences, directories};
+use compare_suite::{differences, directories, scenarios};
 use std::process::ExitCode;
 
 const USAGE: &str = "usage: cargo xtask compare [OPTIONS]
+       cargo xtask compare tiered [OPTIONS]        (tiered storage; always starts both brokers)
        cargo xtask compare directories [OPTIONS]   (see `directories --help`)
 
   --seconds N       how long to run (default: 60)
@@ -20,6 +21,7 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let result = match arguments.split_first() {
         Some((command, options)) if command == "directories" => directories::run(options),
+        Some((command, options)) if command == "tiered" => run_tiered(options),
         _ => run_stories(&arguments),
     };
     match result {
@@ -37,7 +39,13 @@ fn main() -> ExitCode {
 fn run_stories(arguments: &[String]) -> Result<u64, String> {
     let (options, kafka, vltava) = parse(arguments)?;
     let accepted = differences::accepted()?;
-    run::run(&options, &mut Peers::start(kafka, vltava), &accepted)
+    run::run(&options, &scenarios::STORIES, &mut Peers::start(kafka, vltava), &accepted)
+}
+
+fn run_tiered(arguments: &[String]) -> Result<u64, String> {
+    let (options, None, None) = parse(arguments)? else { return Err(USAGE.to_owned()) };
+    let accepted = differences::accepted()?;
+    run::run(&options, &scenarios::tiered::STORIES, &mut Peers::start_tiered()?, &accepted)
 }
 
 type Parsed = (Options, Option<String>, Option<String>);

@@ -1,5 +1,6 @@
 //! Starts and restarts the two single-node brokers, Apache Kafka and Vltava, with the same settings.
 
+use crate::buckets::Buckets;
 use conform::broker::Broker;
 use conform::kafka::Kafka;
 
@@ -49,22 +50,34 @@ pub struct Peers {
     kafka: Option<Kafka>,
     vltava: Option<Broker>,
     pub addresses: [String; 2],
+    /// Last, so that it is removed after the brokers have ended.
+    pub buckets: Option<Buckets>,
 }
 
 impl Peers {
     /// Starts those for which no address is given.
     #[must_use]
     pub fn start(kafka: Option<String>, vltava: Option<String>) -> Peers {
-        let started_kafka = kafka.is_none().then(|| Kafka::start(1, SETTINGS));
+        Peers::start_with(kafka, vltava, None)
+    }
+
+    /// Starts both with tiered storage in a directory each.
+    pub fn start_tiered() -> Result<Peers, String> {
+        Ok(Peers::start_with(None, None, Some(Buckets::create()?)))
+    }
+
+    fn start_with(kafka: Option<String>, vltava: Option<String>, buckets: Option<Buckets>) -> Peers {
+        let [for_kafka, for_vltava] = buckets.as_ref().map(Buckets::settings).unwrap_or_default();
+        let started_kafka = kafka.is_none().then(|| Kafka::start(1, &settings_with(&for_kafka)));
         // Fast rebalances change the heartbeat intervals in responses, and when they are sent.
         let own = ["node.id=0", "vltava.group.fast.rebalance.enable=false"];
-        let settings: Vec<&str> = SETTINGS.iter().copied().chain(own).collect();
+        let settings: Vec<&str> = settings_with(&for_vltava).into_iter().chain(own).collect();
         let started_vltava = vltava.is_none().then(|| Broker::start(&settings));
         let addresses = [
             kafka.or_else(|| Some(started_kafka.as_ref()?.bootstrap.clone())).expect("given or started"),
             vltava.or_else(|| Some(started_vltava.as_ref()?.bootstrap())).expect("given or started"),
         ];
-        Peers { kafka: started_kafka, vltava: started_vltava, addresses }
+        Peers { kafka: started_kafka, vltava: started_vltava, addresses, buckets }
     }
 
     #[must_use]
@@ -86,4 +99,10 @@ impl Peers {
     pub fn log_tail(&self) -> String {
         self.vltava.as_ref().map(Broker::log_tail).unwrap_or_default()
     }
+}
+
+fn settings_with(overrides: &[String]) -> Vec<&str> {
+    let name = |setting: &str| setting.split('=').next().map(str::to_owned);
+    let kept = SETTINGS.iter().copied().filter(|setting| overrides.iter().all(|other| name(other) != name(setting)));
+    kept.chain(overrides.iter().map(String::as_str)).collect()
 }

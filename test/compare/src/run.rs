@@ -3,7 +3,7 @@
 use crate::differences::{Accepted, Difference, between};
 use crate::peers::Peers;
 use crate::random::Dice;
-use crate::scenarios::{RELOADS, STORIES, Story};
+use crate::scenarios::{RELOADS, Story};
 use crate::side::{Exchange, Side};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -25,14 +25,15 @@ pub struct Options {
 }
 
 /// Runs stories until the time is over or, unless told to go on, until answers differ. Says how many agreed.
-pub fn run(options: &Options, peers: &mut Peers, accepted: &[Accepted]) -> Result<u64, String> {
+pub fn run(options: &Options, all: &[(&str, Story)], peers: &mut Peers, accepted: &[Accepted]) -> Result<u64, String> {
     let stories: Vec<&(&str, Story)> =
-        STORIES.iter().filter(|(name, _)| options.story.as_ref().is_none_or(|wanted| wanted == name)).collect();
+        all.iter().filter(|(name, _)| options.story.as_ref().is_none_or(|wanted| wanted == name)).collect();
     if stories.is_empty() {
-        let names: Vec<&str> = STORIES.iter().map(|(name, _)| *name).collect();
+        let names: Vec<&str> = all.iter().map(|(name, _)| *name).collect();
         return Err(format!("there is no such story; there are {}", names.join(", ")));
     }
     let end = Instant::now() + Duration::from_secs(options.seconds);
+    let command = if peers.buckets.is_some() { "compare tiered" } else { "compare" };
     let mut passed = 0;
     let mut kinds: BTreeMap<String, (u64, String)> = BTreeMap::new();
     for seed in options.from..options.from.saturating_add(options.seeds) {
@@ -48,7 +49,7 @@ pub fn run(options: &Options, peers: &mut Peers, accepted: &[Accepted]) -> Resul
                 None => passed += 1,
                 Some((kind, report)) => {
                     let report =
-                        format!("{report}\nreplay: cargo xtask compare --story {name} --from {seed} --seeds 1");
+                        format!("{report}\nreplay: cargo xtask {command} --story {name} --from {seed} --seeds 1");
                     if !options.go_on {
                         return Err(format!("{report}\n{passed} passed, 1 failed"));
                     }
@@ -79,16 +80,18 @@ fn tell(story: Story, name: &str, seed: u64, peers: &mut Peers, accepted: &[Acce
     // Names of a seed's topics stay free for it alone, also where a seed is told twice to the same brokers.
     let salt = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |since| since.as_millis());
     let prefix = format!("{name}-{seed}-{:07}-", salt % 10_000_000);
-    let tell_one = |address: String, restarts| {
+    let tell_one = |address: String, bucket, restarts| {
         let mut side = Side::new(&address, &prefix, restarts);
+        side.bucket = bucket;
         story(&mut side, &mut Dice::new(seed));
         side.finish()
     };
     let [kafka, vltava] = std::thread::scope(|scope| {
         let (restarts, requested) = std::sync::mpsc::channel();
-        let told = peers.addresses.clone().map(|address| {
-            let restarts = restarts.clone();
-            scope.spawn(move || tell_one(address, restarts))
+        let told = [0, 1].map(|at| {
+            let (address, restarts) = (peers.addresses[at].clone(), restarts.clone());
+            let bucket = peers.buckets.as_ref().map(|buckets| buckets.directories()[at].clone());
+            scope.spawn(move || tell_one(address, bucket, restarts))
         });
         drop(restarts);
         // A side that waits keeps the channel open, so the second request has a deadline in case the other side failed.

@@ -7,6 +7,7 @@ use bytes::{Bytes, BytesMut};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
+use std::path::PathBuf;
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use types::codec::Reader;
@@ -64,6 +65,8 @@ pub struct Side {
     address: String,
     /// Names of this run alone: topics, groups and the like begin with it.
     pub prefix: String,
+    /// The directory of the broker's remote storage, if it has any.
+    pub bucket: Option<PathBuf>,
     connections: BTreeMap<usize, Connection>,
     correlation_id: i32,
     /// What ids that this broker made stand for.
@@ -82,6 +85,7 @@ impl Side {
         Side {
             address: address.to_owned(),
             prefix: prefix.to_owned(),
+            bucket: None,
             connections: BTreeMap::new(),
             correlation_id: 0,
             names: BTreeMap::new(),

@@ -45,6 +45,7 @@ const FOREIGN: Tier = Tier {
         "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --test-threads 2",
         "cargo test --workspace --test foreign -- --ignored kafka:: takeover:: --test-threads 2",
         r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-60}"#,
+        r#""$BIN"/vltava-compare tiered --seeds 1"#,
         "cargo test --quiet --workspace --lib -- --ignored key_stores",
         "cargo test --workspace --test sasl -- --ignored --skip oracle",
     ],
@@ -55,10 +56,12 @@ const LONG: Tier = Tier {
     setup: &[BUILD, INSTALL_CLIENTS, "cargo build --release"],
     foreground: &[
         "cargo xtask drills --baseline",
+        "cargo xtask tiered",
         "cargo test --workspace --test commands -- --ignored kafka::",
         "cargo test --workspace --test sasl -- --ignored oracle",
         "shell/server/tests/tls/stores/oracle.sh target/foreign/java/jars",
         "cargo xtask compare --seconds 1800",
+        "cargo xtask compare tiered --seconds 600",
         "cargo xtask compare directories --minutes 60",
         "cargo xtask takeover",
         "cargo xtask ensemble",
@@ -71,13 +74,14 @@ const LONG: Tier = Tier {
         r#"[ ! -x "${SHARED_CONFORMANCE:=../shared/conformance/run}" ] || cargo xtask shared "$SHARED_CONFORMANCE" --mixed kafka"#,
         r#"[ ! -x "${SHARED_CONFORMANCE:=../shared/conformance/run}" ] || cargo xtask shared "$SHARED_CONFORMANCE" --mixed vltava"#,
         "cargo xtask bench --rounds 1 --size 0.01 --warm-up 0",
+        "cargo xtask bench --only tiered --rounds 1 --size 0.2",
     ],
     background: &[
         "cargo test --quiet --workspace --lib -- --ignored simulation::",
         "VLTAVA_FUZZ_CASES=100000 cargo test --workspace --bin vltava kafka::tests",
         r#""$BIN"/vltava-fuzz --seconds 600"#,
         r#""$BIN"/vltava-sim --seconds 600"#,
-        r#"for kind in cluster exact zookeeper rights kafka sasl groups; do "$BIN"/vltava-sim --seconds 600 --kind $kind || exit; done"#,
+        r#"for kind in cluster exact zookeeper rights kafka sasl groups tiered; do "$BIN"/vltava-sim --seconds 600 --kind $kind || exit; done"#,
     ],
 };
 

@@ -8,6 +8,7 @@ mod operators;
 mod producers;
 mod protocols;
 mod records;
+pub mod tiered;
 mod topics;
 mod transactions;
 
