@@ -20,6 +20,7 @@ const USAGE: &str = "usage: cargo xtask COMMAND [OPTIONS]
 
 End-to-end suites; see test/conform/README.md:
   drills [NAME...]        run the manual's procedures under load
+  tiered [NAME...]        run the long drills of tiered storage on MinIO
   roundtrip [--lines N]   produce and consume generated data, and compare it
   crash [--rounds N]      kill and restart a broker under load
   chain [--minutes N]     test exactly-once processing through kills
@@ -41,7 +42,7 @@ fn main() -> ExitCode {
         "test" => test::run(options),
         "compare" => suites::compare(options),
         "bench" => suites::bench(options),
-        "roundtrip" | "crash" | "chain" | "chaos" | "takeover" | "ensemble" | "drills" | "shared" => {
+        "roundtrip" | "crash" | "chain" | "chaos" | "takeover" | "ensemble" | "drills" | "tiered" | "shared" => {
             suites::conform(command, options)
         }
         "" | "help" | "--help" => {

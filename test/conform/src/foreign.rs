@@ -10,6 +10,7 @@ const KAFKA3_VERSION: &str = "3.9.1";
 const KAFKA40_VERSION: &str = "4.0.1";
 /// The second oracle, beside the version in `clients/pom.xml`.
 const KAFKA44_VERSION: &str = "4.4.0";
+const MINIO_PACKAGE: &str = "clients/minio.txt";
 const SLF4J_VERSION: &str = "1.7.36";
 
 /// The folder of all that is installed.
@@ -88,6 +89,20 @@ fn install_version(pom: &str, version: &str, excluded_artifacts: &str) -> Result
     let properties = [format!("-Dkafka.version={version}"), format!("-DexcludeArtifactIds={excluded_artifacts}")];
     once(&name, &[pom], || copy_jars(pom, &jars, &properties))?;
     Ok(format!("{}/*", jars.display()))
+}
+
+/// Installs the MinIO server from conda-forge, and returns its binary.
+pub fn install_minio() -> Result<PathBuf, String> {
+    let _lock = lock()?;
+    let prefix = cache().join("minio");
+    once("minio", &[MINIO_PACKAGE], || {
+        let _ = fs::remove_dir_all(&prefix);
+        let mut micromamba = Command::new("micromamba");
+        micromamba.args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge", "--prefix"]);
+        run(micromamba.arg(&prefix).arg("--file").arg(crate::home().join(MINIO_PACKAGE)))
+            .map_err(|error| format!("failed to install MinIO, which needs micromamba on the PATH: {error}"))
+    })?;
+    Ok(prefix.join("bin/minio"))
 }
 
 /// Installs only the Python clients.

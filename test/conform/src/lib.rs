@@ -13,6 +13,7 @@ pub mod foreign;
 pub mod history;
 pub mod kafka;
 pub mod lines;
+pub mod minio;
 pub mod mixed;
 pub mod nodes;
 pub mod roundtrip;

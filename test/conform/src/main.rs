@@ -12,6 +12,8 @@ const USAGE: &str = "usage: vltava-conform COMMAND
       Install the third-party clients into target/foreign
   drills [NAME...] [OPTIONS]
       Run the manual's procedures under load; see drills --help
+  tiered [NAME...] [OPTIONS]
+      Run the long drills of tiered storage on MinIO; see tiered --help
   roundtrip [--lines N] [--seed N]
       Produce and consume generated data, and compare it
   crash [--rounds N] [--seed N]
@@ -63,7 +65,7 @@ fn main() -> ExitCode {
 
 fn run(arguments: &[String]) -> Result<(), String> {
     let (command, options) = arguments.split_first().ok_or(USAGE)?;
-    if !matches!(command.as_str(), "drills" | "shared") {
+    if !matches!(command.as_str(), "drills" | "tiered" | "shared") {
         if options.iter().any(|word| word == "--help") {
             println!("{USAGE}");
             return Ok(());
@@ -106,6 +108,7 @@ fn run(arguments: &[String]) -> Result<(), String> {
             kafka: word(options, "--kafka")?.map_or_else(foreign::install_kafka3, Ok)?,
         }),
         "drills" => drills::run(options),
+        "tiered" => drills::run_tiered(options),
         "judge" => judge(options.first().ok_or(USAGE)?),
         "ctl" => match options {
             [folder, verb, id] => nodes::ctl(Path::new(folder), verb, id.parse().map_err(|_| USAGE)?),

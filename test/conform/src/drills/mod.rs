@@ -22,6 +22,7 @@ mod scaling;
 mod security;
 pub mod site;
 mod snapshot;
+pub mod tiering;
 mod topics;
 mod tutorial;
 mod upgrades;
@@ -61,6 +62,7 @@ fn all() -> impl Iterator<Item = &'static Drill> {
         scaling::DRILLS,
         upgrades::DRILLS,
         recovery::DRILLS,
+        tiering::DRILLS,
         copying::DRILLS,
         security::DRILLS,
         kraft::DRILLS,
@@ -72,6 +74,16 @@ fn all() -> impl Iterator<Item = &'static Drill> {
 }
 
 pub fn run(arguments: &[String]) -> Result<(), String> {
+    run_from(&Vec::from_iter(all()), arguments)
+}
+
+/// The long drills of tiered storage, which need MinIO and much disk space.
+pub fn run_tiered(arguments: &[String]) -> Result<(), String> {
+    run_from(&Vec::from_iter(tiering::LONG_DRILLS), arguments)
+}
+
+fn run_from(drills: &[&Drill], arguments: &[String]) -> Result<(), String> {
+    let all = || drills.iter().copied();
     if arguments.iter().any(|argument| argument == "--help") {
         println!("{USAGE}");
         return Ok(());

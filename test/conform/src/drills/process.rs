@@ -41,8 +41,12 @@ impl Process {
     }
 
     pub fn wait(&mut self) -> Outcome<ExitStatus> {
+        self.wait_for(DEADLINE)
+    }
+
+    pub fn wait_for(&mut self, limit: Duration) -> Outcome<ExitStatus> {
         let start = Instant::now();
-        while start.elapsed() < DEADLINE {
+        while start.elapsed() < limit {
             if let Some(status) = self.status()? {
                 return Ok(status);
             }

@@ -2,6 +2,7 @@
 
 use super::ledger::Ledger;
 use super::load::{GROUP, TOPICS};
+use super::tiering::volume;
 use super::{Outcome, ensure, live};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -18,12 +19,16 @@ pub async fn take(client: &Client, has_all_features: bool) -> Outcome<Snapshot> 
         let name = topic.name.as_str();
         lines.insert(format!("topic {name}: {:?}, {} partitions", topic.id, topic.partitions.len()));
         let configs = client.configs(Resource::Topic(name.into())).await?.into_iter();
-        let overrides = configs.filter(|config| config.source == ConfigSource::Topic);
-        lines.extend(overrides.map(|config| format!("topic {name}: {}={:?}", config.name, config.value)));
-        if TOPICS.contains(&name) || name.starts_with(live::PREFIX) {
+        let overrides: Vec<_> = configs.filter(|config| config.source == ConfigSource::Topic).collect();
+        let is_compacted =
+            overrides.iter().any(|it| it.name == "cleanup.policy" && it.value.as_deref() == Some("compact"));
+        lines.extend(overrides.iter().map(|config| format!("topic {name}: {}={:?}", config.name, config.value)));
+        // These are checked against what their producers sent.
+        if TOPICS.contains(&name) || name == volume::TOPIC || name.starts_with(live::PREFIX) {
             continue;
         }
         for (partition, records) in read(client, name).await? {
+            let records = if is_compacted { latest_values(records) } else { records };
             let mut hasher = DefaultHasher::new();
             for record in &records {
                 (record.offset.0, record.timestamp.0, &record.key, &record.value, &record.headers).hash(&mut hasher);
@@ -39,6 +44,12 @@ pub async fn take(client: &Client, has_all_features: bool) -> Outcome<Snapshot> 
         lines.extend(client.quotas().await?.iter().map(|quota| format!("quota {quota:?}")));
     }
     Ok(lines)
+}
+
+/// What compaction must keep, however far it has come on this replica.
+fn latest_values(records: Vec<ConsumedRecord>) -> Vec<ConsumedRecord> {
+    let latest: BTreeMap<_, _> = records.into_iter().map(|record| (record.key.clone(), record)).collect();
+    latest.into_values().filter(|record| record.value.is_some()).collect()
 }
 
 /// Fails if the snapshots differ in a line that contains none of `ignored`.

@@ -9,5 +9,6 @@ mod security;
 mod security_setup;
 mod streams;
 mod takeover;
+mod tiered;
 mod zookeeper;
 mod zookeeper_secure;

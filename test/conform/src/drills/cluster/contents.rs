@@ -91,6 +91,22 @@ impl Cluster {
         self.load.stop();
     }
 
+    /// Stops the load and aborts its open transaction, so that every record can be uploaded. A restore lowers the load's
+    /// committed offset, which is only a counter, to the end of its partition; that is accepted from now on.
+    pub fn prepare_restore(&mut self) -> Outcome {
+        self.stop_load();
+        let end = self.wait("the end of the open transaction", |cluster| {
+            cluster.query(async |client| {
+                client.fence_producer(TRANSACTIONAL_ID).await?;
+                let records = snapshot::read(client, TOPICS[0]).await?;
+                Ok(records.get(&0).and_then(|records| records.last()).map_or(0, |record| record.offset.0 + 1))
+            })
+        })?;
+        let mut ledger = self.load.ledger();
+        ledger.offset_acknowledged = ledger.offset_acknowledged.min(end);
+        Ok(())
+    }
+
     /// Fails if any error has reached the application.
     pub fn check_no_client_errors(&self) -> Outcome {
         let errors = &self.load.ledger().errors;

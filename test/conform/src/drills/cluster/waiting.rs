@@ -108,10 +108,26 @@ impl Cluster {
 
     /// The body of a node's `/health`.
     pub fn health(&self, id: u16) -> Outcome<String> {
+        self.http_get(id, "/health")
+    }
+
+    /// The sum over all running nodes of the samples that start with `prefix`. Fails if there is none.
+    pub fn metric(&self, prefix: &str) -> Outcome<u64> {
+        let mut sum = None;
+        for id in self.running() {
+            for sample in self.http_get(id, "/metrics")?.lines().filter(|line| line.starts_with(prefix)) {
+                let value = sample.rsplit(' ').next().unwrap_or_default().trim_end_matches(".0");
+                *sum.get_or_insert(0) += value.parse::<u64>().map_err(|error| format!("{sample}: {error}"))?;
+            }
+        }
+        Ok(sum.ok_or_else(|| format!("no node reports {prefix}"))?)
+    }
+
+    fn http_get(&self, id: u16, path: &str) -> Outcome<String> {
         let port = self.site.port(self.nodes[&id].port + HTTP_OFFSET);
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_read_timeout(Some(Duration::from_secs(20)))?;
-        stream.write_all(b"GET /health HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
+        stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes())?;
         let mut response = String::new();
         stream.read_to_string(&mut response)?;
         Ok(response.split_once("\r\n\r\n").ok_or("the response has no body")?.1.to_owned())

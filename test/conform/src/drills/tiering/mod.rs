@@ -1,0 +1,89 @@
+//! Drills for tiered storage and restore, and the steps that they share with the tests on MinIO.
+
+mod long;
+mod procedures;
+pub mod volume;
+
+pub(super) use long::DRILLS as LONG_DRILLS;
+pub(super) use procedures::DRILLS;
+
+use super::cluster::Cluster;
+use super::{Outcome, ensure};
+use crate::minio::Minio;
+use serde_json::Value;
+
+/// Shortens every period that a drill waits for.
+pub const SETTINGS: &str = "vltava.remote.upload.interval.ms=2000
+remote.log.manager.task.interval.ms=500
+log.retention.check.interval.ms=500
+log.segment.delete.delay.ms=100
+log.cleaner.backoff.ms=500
+";
+
+/// Starts MinIO, and configures the nodes that start from now on to use it.
+pub fn start_minio(cluster: &mut Cluster) -> Outcome<Minio> {
+    let minio = Minio::start(&cluster.site.directory, cluster.site.port(9000))?;
+    cluster.settings += &(minio.settings() + SETTINGS);
+    Ok(minio)
+}
+
+/// Waits until the leaders have uploaded every record of a topic, or of all topics.
+pub fn wait_uploaded(cluster: &mut Cluster, topic: Option<&str>) -> Outcome {
+    let labels = topic.map(|topic| format!("topic=\"{topic}\"")).unwrap_or_default();
+    cluster.wait("the uploads", |cluster| {
+        let lag = cluster.metric(&format!("vltava_remote_upload_lag_records{{{labels}"))?;
+        ensure(lag == 0, format!("{lag} records are not uploaded"))
+    })
+}
+
+/// Waits until no running node has the first segment of a partition, such as `lakes-0`, or until all have.
+pub fn wait_first_segment(cluster: &mut Cluster, partition: &str, is_local: bool) -> Outcome {
+    cluster.wait(&format!("the first segment of {partition} to move"), |cluster| {
+        cluster.running().into_iter().try_for_each(|id| {
+            let directory = cluster.site.directory.join(format!("data/{id}/{partition}"));
+            let has_moved = directory.exists() && directory.join(format!("{:020}.log", 0)).exists() == is_local;
+            ensure(has_moved, format!("it has not moved on node {id}"))
+        })
+    })
+}
+
+/// Tiers `lakes` and `payments`, so that old records and aborted transactions are only in the bucket.
+fn tier_history(cluster: &mut Cluster) -> Outcome {
+    let configs = "--config remote.storage.enable=true --config local.retention.ms=1000 --config segment.ms=2000";
+    for topic in ["lakes", "payments"] {
+        cluster.admin(&format!("vltava topic alter {topic} {configs}"))?;
+    }
+    wait_first_segment(cluster, "lakes-0", false)?;
+    wait_first_segment(cluster, "payments-0", false)?;
+    cluster.accept_changes(&["remote.storage.enable", "local.retention.ms", "segment.ms"])
+}
+
+/// Adds a topic in which compaction has left gaps, and a key has been deleted.
+fn add_compacted_topic(cluster: &mut Cluster) -> Outcome {
+    let configs = "--config cleanup.policy=compact --config max.compaction.lag.ms=1000";
+    cluster.admin(&format!("vltava topic create profiles --partitions 1 --replication-factor 3 {configs}"))?;
+    let records = r#"{ seq 300 | sed 's/.*\(.\)$/{"key":"\1","value":"&"}/'; echo '{"key":"7","value":null}'; }"#;
+    cluster.admin(&format!("{records} | vltava produce profiles --from-json"))?;
+    cluster.wait("compaction", |cluster| {
+        // Only a new record rolls the active segment.
+        cluster.admin("echo last | vltava produce profiles --key roll")?;
+        let count = cluster.run("vltava consume profiles --from-beginning --exit-at-end | wc -l")?;
+        ensure(count.trim().parse::<u32>()? < 300, count)
+    })?;
+    cluster.accept_changes(&["profiles"])
+}
+
+/// Stops the load, waits until the bucket has everything that was acknowledged, and destroys all nodes and their disks.
+fn destroy_after_upload(cluster: &mut Cluster, dry_run: &str) -> Outcome {
+    // Its quota is the last change, so a backup that has it has all the others.
+    cluster.change_metadata()?;
+    cluster.prepare_restore()?;
+    let quotas = cluster.query(async |client| Ok(client.quotas().await?.len()))?;
+    cluster.wait("the metadata backup", |cluster| {
+        let report: Value = serde_json::from_str(&cluster.run(&format!("{dry_run} --json"))?)?;
+        ensure(report["quotas"] == quotas, format!("it has {} of {quotas} quotas", report["quotas"]))
+    })?;
+    wait_uploaded(cluster, None)?;
+    cluster.running().into_iter().try_for_each(|id| cluster.kill(id))?;
+    cluster.run("rm -r data").map(drop)
+}

@@ -1,0 +1,149 @@
+//! The manual's procedures for tiered storage, on the directory back end.
+
+use super::{SETTINGS, add_compacted_topic, destroy_after_upload, tier_history, wait_first_segment};
+use crate::drills::cluster::Cluster;
+use crate::drills::{Drill, Outcome, ensure};
+
+const PAGE: &str = "tiered-storage.md";
+const URL_OPTION: &str = " --set vltava.remote.storage.url=file://bucket";
+
+pub const DRILLS: &[Drill] = &[
+    Drill {
+        name: "tiered-storage",
+        covers: &[(PAGE, "Enable tiered storage"), (PAGE, "Bring records back to local disk")],
+        is_quick: true,
+        run: enable_and_recall,
+    },
+    Drill {
+        name: "restore-from-bucket",
+        covers: &[("disaster-recovery.md", "Restore from the bucket")],
+        is_quick: true,
+        run: restore,
+    },
+];
+
+fn serve_command(cluster: &Cluster, id: u16) -> Outcome<String> {
+    cluster.documented(&format!("serve --data-dir data/{id}"))
+}
+
+/// Starts the three nodes of the manual, with `option` in place of the bucket's URL.
+fn serve_all(cluster: &mut Cluster, option: &str) -> Outcome {
+    for id in 1..=3 {
+        cluster.serve(id, &serve_command(cluster, id)?.replace(URL_OPTION, option))?;
+    }
+    cluster.wait_voters(&[1, 2, 3])?;
+    cluster.wait_healthy()
+}
+
+fn enable_and_recall(cluster: &mut Cluster) -> Outcome {
+    cluster.settings += SETTINGS;
+    serve_all(cluster, "")?;
+    cluster.populate()?;
+    enable(cluster)?;
+    recall(cluster)?;
+    // Nothing depends on the bucket any more.
+    cluster.stop_all()?;
+    cluster.run("rm -r bucket")?;
+    serve_all(cluster, "")
+}
+
+fn enable(cluster: &mut Cluster) -> Outcome {
+    // The load already has a topic of the manual's name.
+    let create = cluster.documented("topic create")?.replace("rivers", "streams");
+    // Mistakes: a tiered topic without a bucket, and a path instead of a URL.
+    cluster.refuse(&create, "vltava.remote.storage.url")?;
+    cluster
+        .refuse(&serve_command(cluster, 1)?.replace("file://", "").replace("data/1", "data/9"), "file://DIRECTORY")?;
+    for id in 1..=3 {
+        cluster.define(id, &serve_command(cluster, id)?);
+        cluster.stop(&[id])?;
+        cluster.start(id)?;
+        cluster.wait_log(id, "vltava is ready")?;
+        cluster.progress()?;
+    }
+    cluster.wait_healthy()?;
+    cluster.run(&create)?;
+    cluster.wait_healthy()?;
+    cluster.admin("seq -f %01000g 5000 | vltava produce streams --partition 0")?;
+    wait_first_segment(cluster, "streams-0", false)?;
+    check_doctor(cluster)?;
+    cluster.run("vltava consume streams --from-beginning --exit-at-end | cmp - <(seq -f %01000g 5000)")?;
+    cluster.accept_changes(&["streams"])?;
+    tier_history(cluster)?;
+
+    // A replacement copies only the local records.
+    cluster.stop(&[3])?;
+    cluster.run("rm -r data/3")?;
+    cluster.start_all()?;
+    wait_first_segment(cluster, "streams-0", false)?;
+    cluster.verify()
+}
+
+fn recall(cluster: &mut Cluster) -> Outcome {
+    let recall = cluster.documented("topic recall")?;
+    // Mistakes: a rollback to Kafka before the recall, and a recall while a broker is down, which also interrupts it.
+    let (_, status) = cluster.attempt("vltava migrate status")?;
+    ensure(status.contains("topic recall"), status)?;
+    cluster.stop(&[3])?;
+    cluster.site.write("3.properties", "node.id=3\nlog.dirs=data/3\nlisteners=PLAINTEXT://localhost:9292\n")?;
+    cluster.refuse("vltava takeover --back 3.properties", "topic recall")?;
+    cluster.refuse(&recall, "broker 3")?;
+    cluster.start(3)?;
+    cluster.wait_log(3, "vltava is ready")?;
+    cluster.wait_healthy()?;
+
+    for _ in 0..2 {
+        cluster.run(&recall)?;
+        // The command waits, so the records must be there at once.
+        cluster.run(&format!("ls data/{{1,2,3}}/{{streams,lakes,payments}}-0/{:020}.log", 0))?;
+    }
+    for topic in ["streams", "lakes"] {
+        let description = cluster.run(&cluster.documented("topic describe")?.replace("rivers", topic))?;
+        ensure(!description.contains("remote.storage.enable"), description)?;
+    }
+    let (_, status) = cluster.attempt("vltava migrate status")?;
+    ensure(!status.contains("topic recall"), status)?;
+    cluster.accept_changes(&["remote.storage.enable"])
+}
+
+fn restore(cluster: &mut Cluster) -> Outcome {
+    cluster.settings += SETTINGS;
+    serve_all(cluster, URL_OPTION)?;
+    cluster.populate()?;
+    tier_history(cluster)?;
+    add_compacted_topic(cluster)?;
+    let (dry_run, replace) = (cluster.documented("restore --from file://bucket$")?, cluster.documented("--replace")?);
+    // Mistake: the original still runs.
+    cluster.refuse(&replace.replace("data/1", "early"), "seems to be running")?;
+
+    // The second restore uses a bucket that a restored cluster has written to.
+    for is_interrupted in [false, true] {
+        destroy_after_upload(cluster, &dry_run)?;
+        cluster.run("cp -a bucket before")?;
+        let report = cluster.run(&dry_run)?;
+        ensure(["rivers", "payments", "lakes", "profiles"].iter().all(|topic| report.contains(topic)), report)?;
+        cluster.run("diff -r before bucket && rm -r before && ! test -e data")?;
+        cluster.run(&replace)?;
+        // Mistake: a directory that is not empty.
+        cluster.refuse(&replace, "empty")?;
+        if is_interrupted {
+            // The restored node crashes before the others have joined.
+            cluster.start(1)?;
+            cluster.wait_log(1, "vltava is ready")?;
+            cluster.kill(1)?;
+        }
+        serve_all(cluster, URL_OPTION)?;
+        check_doctor(cluster)?;
+        wait_first_segment(cluster, "lakes-0", false)?;
+        cluster.verify()?;
+    }
+    Ok(())
+}
+
+/// Other warnings depend on the machine.
+fn check_doctor(cluster: &mut Cluster) -> Outcome {
+    cluster.wait("a report without problems", |cluster| {
+        let report = cluster.step("vltava doctor")?;
+        ensure(!report.contains("remote_") && !report.contains("upload"), report)
+    })
+}

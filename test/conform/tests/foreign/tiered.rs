@@ -1,0 +1,139 @@
+//! Tiered storage and restore against a real MinIO server.
+
+use conform_suite::drills::cluster::Cluster;
+use conform_suite::drills::options::Options;
+use conform_suite::drills::site::Site;
+use conform_suite::drills::tiering::volume::Volume;
+use conform_suite::drills::tiering::{start_minio, wait_uploaded};
+use conform_suite::drills::{Drill, Outcome, ensure};
+use conform_suite::minio::{BUCKET, Minio, SECRET_KEY};
+use std::rc::Rc;
+
+const SERVE: &str = "vltava serve --data-dir data/1 --node-id 1 --listen :9092";
+
+/// Runs `test` with an empty bucket, and with settings for it on every node that the test starts.
+fn check(name: &'static str, test: fn(&mut Cluster, &mut Minio) -> Outcome) {
+    let drill = Drill { name, covers: &[], is_quick: false, run: |_| Ok(()) };
+    let site = Rc::new(Site::new(&drill, &Options::default()).expect("a directory and ports are available"));
+    let mut cluster = Cluster::new(Rc::clone(&site));
+    let outcome = start_minio(&mut cluster).and_then(|mut minio| test(&mut cluster, &mut minio));
+    let outcome = outcome.and_then(|()| cluster.check_logs());
+    drop(cluster);
+    if let Err(error) = outcome {
+        panic!("{error}\n{}\nthe logs and the data are kept in {}", site.transcript_tail(), site.directory.display());
+    }
+    std::fs::remove_dir_all(&site.directory).expect("the test owns the directory");
+}
+
+/// One broker with 20 MB of records, most of which are only in the bucket.
+fn tier(cluster: &mut Cluster) -> Outcome<Volume> {
+    cluster.serve(1, SERVE)?;
+    cluster.wait_healthy()?;
+    let mut volume = Volume::create(cluster, 3)?;
+    volume.write(cluster, 20)?;
+    wait_uploaded(cluster, Some("volume"))?;
+    volume.wait_tiered(cluster)?;
+    Ok(volume)
+}
+
+#[test]
+#[ignore = "installs MinIO and third-party clients"]
+fn tiered_records_are_read_back_and_deleted_with_their_topic() {
+    check("minio-read", |cluster, minio| {
+        let volume = tier(cluster)?;
+        volume.check_with_librdkafka(cluster, 0)?;
+        cluster.kill(1)?;
+        cluster.start_all()?;
+        volume.check_with_java(cluster)?;
+        let downloaded = cluster.metric("vltava_remote_bytes_total{operation=\"get\"")?;
+        ensure(downloaded > volume.bytes() / 2, format!("only {downloaded} bytes came from the bucket"))?;
+
+        let of_topics =
+            || minio.keys().map(|keys| Vec::from_iter(keys.into_iter().filter(|key| key.contains("/topics/"))));
+        ensure(!of_topics()?.is_empty(), "the topic has no objects")?;
+        cluster.admin("vltava topic delete volume")?;
+        cluster.wait("the deletion of the objects", |_| {
+            let left = of_topics()?;
+            ensure(left.is_empty(), format!("these are left: {left:?}"))
+        })
+    });
+}
+
+#[test]
+#[ignore = "installs MinIO"]
+fn a_failed_start_names_its_cause() {
+    check("minio-start", |cluster, minio| {
+        let serve = format!("{SERVE} {}", minio.options());
+        let mistakes = [
+            (serve.replace(SECRET_KEY, "hunter2"), "SignatureDoesNotMatch"),
+            (serve.replace("key.id=", "key.id=other"), "InvalidAccessKeyId"),
+            (serve.replace(&format!("s3://{BUCKET}"), "s3://absent"), "NoSuchBucket"),
+        ];
+        let refuse_all = |cluster: &Cluster| {
+            mistakes.iter().try_for_each(|(command, cause)| {
+                let (has_started, output) = cluster.attempt(&format!("exec {command}"))?;
+                ensure(!has_started && output.contains(cause), format!("expected {cause}: {output}"))?;
+                ensure(
+                    !output.contains("hunter2") && !output.contains(SECRET_KEY),
+                    format!("a secret is shown: {output}"),
+                )
+            })
+        };
+        refuse_all(cluster)?;
+        cluster.serve(1, &serve)?;
+        cluster.wait_healthy()?;
+        cluster.admin("vltava topic create rivers")?;
+        cluster.admin("echo local | vltava produce rivers")?;
+        cluster.stop_all()?;
+        refuse_all(cluster)?;
+
+        // An outage stops only a new node.
+        minio.kill();
+        cluster.refuse(&format!("exec {}", serve.replace("data/1", "data/new")), "cannot use the bucket")?;
+        cluster.start(1)?;
+        cluster.wait_output("vltava consume rivers --from-beginning --exit-at-end", "local")
+    });
+}
+
+#[test]
+#[ignore = "installs MinIO and third-party clients"]
+fn a_missing_object_is_named_and_never_skipped() {
+    check("minio-missing", |cluster, minio| {
+        let volume = tier(cluster)?;
+        let is_first = |key: &String| key.contains(&format!("/0/segments/{:020}-", 0)) && key.ends_with(".0.log");
+        let first = cluster.wait("one object with the first record", |_| {
+            let keys = Vec::from_iter(minio.keys()?.into_iter().filter(is_first));
+            ensure(keys.len() == 1, format!("there are {keys:?}")).map(|()| keys.concat())
+        })?;
+        minio.take(&first)?;
+        let consume =
+            "vltava consume volume --partition 0 --from-beginning --max-messages 1 --format got:%o --idle-ms 3000";
+        let (has_succeeded, output) = cluster.attempt(consume)?;
+        ensure(!has_succeeded && !output.contains("got:"), format!("records were skipped: {output}"))?;
+        cluster.wait_unhealthy(1, "remote_object_damaged")?;
+        cluster.wait_unhealthy(1, &first)?;
+        cluster.wait_log(1, &first)?;
+        cluster.refuse(&format!("vltava restore {} --data-dir data/new", minio.options()), &first)?;
+
+        minio.put_back(&first)?;
+        cluster.wait_output(consume, "got:0")?;
+        volume.check_with_librdkafka(cluster, 0)
+    });
+}
+
+#[test]
+#[ignore = "installs MinIO and third-party clients"]
+fn a_lost_broker_is_restored() {
+    check("minio-restore", |cluster, minio| {
+        let mut volume = tier(cluster)?;
+        let restore = format!("vltava restore {} --data-dir data/1 --node-id 1", minio.options());
+        cluster.wait_output(&restore, "volume")?;
+        cluster.kill(1)?;
+        cluster.run("rm -r data")?;
+        cluster.run(&format!("{restore} --replace"))?;
+        cluster.start_all()?;
+        volume.write(cluster, 5)?;
+        wait_uploaded(cluster, Some("volume"))?;
+        volume.check_with_librdkafka(cluster, 0)
+    });
+}
