@@ -436,9 +436,10 @@ fn answer<D: Disk>(shard: &mut Shard<D>, fetching: &PendingFetch, outcomes: Vec<
 
 /// What the session is to remember of an answer with so many bytes of records.
 fn told(data: &PartitionData, length: u32, all: bool) -> PartitionResponse {
-    let error = !data.error_code.is_ok();
+    // A follower ignores the offsets beside a diverging epoch. Unless they are repeated, its high watermark stays behind.
+    let error = !data.error_code.is_ok() || data.diverging_epoch != Default::default();
     PartitionResponse {
-        must: length > 0 || error || data.preferred_read_replica >= 0 || data.diverging_epoch != Default::default(),
+        must: length > 0 || error || data.preferred_read_replica >= 0,
         error,
         all,
         high_watermark: Offset(data.high_watermark),

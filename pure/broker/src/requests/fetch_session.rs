@@ -287,6 +287,7 @@ impl Sessions {
 pub(crate) struct PartitionResponse {
     /// It has records, an error or anything else that cannot be left out.
     pub must: bool,
+    /// An error or a diverging epoch, with which the client does not take note of the offsets.
     pub error: bool,
     /// Nothing is left at it: only a change makes another look worth while.
     pub all: bool,
