@@ -38,9 +38,14 @@ impl<D: Disk> Replicas<D> {
         }
         let directory = self.partitions.hosted[&partition].directory;
         let has_lost_power = self.directories[directory].last_run.trust == Trust::PowerLost && !replica.has_served();
+        // The markers that end the transactions of a restore are written here, and no coordinator would repeat them.
+        let may_lack_markers = has_lost_power && log.first_unstable_offset().is_some();
         let may_lack_records = match state.replicas.len() {
             // It has uploaded only what it had synced. Its `recovering` flag is never cleared, because its ISR never changes.
-            1 => state.recovering && (log.latest_epoch().is_none() || remote.elected.contains(&partition)),
+            1 => {
+                state.recovering
+                    && (log.latest_epoch().is_none() || may_lack_markers || remote.elected.contains(&partition))
+            }
             _ => state.recovering || has_lost_power && state.isr.len() == 1,
         };
         may_lack_records || needs_local_records(context, partition, log) && log.has_remote_records()
