@@ -36,6 +36,17 @@ pub trait Actor {
     }
 }
 
+/// A client whose process has ended.
+pub struct Retired;
+
+impl Actor for Retired {
+    fn handle(&mut self, _: Now, _: ActorInput, _: &mut Vec<ActorOutput>) {}
+
+    fn next_wake(&self) -> Option<Instant> {
+        None
+    }
+}
+
 impl<T: Actor + ?Sized> Actor for Box<T> {
     fn handle(&mut self, now: Now, input: ActorInput, out: &mut Vec<ActorOutput>) {
         (**self).handle(now, input, out);

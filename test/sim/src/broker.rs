@@ -4,12 +4,15 @@ use crate::actor::LinkId;
 use crate::actors::CLIENT;
 use crate::kerberos::{self, FakeKerberos};
 use crate::node::{self, ConnId, Crash, InputOf, Node, OutputOf, Program};
+use crate::tiered::FaultyBucket;
+use broker::remote::{Layout, Storage};
 use broker::{ConnectionSecurity, Job, JobDone, Listener, Message, Missing, Outbox, Settings, Shard, Start};
 use bytes::Bytes;
 use log::{Disk, MemoryDisk, MemoryFile};
 use record::Batches;
 use std::fmt::{self, Write};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use types::codec::Reader;
 use types::{Instant, NodeId, Now, Rng, Text};
 use wire::{Records, Request, RequestHeader};
@@ -37,6 +40,7 @@ pub struct BrokerShard {
     /// Where clients find this process.
     local: SocketAddr,
     kerberos: FakeKerberos,
+    bucket: Option<Arc<FaultyBucket>>,
 }
 
 impl Node for BrokerShard {
@@ -48,6 +52,11 @@ impl Node for BrokerShard {
     fn handle(&mut self, now: Now, input: InputOf<Self>, out: &mut Vec<OutputOf<Self>>) {
         let mut outbox = Outbox::default();
         self.shard.handle(now, self.input(input), &mut outbox);
+        for output in &outbox.outputs {
+            if let (Some(bucket), broker::Output::Log { text, .. }) = (&self.bucket, output) {
+                bucket.note_message(text);
+            }
+        }
         out.extend(outbox.outputs.into_iter().filter_map(output));
     }
 
@@ -57,6 +66,10 @@ impl Node for BrokerShard {
 
     fn run(job: Work) -> Done {
         Done(job.0.run())
+    }
+
+    fn is_remote(job: &Work) -> bool {
+        matches!(job.0.class(), broker::JobClass::Remote(_))
     }
 
     fn describe(frame: &Bytes) -> String {
@@ -172,6 +185,7 @@ pub struct BrokerProgram {
     /// What a node of the ZooKeeper holds that has the metadata.
     pub in_zookeeper: Option<usize>,
     pub kerberos: FakeKerberos,
+    pub bucket: Option<(Arc<FaultyBucket>, Layout)>,
 }
 
 /// The port of every simulated broker.
@@ -224,12 +238,14 @@ impl Program for BrokerProgram {
             in_zookeeper: self.in_zookeeper,
             security: Default::default(),
         };
-        let booted = broker::boot(start).map_err(|error| error.to_string())?;
+        let storage = self.bucket.clone().map(|(bucket, layout)| Storage::new(bucket, layout));
+        let bucket = self.bucket.as_ref().map(|(bucket, _)| bucket);
+        let booted = broker::boot_with_bucket(start, storage).map_err(|error| error.to_string())?;
         let local = SocketAddr::new(self.host.parse().expect("hosts are addresses here"), PORT);
         Ok(booted
             .shards
             .into_iter()
-            .map(|shard| BrokerShard { shard, local, kerberos: self.kerberos.clone() })
+            .map(|shard| BrokerShard { shard, local, kerberos: self.kerberos.clone(), bucket: bucket.cloned() })
             .collect())
     }
 

@@ -126,6 +126,11 @@ impl Ledger {
         assert_eq!(*known, place, "record {number} is there twice");
     }
 
+    /// Whether the producer of a record was told that its transaction is committed.
+    pub fn is_committed(&self, number: u64) -> bool {
+        self.transactions[self.records[&number].transaction].fate == Fate::Committed
+    }
+
     /// The records that were read and have no copy.
     pub fn uncopied(&self) -> Vec<u64> {
         let visible = || self.records.iter().filter(|(_, written)| written.place.is_some());

@@ -19,6 +19,7 @@ mod replicas;
 mod runner;
 mod scenario;
 mod schedule;
+mod tiered;
 mod trace;
 pub mod world;
 pub mod zookeeper;

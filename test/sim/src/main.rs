@@ -4,7 +4,7 @@ use sim_suite::{Failed, Kind, Outcome, attempt};
 use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
-const USAGE: &str = "usage: vltava-sim [--kind calm|kill|power|full|bad|cluster|exact|zookeeper|rights|kafka|sasl|groups] \
+const USAGE: &str = "usage: vltava-sim [--kind calm|kill|power|full|bad|cluster|exact|zookeeper|rights|kafka|sasl|groups|tiered] \
     (--seed N [--trace] | --seeds A..B | --seconds N [--from N])";
 
 enum What {

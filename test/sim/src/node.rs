@@ -125,6 +125,10 @@ pub trait Node {
     fn next_wake(&self) -> Option<Instant>;
     /// Does the work of a job, on whatever it holds, and never on the shard.
     fn run(job: Self::Job) -> Self::Done;
+    /// Whether a job waits for a bucket.
+    fn is_remote(_: &Self::Job) -> bool {
+        false
+    }
     /// What a request says, for people.
     fn describe(frame: &Bytes) -> String {
         format!("{frame:?}")

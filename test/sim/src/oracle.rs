@@ -163,6 +163,7 @@ pub struct Figures {
     pub compacted: u64,
     /// Records that were pruned from `__share_group_state`.
     pub pruned: u64,
+    pub remote: crate::tiered::Paths,
 }
 
 impl Oracle {
@@ -193,6 +194,12 @@ impl Oracle {
             taken: BTreeMap::new(),
             is_probing: false,
         }
+    }
+
+    /// A restored cluster has a new quorum, whose epochs may repeat those of its source.
+    pub fn forget_cluster(&mut self) {
+        self.views.clear();
+        self.presidents.clear();
     }
 
     /// A broker says who leads a partition.

@@ -22,6 +22,10 @@ impl<E> Schedule<E> {
         self.planned += 1;
     }
 
+    pub fn cancel(&mut self, is_cancelled: impl Fn(&E) -> bool) {
+        self.events.retain(|_, event| !is_cancelled(event));
+    }
+
     /// The next event, where it happens no later than `until`.
     pub fn next(&mut self, until: Instant) -> Option<(Instant, E)> {
         let first = self.events.first_entry()?;

@@ -30,6 +30,8 @@ pub struct Inspector {
     /// What is asked under which number: of whom, and when.
     asked: BTreeMap<u64, (NodeId, Instant)>,
     next_act: Instant,
+    /// The shortest pause between two polls.
+    pace_ms: u64,
     /// A disk may be lost for good in this world.
     loses_disks: bool,
     /// Since when some partition has no leader, faults being over.
@@ -46,6 +48,7 @@ impl Inspector {
             nodes,
             asked: BTreeMap::new(),
             next_act: Instant(0),
+            pace_ms: 50,
             loses_disks: false,
             unled_since: None,
         }
@@ -56,8 +59,13 @@ impl Inspector {
         Inspector { loses_disks, ..self }
     }
 
+    #[must_use]
+    pub fn paced(self, pace_ms: u64) -> Inspector {
+        Inspector { pace_ms, ..self }
+    }
+
     fn act(&mut self, now: Now) {
-        self.next_act = now.at.plus_ms(50 + self.rng.below(200));
+        self.next_act = now.at.plus_ms(self.pace_ms + self.rng.below(200));
         self.host.engine.cluster.want_all(now.at, true);
         if self.loses_disks && self.unled_since.is_some_and(|since| now.at >= since.plus_ms(UNLED_MS)) {
             self.unled_since = None;

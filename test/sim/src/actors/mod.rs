@@ -39,6 +39,7 @@ mod reader;
 pub mod sasl_client;
 mod security_admin;
 mod sender;
+mod tiered_client;
 mod transactor;
 mod writer;
 
@@ -53,6 +54,7 @@ pub use offset_monitor::Gauge;
 pub use reader::Reader;
 pub use security_admin::{CLIENT, Warden};
 pub use sender::Sender;
+pub use tiered_client::TieredClient;
 pub use transactor::ProducerRecipe;
 pub use writer::Writer;
 

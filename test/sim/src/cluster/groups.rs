@@ -147,7 +147,7 @@ impl Plan {
 }
 
 impl Cluster {
-    fn client_options(&mut self) -> Options {
+    pub(super) fn client_options(&mut self) -> Options {
         Options { version_caps: BTreeMap::new(), ..options(&mut self.scenario.rng, &self.scenario.hosts) }
     }
 

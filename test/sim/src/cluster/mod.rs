@@ -10,6 +10,7 @@ mod failover;
 pub mod groups;
 mod idle;
 mod restore;
+pub mod tiered;
 #[cfg(test)]
 mod upgrade;
 
@@ -270,6 +271,7 @@ impl Cluster {
                 host: Sim::host(process),
                 voters: voters.clone(),
                 in_zookeeper,
+                bucket: None,
             });
         }
         let mut world = World::new(rng.next_u64(), programs, print);

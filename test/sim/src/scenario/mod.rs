@@ -53,6 +53,8 @@ pub enum Kind {
     Sasl,
     /// Consumer, share and streams groups on one or three brokers.
     Groups,
+    /// Tiered storage and restores on one or three brokers, with a bucket that fails.
+    Tiered,
 }
 
 impl Kind {
@@ -71,6 +73,7 @@ impl Kind {
             "kafka" => Some(Kind::Kafka),
             "sasl" => Some(Kind::Sasl),
             "groups" => Some(Kind::Groups),
+            "tiered" => Some(Kind::Tiered),
             _ => None,
         }
     }
@@ -91,6 +94,7 @@ impl Kind {
             Kind::Kafka => " --kind kafka",
             Kind::Sasl => " --kind sasl",
             Kind::Groups => " --kind groups",
+            Kind::Tiered => " --kind tiered",
         }
     }
 }
@@ -127,7 +131,8 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
         _ => Kind::PowerLosses,
     };
     let kind = kind.unwrap_or(drawn);
-    let alone = !matches!(kind, Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights | Kind::Groups);
+    let alone =
+        !matches!(kind, Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights | Kind::Groups | Kind::Tiered);
     let leader_acks_last = alone && !matches!(kind, Kind::PowerLosses | Kind::Kafka);
     let oracle = Rc::new(RefCell::new(Oracle::new(Promise {
         leader_acks_last,
@@ -138,6 +143,9 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
     let mut scenario = Scenario { kind, rng, oracle, topics: Vec::new(), fleeting: Vec::new(), hosts };
     if kind == Kind::Groups {
         return cluster::groups::run(scenario, print);
+    }
+    if kind == Kind::Tiered {
+        return cluster::tiered::run(scenario, seed, print);
     }
     scenario.plan_topics();
     if kind == Kind::Exact {
@@ -243,6 +251,7 @@ impl Scenario {
             host: Sim::host(0),
             voters: Vec::new(),
             in_zookeeper: None,
+            bucket: None,
             kerberos: Default::default(),
         };
         let mut world = World::new(rng.next_u64(), vec![program], print);
@@ -457,7 +466,7 @@ impl Scenario {
             Kind::Calm | Kind::FullDisk => None,
             Kind::Kills | Kind::Sasl | Kind::BadDisk => Some(Crash::Kill),
             Kind::PowerLosses | Kind::Kafka => Some(Crash::PowerLoss),
-            Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights | Kind::Groups => None,
+            Kind::Cluster | Kind::Exact | Kind::ZooKeeper | Kind::Rights | Kind::Groups | Kind::Tiered => None,
         };
         if let Some(crash) = last.filter(|_| self.rng.one_in(2)) {
             world.crash(0, crash);

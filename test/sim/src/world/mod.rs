@@ -30,6 +30,8 @@ pub struct Pace {
     pub network_us: (u64, u64),
     pub shard_us: (u64, u64),
     pub job_us: (u64, u64),
+    /// Before a request reaches the bucket, and again before its result is back.
+    pub remote_us: (u64, u64),
     /// Once in so many sends, a send takes up to a hundred times as long.
     pub slow_one_in: u64,
     /// Once in so many sends, a send arrives in pieces.
@@ -38,7 +40,14 @@ pub struct Pace {
 
 impl Default for Pace {
     fn default() -> Self {
-        Pace { network_us: (50, 500), shard_us: (1, 50), job_us: (20, 2000), slow_one_in: 200, pieces_one_in: 8 }
+        Pace {
+            network_us: (50, 500),
+            shard_us: (1, 50),
+            job_us: (20, 2000),
+            remote_us: (200, 2000),
+            slow_one_in: 200,
+            pieces_one_in: 8,
+        }
     }
 }
 
@@ -226,6 +235,11 @@ impl<P: Program, A: Actor> World<P, A> {
         actor
     }
 
+    /// Replaces every client.
+    pub fn retire_actors(&mut self, retired: impl Fn() -> A) {
+        self.actors.iter_mut().for_each(|room| room.actor = retired());
+    }
+
     /// The host that names a process on the simulated network.
     #[must_use]
     pub fn host(process: usize) -> String {
@@ -250,6 +264,12 @@ impl<P: Program, A: Actor> World<P, A> {
     fn later(&mut self, range: (u64, u64)) -> Instant {
         let delay = self.draw(range);
         Instant(self.at.0 + delay)
+    }
+
+    /// Now and then long enough for a leader to be replaced meanwhile.
+    fn after_remote_delay(&mut self) -> Instant {
+        let delay = self.draw(self.pace.remote_us);
+        Instant(self.at.0 + if self.rng.one_in(40) { delay * (1 + self.rng.below(60)) } else { delay })
     }
 
     fn network_delay(&mut self) -> u64 {

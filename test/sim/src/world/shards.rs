@@ -39,6 +39,11 @@ impl<P: Program, A: Actor> World<P, A> {
         self.schedule.plan(Instant(self.at.0 + after_us), Event::Boot { process });
     }
 
+    /// Forgets the starts that are planned.
+    pub fn cancel_boots(&mut self) {
+        self.schedule.cancel(|event| matches!(event, Event::Boot { .. }));
+    }
+
     /// Ends a process at once; its connections break.
     pub fn crash(&mut self, process: usize, crash: Crash) {
         self.trace.note(self.at, "crash", process as u64, &[]);
@@ -160,9 +165,10 @@ impl<P: Program, A: Actor> World<P, A> {
         if self.at >= home.paused_until
             && let Happening::Run(ticket, job) = happening
         {
+            let is_remote = P::Shard::is_remote(&job);
             let done = P::Shard::run(job);
             let run = self.processes[process].run;
-            let at = self.later(self.pace.shard_us);
+            let at = if is_remote { self.after_remote_delay() } else { self.later(self.pace.shard_us) };
             return self.plan_shard((process, run, shard), at, Happening::Input(Input::JobDone { ticket, done }));
         }
         if let Some(waiting) = &mut room.stalled {
@@ -273,7 +279,8 @@ impl<P: Program, A: Actor> World<P, A> {
             Output::SendLink { link, frame } => self.send(Caller::Shard(door), link, &frame),
             Output::Hangup { link } => self.hang_up(Caller::Shard(door), link),
             Output::Job { ticket, job } => {
-                let at = self.later(self.pace.job_us);
+                let at =
+                    if P::Shard::is_remote(&job) { self.after_remote_delay() } else { self.later(self.pace.job_us) };
                 self.plan_shard((process, run, shard), at, Happening::Run(ticket, job));
             }
             Output::ToShard { to, message } => {

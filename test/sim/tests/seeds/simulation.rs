@@ -44,6 +44,15 @@ fn group_invariants_hold_under_faults() {
 }
 
 #[test]
+fn remote_storage_invariants_hold_under_faults() {
+    let paths: Vec<_> = (0..20).map(|seed| run(Some(Kind::Tiered), seed).remote).collect();
+    let counts = paths.iter().map(|it| {
+        [it.downloads, it.pages, it.late_changes, it.follower_restarts, it.adoptions, it.recalls, it.restores]
+    });
+    assert!((0..7).all(|path| counts.clone().any(|counts| counts[path] > 0)), "{paths:?}");
+}
+
+#[test]
 fn regression_seeds_pass() {
     // Other tests are done long before: each core takes its share.
     let (seeds, cores) = (known_seeds(), std::thread::available_parallelism().map_or(1, usize::from));

@@ -1,0 +1,243 @@
+//! A bucket that fails, and that checks every change against the manifests that are final.
+
+use super::{Entry, TEMPORARY, entries};
+use broker::remote::{self, Bucket, ErrorKind, Extent, Index, Manifest, MemoryBucket, ObjectId, PartitionKeys};
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{ControlFlow, Range};
+use std::sync::{Mutex, MutexGuard};
+use types::{LeaderEpoch, Offset, PartitionIndex, Rng, TopicId, TopicPartition};
+
+pub struct FaultyBucket {
+    pub objects: MemoryBucket,
+    state: Mutex<State>,
+}
+
+pub struct State {
+    rng: Rng,
+    /// The share of requests that fail: a few, most while it throttles, and all in an outage.
+    pub failure_percent: u64,
+    /// Failed requests that have yet to take effect.
+    late: Vec<Change>,
+    pub partitions: BTreeMap<TopicPartition, Uploads>,
+    pub paths: Paths,
+}
+
+/// How often a run has reached the paths of remote storage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Paths {
+    pub downloads: u64,
+    pub pages: u64,
+    pub late_changes: u64,
+    pub follower_restarts: u64,
+    /// By an elected leader, other than after a restore.
+    pub adoptions: u64,
+    pub recalls: u64,
+    pub restores: u64,
+}
+
+/// What the final manifests of a partition have referred to.
+#[derive(Default)]
+pub struct Uploads {
+    pub manifest: Manifest,
+    /// Of the newest one: itself and its objects.
+    pub keys: BTreeSet<String>,
+    pub records: BTreeMap<Offset, Uploaded>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Uploaded {
+    pub entry: Entry,
+    pub epoch: LeaderEpoch,
+    pub is_aborted: bool,
+}
+
+enum Change {
+    Put(String, Bytes),
+    Delete(Vec<String>),
+}
+
+impl FaultyBucket {
+    pub fn new(seed: u64) -> FaultyBucket {
+        let (late, partitions, paths) = Default::default();
+        let state = State { rng: Rng::new(seed), failure_percent: 0, late, partitions, paths };
+        FaultyBucket { objects: MemoryBucket::default(), state: Mutex::new(state) }
+    }
+
+    pub fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("a panic ends the run")
+    }
+
+    pub fn heal(&self) {
+        let state = &mut *self.state();
+        state.failure_percent = 0;
+        std::mem::take(&mut state.late).into_iter().for_each(|change| self.apply(state, change));
+    }
+
+    /// Counts the log messages that show a path.
+    pub fn note_message(&self, text: &str) {
+        if text.contains("are in remote storage") && text.contains("continuing") {
+            let paths = &mut self.state().paths;
+            match text.contains("elected leader") {
+                true => paths.adoptions += u64::from(paths.restores == 0),
+                false => paths.follower_restarts += 1,
+            }
+        }
+    }
+
+    /// Begins a request, after which earlier ones may have taken effect.
+    fn admit(&self) -> remote::Result<()> {
+        let state = &mut *self.state();
+        if !state.late.is_empty() && state.rng.one_in(12) {
+            let at = usize::try_from(state.rng.below(state.late.len() as u64)).expect("few");
+            let change = state.late.swap_remove(at);
+            state.paths.late_changes += 1;
+            self.apply(state, change);
+        }
+        match state.rng.below(100) < state.failure_percent {
+            true => Err(remote::Error { kind: ErrorKind::Unavailable, message: "the bucket is unavailable".into() }),
+            false => Ok(()),
+        }
+    }
+
+    fn change(&self, change: Change) -> remote::Result<()> {
+        let result = self.admit();
+        let state = &mut *self.state();
+        match (&result, state.rng.below(4), change) {
+            (Ok(()), _, change) | (Err(_), 0, change) => self.apply(state, change),
+            (Err(_), 1, change) => state.late.push(change),
+            (Err(_), 2, Change::Delete(keys)) => self.apply(state, Change::Delete(keys[..keys.len() / 2].to_vec())),
+            (Err(_), ..) => {}
+        }
+        result
+    }
+
+    fn apply(&self, state: &mut State, change: Change) {
+        match change {
+            Change::Put(key, bytes) => {
+                self.objects.put(&key, bytes.clone()).expect("memory does not fail");
+                state.paths.pages += u64::from(key.ends_with(".page"));
+                if key.ends_with(".manifest") {
+                    self.note_manifest(state, &key, Manifest::decode(&bytes).expect("a manifest is valid"));
+                }
+            }
+            Change::Delete(keys) => {
+                for key in &keys {
+                    let uploads = partition_of(key).and_then(|partition| state.partitions.get(&partition));
+                    let is_live = uploads.is_some_and(|it| it.manifest.topic != TEMPORARY && it.keys.contains(key));
+                    assert!(!is_live, "{key} is deleted, and the current manifest refers to it");
+                }
+                self.objects.delete(&keys).expect("memory does not fail");
+            }
+        }
+    }
+
+    /// A manifest is final if it arrives before any later claim or manifest, because every later leader then sees it.
+    fn note_manifest(&self, state: &mut State, key: &str, manifest: Manifest) {
+        let partition = partition_of(key).expect("a manifest belongs to a partition");
+        let keys = PartitionKeys::new(key.split('/').next().unwrap_or_default(), partition);
+        let id = |key: &str| key.rsplit('/').next()?.split_once('.')?.0.parse::<ObjectId>().ok();
+        let mut is_final = true;
+        let _ = self.objects.list(&keys.manifests(), &mut |other, _| {
+            is_final &= id(other) <= id(key);
+            ControlFlow::Continue(())
+        });
+        if !is_final {
+            return;
+        }
+        let uploads = state.partitions.entry(partition).or_default();
+        let mut live = BTreeSet::from([key.to_owned()]);
+        // The objects of a deleted topic disappear while its leader still writes.
+        let read = |key: &str| match self.objects.get(key, u64::MAX) {
+            Err(error) if manifest.topic != TEMPORARY => panic!("a final manifest of {}: {error}", manifest.topic),
+            read => read.unwrap_or_default(),
+        };
+        for extent in &manifest.extents {
+            live.insert(keys.document(extent));
+            let segments = if extent.is_page() { page_segments(&read(&keys.document(extent))) } else { vec![*extent] };
+            for segment in &segments {
+                if manifest.topic != TEMPORARY && !uploads.keys.contains(&keys.document(segment)) {
+                    let index = Index::decode(&read(&keys.document(segment))).expect("an index is valid");
+                    let parts = (0..segment.parts).map(|part| read(&keys.part(segment, part)));
+                    parts.for_each(|part| uploads.add(&manifest.topic, &index, &part));
+                }
+                live.extend(keys.all(segment));
+            }
+        }
+        let before = &uploads.manifest;
+        let has_grown = manifest.next_offset() >= before.next_offset() && manifest.start >= before.start;
+        assert!(has_grown || manifest.topic == TEMPORARY, "{key} goes back from {before:?} to {manifest:?}");
+        (uploads.manifest, uploads.keys) = (manifest, live);
+    }
+}
+
+impl Uploads {
+    fn add(&mut self, topic: &str, index: &Index, batches: &[u8]) {
+        for (header, offset, entry) in entries(batches) {
+            let aborts =
+                |it: &log::AbortedRange| it.producer_id == header.producer_id && it.overlaps(offset, offset.next());
+            let is_aborted = entry.is_transactional && index.aborted.iter().any(aborts);
+            let uploaded = Uploaded { entry, epoch: header.leader_epoch, is_aborted };
+            let before = *self.records.entry(offset).or_insert(uploaded);
+            assert_eq!(before, uploaded, "offset {offset} of {topic} is uploaded with two values");
+        }
+    }
+}
+
+fn page_segments(page: &[u8]) -> Vec<Extent> {
+    let segment = |line: &str| {
+        let [id, base, end, bytes, max_timestamp, parts] = *Vec::from_iter(line.strip_prefix("segment ")?.split(' '))
+        else {
+            return None;
+        };
+        Some(Extent {
+            id: id.parse().ok()?,
+            base: Offset(base.parse().ok()?),
+            end: Offset(end.parse().ok()?),
+            bytes: bytes.parse().ok()?,
+            max_timestamp: types::Timestamp(max_timestamp.parse().ok()?),
+            parts: parts.parse().ok()?,
+        })
+    };
+    String::from_utf8_lossy(page).lines().filter_map(segment).collect()
+}
+
+pub fn partition_of(key: &str) -> Option<TopicPartition> {
+    let mut names = key.split_once("/topics/")?.1.split('/');
+    Some(TopicPartition {
+        topic: TopicId::parse(names.next()?)?,
+        partition: PartitionIndex(names.next()?.parse().ok()?),
+    })
+}
+
+impl Bucket for FaultyBucket {
+    fn put(&self, key: &str, bytes: Bytes) -> remote::Result<()> {
+        self.change(Change::Put(key.to_owned(), bytes))
+    }
+
+    fn get(&self, key: &str, bytes_max: u64) -> remote::Result<Bytes> {
+        self.admit().and_then(|()| self.objects.get(key, bytes_max))
+    }
+
+    fn get_range(&self, key: &str, range: Range<u64>) -> remote::Result<Bytes> {
+        self.admit()?;
+        self.state().paths.downloads += 1;
+        self.objects.get_range(key, range)
+    }
+
+    fn list(&self, directory: &str, visit: &mut dyn FnMut(&str, u64) -> ControlFlow<()>) -> remote::Result<()> {
+        self.admit().and_then(|()| self.objects.list(directory, visit))
+    }
+
+    fn list_directories(&self, directory: &str) -> remote::Result<Vec<String>> {
+        self.admit().and_then(|()| self.objects.list_directories(directory))
+    }
+
+    fn delete(&self, keys: &[String]) -> remote::Result<()> {
+        self.change(Change::Delete(keys.to_vec()))
+    }
+
+    fn describe(&self, key: &str) -> String {
+        self.objects.describe(key)
+    }
+}
