@@ -27,6 +27,15 @@ def cargo(workspace: Path, *arguments: object) -> str:
     return output_of("env", *unset, "cargo", *arguments, "--manifest-path", workspace / "Cargo.toml")
 
 
+def minio() -> str:
+    prefix = CACHE / "minio"
+    if not (prefix / "bin/minio").exists():
+        log(f"installing MinIO from conda-forge into {prefix}")
+        source = ["--override-channels", "--channel", "conda-forge", "--file", ROOT / "test/conform/clients/minio.txt"]
+        output_of("micromamba", "create", "--yes", "--quiet", "--prefix", prefix, *source)
+    return str(prefix / "bin/minio")
+
+
 @functools.cache
 def kafka_classpath(source: str) -> str:
     """`source` is a directory of jars, a script whose `classpath` command prints one, or empty for Maven Central."""

@@ -58,10 +58,12 @@ class Cluster:
         }
 
     def start(self) -> float:
-        """Returns the time of the launch, without waiting for the brokers."""
+        """Starts the nodes that are down. Returns the time of the launch, without waiting for them."""
         taskset = ["taskset", "-c", ",".join(map(str, self.options.broker_core))]
         launched = time.monotonic()
         for node, command in self.commands.items():
+            if node in self.processes:
+                continue
             with (node.directory / "output.log").open("ab") as output:
                 self.processes[node] = subprocess.Popen(
                     taskset + command, stdin=subprocess.DEVNULL, stdout=output, stderr=output

@@ -6,15 +6,16 @@ import math
 import os
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 
-from harness import machine, output_of
+from harness import BenchError, bucket, machine, output_of
+from harness.bucket import Bucket
 from harness.cluster import Cluster
 from harness.load import Client, Load, Result, Topic
 from harness.options import Options
 from harness.results import Results
-from harness.systems import System
+from harness.systems import System, Vltava
 
 
 @dataclass(frozen=True)
@@ -30,10 +31,13 @@ class Group:
     started: bool = True
     # Adds a second log directory under `--slow-dir`.
     has_slow_disk: bool = False
+    # Gives the brokers a bucket on MinIO.
+    has_bucket: bool = False
 
 
 class Trial:
     cluster: Cluster
+    bucket: Bucket
 
     def __init__(self, options: Options, system: System, group: Group, results: Results, number: int) -> None:
         self.options, self.system, self.group, self.results, self.round = options, system, group, results, number
@@ -44,10 +48,16 @@ class Trial:
 
     @contextmanager
     def running(self) -> Iterator[Trial]:
-        with closing(Cluster(self.options)) as self.cluster:
+        with closing(Cluster(self.options)) as self.cluster, ExitStack() as services:
+            settings = dict(self.group.settings)
+            if self.group.has_bucket:
+                if not isinstance(self.system, Vltava):
+                    raise BenchError("this group runs only on Vltava")
+                self.bucket = services.enter_context(bucket.running(self.cluster.directory, self.options.port))
+                settings |= self.bucket.settings()
             if self.group.has_slow_disk:
                 self.cluster.add_slow_disk()
-            self.cluster.configure(self.system, self.group.nodes, self.group.settings, self.group.tls)
+            self.cluster.configure(self.system, self.group.nodes, settings, self.group.tls)
             if self.group.started:
                 self.cluster.start()
                 self.cluster.wait_until_listening()

@@ -9,11 +9,11 @@ from fnmatch import fnmatchcase
 from harness import BenchError
 from harness.options import Options
 from harness.trial import Group
-from scenarios import coordinators, java, latency, lifecycle, queues, replication, scale, security, throughput
+from scenarios import coordinators, java, latency, lifecycle, queues, replication, scale, security, throughput, tiered
 
 GROUPS: list[Group] = [
     group
-    for module in (throughput, latency, coordinators, lifecycle, security, replication, scale, java, queues)
+    for module in (throughput, latency, coordinators, lifecycle, security, replication, scale, java, queues, tiered)
     for group in module.GROUPS
 ]
 SETS = {
@@ -35,7 +35,7 @@ ALIASES = {
     "thousand-partitions-and-kill": "topics-1000 restart-5g-1000p",
 }
 # Not run by default, because they need a JVM or take minutes.
-OPTIONAL = ["java", "share", "idle-partitions", "churn", "overload", "million", "slow-disk", "light-load"]
+OPTIONAL = ["java", "share", "idle-partitions", "churn", "overload", "million", "slow-disk", "light-load", "tiered"]
 WITH_ZOOKEEPER = {"rf3-produce-1k", "rf3-e2e-1k-1000rps"}
 
 
