@@ -14,6 +14,7 @@ mod misconfiguration;
 mod produce;
 mod secure;
 mod streams_member;
+mod tiered;
 mod transactions;
 mod world;
 

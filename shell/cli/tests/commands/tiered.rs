@@ -1,0 +1,63 @@
+//! Tiered storage and restore on the directory back end.
+
+use crate::world::{World, plainly};
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+const SETTINGS: &str = "listeners=PLAINTEXT://127.0.0.1:PORT0
+log.dirs=FOLDER
+vltava.http.listen=127.0.0.1:0
+vltava.remote.upload.interval.ms=200
+remote.log.manager.task.interval.ms=100
+log.retention.check.interval.ms=100
+log.segment.delete.delay.ms=0
+";
+
+fn wait(world: &World, what: &str, condition: impl Fn() -> bool) {
+    while !condition() {
+        assert!(world.is_patient(), "timed out waiting for {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+fn check_records(world: &World, count: usize) {
+    let output = world.feed("consume rivers --from-beginning --exit-at-end --format %o:%v --idle-ms 30000", b"");
+    let expected: String = (0..count).map(|offset| format!("{offset}:{offset:01000}\n")).collect();
+    assert!(output.stdout == expected.as_bytes(), "the records differ: {}", String::from_utf8_lossy(&output.stderr));
+}
+
+fn produce(world: &World, offsets: std::ops::Range<usize>) {
+    let lines: String = offsets.map(|offset| format!("{offset:01000}\n")).collect();
+    assert!(world.feed("produce rivers", lines.as_bytes()).status.success());
+}
+
+#[test]
+fn records_are_tiered_read_back_and_restored() {
+    let bucket = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("bucket-{}", std::process::id()));
+    let url = format!("file://{}", bucket.display());
+    let settings = format!("{SETTINGS}vltava.remote.storage.url={url}\n");
+
+    let world = World::of_files(&[&settings]);
+    let configs = "--config remote.storage.enable=true --config segment.bytes=1048576 --config local.retention.bytes=1";
+    let created = world.run(&format!("topic create rivers --partitions 1 {configs}"));
+    assert!(!created.contains("exit"), "{created}");
+    produce(&world, 0..3000);
+    let first_segment = world.file(&format!("0/rivers-0/{:020}.log", 0));
+    wait(&world, "local retention", || !Path::new(&first_segment).exists());
+    check_records(&world, 3000);
+    let dry_run = format!("restore --from '{url}' --data-dir '{}' --json", world.file("unused"));
+    wait(&world, "the last upload", || world.run(&dry_run).contains("\"end\":3000"));
+    // Kills the broker and deletes its directory.
+    drop(world);
+
+    let world = World::of_prepared_files(&[&settings], |file| {
+        let mut restore = plainly(Command::new(env!("CARGO_BIN_EXE_vltava")));
+        let output = restore.args(["restore", "--config", file, "--replace"]).output().expect("the binary is built");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    });
+    produce(&world, 3000..3010);
+    check_records(&world, 3010);
+    drop(world);
+    std::fs::remove_dir_all(bucket).expect("the test owns the bucket");
+}
