@@ -1,8 +1,8 @@
 //! Fails if an active setting has no case.
 
 use super::{
-    consumer_groups, coordinators, pairs, quorum, replication, requests, share_groups, share_partitions, storage,
-    streams_groups,
+    consumer_groups, coordinators, pairs, quorum, remote_storage, replication, requests, share_groups,
+    share_partitions, storage, streams_groups,
 };
 use metadata::config::{ResourceKind, Status, definitions};
 
@@ -40,9 +40,13 @@ const ELSEWHERE: &[(&str, &str)] = &[
     (source!("test/conform/tests/foreign/zookeeper_secure.rs"), "vltava.zookeeper.sasl.jaas.config"),
 ];
 
+/// The connection settings with which `test/conform/tests/foreign/tiered.rs` reaches MinIO, without their prefix.
+const MINIO: &str = source!("test/conform/src/minio.rs");
+
 fn is_covered_elsewhere(name: &str) -> bool {
     SECURITY.split(' ').any(|prefix| name.starts_with(prefix))
         || ELSEWHERE.iter().any(|(source, names)| names.split(' ').any(|known| known == name) && source.contains(name))
+        || name.strip_prefix("vltava.remote.storage.").is_some_and(|rest| MINIO.contains(&format!("{rest}=")))
         // Set only by `cluster move-metadata`, which the drill `zookeeper-move` runs.
         || name == metadata::config::METADATA_HOME
 }
@@ -56,6 +60,7 @@ fn every_active_setting_has_a_case() {
         streams_groups::cases(),
         coordinators::cases(),
         quorum::cases(),
+        remote_storage::cases(),
         replication::cases(),
         requests::cases(),
         storage::cases(),
