@@ -11,6 +11,7 @@ use types::Instant;
 
 /// How often the controller checks whether a backup is due.
 const CHECK_MS: u64 = 1000;
+const BACKUP_ENABLE: &str = "vltava.log.remote.backup.enable";
 /// A leader may still be uploading when its topic is deleted, so a second pass follows the first.
 const DELETION_PASSES: u8 = 2;
 
@@ -42,7 +43,7 @@ impl Backups {
         let (now, tuning) = (context.now, context.remote_tuning());
         let interval_ms = tuning.backoff_max_ms.min(tuning.upload_interval_ms);
         context.set_timer(now.at.plus_ms(interval_ms.min(CHECK_MS)), Deadline::Backup);
-        let is_active = is_active_controller && !tuning.is_read_only && context.image.allows_remote_storage();
+        let is_active = is_active_controller && !context.is_bucket_read_only() && context.image.allows_remote_storage();
         let is_new = !std::mem::replace(&mut self.is_active, is_active);
         if !is_active {
             self.failure = None;
@@ -65,11 +66,20 @@ impl Backups {
         let has_deleted = self.running.take() == Some(true);
         self.failure = match result {
             Err(error) => Some(error.message),
-            Ok(BackedUp { newest_offset, .. }) if newest_offset > context.image.offset => Some(
+            Ok(BackedUp::BucketIsUnused) => {
+                self.started_at = None;
+                None
+            }
+            Ok(BackedUp::BucketIsForeign) => Some(format!(
+                "the bucket has the backup of another cluster with the id {}. To get its data back, stop this cluster and run \
+                 `vltava restore` on empty directories; otherwise use another prefix",
+                context.node.cluster_id
+            )),
+            Ok(BackedUp::Done { newest_offset, .. }) if newest_offset > context.image.offset => Some(
                 "the bucket has newer metadata than this cluster, from a restore or from a copy of the cluster"
                     .to_owned(),
             ),
-            Ok(BackedUp { offset, newest_offset }) => {
+            Ok(BackedUp::Done { offset, newest_offset }) => {
                 self.offset = Some(offset);
                 if has_deleted && newest_offset == offset {
                     (self.deletion_passes, self.deleted_at) = (self.deletion_passes.saturating_sub(1), context.now.at);
@@ -86,6 +96,15 @@ impl Backups {
         match (&self.storage, &self.failure) {
             (None, _) if context.image.owns_tiered_topics() => {
                 note("remote_storage_off", format!("the cluster has tiered topics, but this node has no {url}"))
+            }
+            (None, _) if context.image.bucket_lineage().is_some() && context.settings.values.boolean(BACKUP_ENABLE) => {
+                note(
+                    "remote_storage_off",
+                    format!(
+                        "the cluster has a bucket, but this node has no {url} and uploads nothing. If that is intended, set \
+                         {BACKUP_ENABLE}=false"
+                    ),
+                )
             }
             (None, _) => None,
             (Some(_), _) if context.image.brokers().next().is_none() => None,

@@ -202,9 +202,13 @@ impl<D: Disk> Context<D> {
             upload_bytes_per_second: settings.unsigned("remote.log.manager.copy.max.bytes.per.second"),
             download_bytes_per_second: settings.unsigned("remote.log.manager.fetch.max.bytes.per.second"),
             cache_bytes: settings.unsigned("vltava.remote.cache.bytes"),
-            is_read_only: settings.values.boolean(metadata::remote_storage::READ_ONLY) || self.image.borrows_bucket(),
+            is_read_only: self.is_bucket_read_only() || self.image.bucket_lineage().is_none(),
             skips_uploaded: settings.values.boolean("follower.fetch.last.tiered.offset.enable"),
         }
+    }
+
+    pub fn is_bucket_read_only(&self) -> bool {
+        self.settings.values.boolean(metadata::remote_storage::READ_ONLY) || self.image.borrows_bucket()
     }
 
     pub fn group_config(&self, group: &Text) -> GroupConfig {

@@ -139,8 +139,12 @@ fn recovered(image: &Image, node: NodeId, lost: &BTreeSet<NodeId>) -> (Vec<Recor
             // A snapshot has a second record that remembers a past unclean election.
             && current.recovering == (partition.leader_recovery_state != 0)
         {
-            partitions
-                .push((format!("{}-{}", topic.name, partition.partition_id), recover_partition(partition, node, lost)));
+            let fate = recover_partition(partition, node, lost);
+            // The survivor's metadata may be outdated, so only the bucket can show whether it has every uploaded record.
+            if image.bucket_lineage().is_some() && partition.isr.len() == 1 && partition.replicas.len() > 1 {
+                partition.leader_recovery_state = 1;
+            }
+            partitions.push((format!("{}-{}", topic.name, partition.partition_id), fate));
         }
     }
     skip_ahead(image, &mut records);

@@ -41,6 +41,15 @@ pub struct Exported<F> {
     pub aborted: Vec<AbortedRange>,
     /// The producer snapshot after the last batch.
     pub producers: Vec<u8>,
+    /// The `fingerprint` of the last batch.
+    pub fingerprint: Option<u32>,
+}
+
+/// A batch's checksum, unless compaction has rewritten it. Every replica that has the batch intact gets the same value.
+#[must_use]
+pub fn fingerprint(header: &Header) -> Option<u32> {
+    let is_intact = header.record_count.checked_sub(1) == Some(header.last_offset_delta);
+    (is_intact && header.delete_horizon().is_none()).then_some(header.crc)
 }
 
 impl<D: Disk> Log<D> {
@@ -64,10 +73,11 @@ impl<F: DiskFile> Export<F> {
     /// Verifies every batch. `producers` is the snapshot before the first one, or empty if there is none.
     pub fn run(self, producers: &[u8], chunk_bytes: u32) -> Result<Exported<F>, Error> {
         let mut producers = producer_snapshot::decode(producers.to_vec()).unwrap_or_default();
-        let (mut chunks, mut epochs) = (Vec::new(), Vec::new());
+        let (mut chunks, mut epochs, mut last) = (Vec::new(), Vec::new(), None);
         let (mut position, mut buffer) = (self.positions.start, Vec::new());
         while self.read_chunk(position, chunk_bytes, &mut buffer)? {
             let chunk = self.summarize(position, &buffer, &mut producers, &mut epochs)?;
+            last = Batches::new(&buffer).map_while(Result::ok).last().map(|(header, _)| header);
             position += u64::from(chunk.bytes);
             chunks.push(chunk);
         }
@@ -83,6 +93,7 @@ impl<F: DiskFile> Export<F> {
             epochs,
             aborted: self.aborted,
             producers,
+            fingerprint: last.as_ref().and_then(fingerprint),
         })
     }
 

@@ -49,7 +49,7 @@ pub use cleaner::{CleanJob, Cleaned};
 pub use config::{Cleanup, Config, RemoteConfig};
 pub use disk::{Disk, DiskError, DiskFile, DiskResult, ErrorKind, Open, Space};
 pub use error::Error;
-pub use export::{ChunkSummary, Export, Exported};
+pub use export::{ChunkSummary, Export, Exported, fingerprint};
 pub use job::{Job, JobDone, RemoveJob};
 pub use log::{Identity, Log};
 pub use memory::{Counts, Fault, MemoryDisk, MemoryFile, Operation};

@@ -14,6 +14,8 @@ pub const ENABLE: &str = "remote.storage.enable";
 const TIERED: &str = "vltava.remote.tiered";
 /// Set for good in a cluster that was restored beside its source.
 const BORROWED: &str = "vltava.remote.borrowed";
+/// Tells apart clusters with the same id. It is set before the first upload, and a restore keeps it.
+pub const LINEAGE: &str = "vltava.remote.lineage";
 /// The last metadata offset that a recovered or restored cluster knows of its predecessor.
 const FORKED_AT: &str = "vltava.remote.forked.at";
 /// How far the metadata offsets skip ahead at such a fork.
@@ -58,6 +60,12 @@ impl Image {
         cluster_state::get(self, BORROWED).is_some()
     }
 
+    /// `None` until the controller has found no other cluster with this id in the bucket. Nothing is written before that.
+    #[must_use]
+    pub fn bucket_lineage(&self) -> Option<i64> {
+        cluster_state::get_long(self, LINEAGE)
+    }
+
     /// Whether this image descends from the one at `offset`. A topic that existed then and is absent now was deleted.
     #[must_use]
     pub fn descends_from(&self, offset: i64) -> bool {
@@ -75,6 +83,10 @@ pub fn fork_record(offset: i64) -> Record {
 #[must_use]
 pub fn borrowed_record() -> Record {
     cluster_state::record(BORROWED, Some(1))
+}
+
+pub(crate) fn start_lineage(image: &Image, lineage: i64) -> Option<Record> {
+    image.bucket_lineage().is_none().then(|| cluster_state::long_record(LINEAGE, Some(lineage)))
 }
 
 /// Keeps `owns_tiered_topics` in step with the records that led from `before` to `after`.

@@ -50,12 +50,13 @@ impl Backup {
     }
 
     /// Uploads it, and deletes older ones. Returns the offset of the newest backup, which is higher if another controller is ahead.
-    pub fn write(&self, bucket: &dyn Bucket, cluster_id: &str) -> Result<i64> {
-        let key = format!("{}/{:020}-{}.metadata", directory(cluster_id), self.offset, self.created_at.0);
+    pub fn write(&self, bucket: &dyn Bucket, cluster_id: &str, lineage: i64) -> Result<i64> {
+        let key = format!("{}/{:020}-{}-{lineage}.metadata", directory(cluster_id), self.offset, self.created_at.0);
         bucket.put(&key, self.encode())?;
         let all = backups(bucket, cluster_id)?;
-        let older: Vec<String> =
-            all.iter().filter(|(_, other)| *other <= key).skip(BACKUPS_KEPT).map(|(_, key)| key.clone()).collect();
+        let own =
+            all.iter().map(|(_, key)| key).filter(|other| **other <= key && self::lineage(other) == Some(lineage));
+        let older: Vec<String> = own.skip(BACKUPS_KEPT).cloned().collect();
         if !older.is_empty() {
             bucket.delete(&older)?;
         }
@@ -77,6 +78,12 @@ pub fn backups(bucket: &dyn Bucket, cluster_id: &str) -> Result<Vec<(i64, String
     })?;
     found.sort_unstable_by(|one, other| other.cmp(one));
     Ok(found)
+}
+
+/// The lineage in the key of a backup.
+#[must_use]
+pub fn lineage(key: &str) -> Option<i64> {
+    key.strip_suffix(".metadata")?.rsplit_once('-')?.1.parse().ok()
 }
 
 /// The ids of the clusters that have a backup in the bucket.

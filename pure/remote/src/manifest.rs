@@ -36,6 +36,8 @@ pub struct Manifest {
     pub high_watermark: Offset,
     /// When records were last added.
     pub uploaded_at: Timestamp,
+    /// The `log::fingerprint` of the batch before `end`.
+    pub fingerprint: Option<u32>,
     /// Each leader epoch with its first offset.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
     /// Contiguous, and up to `end`.
@@ -115,7 +117,7 @@ impl Manifest {
                 Some(_) => {}
             }
         }
-        self.end = segment.end;
+        (self.end, self.fingerprint) = (segment.end, None);
         self.extents.push(segment);
     }
 
@@ -143,6 +145,7 @@ impl Manifest {
         out.line(format_args!("topic {}", self.topic));
         out.line(format_args!("offsets {} {} {}", self.start, self.end, self.high_watermark));
         out.line(format_args!("uploaded {}", self.uploaded_at.0));
+        self.fingerprint.iter().for_each(|crc| out.line(format_args!("last {crc}")));
         self.epochs.iter().for_each(|(epoch, first)| out.line(format_args!("epoch {epoch} {first}")));
         self.extents.iter().for_each(|extent| extent.encode(&mut out));
         out.finish("manifest")
@@ -159,6 +162,7 @@ impl Manifest {
                     manifest.high_watermark = Offset(fields.next()?);
                 }
                 "uploaded" => manifest.uploaded_at = Timestamp(fields.next()?),
+                "last" => manifest.fingerprint = Some(fields.next()?),
                 "epoch" => manifest.epochs.push((LeaderEpoch(fields.next()?), Offset(fields.next()?))),
                 _ => Extent::decode(name, fields, &mut manifest.extents)?,
             }

@@ -3,7 +3,7 @@
 use crate::cache::Document;
 use crate::context::{Context, ProblemKind};
 use crate::job::Outcome;
-use crate::reader::{Lookup, Reader};
+use crate::reader::{Lookup, Reader, Wait};
 use crate::recall::Recalling;
 use crate::writer::{Leader, Writer};
 use crate::{Index, Manifest, PartitionKeys, View, retention};
@@ -25,8 +25,6 @@ pub enum Role {
     },
     Leader {
         epoch: LeaderEpoch,
-        /// The last epoch that began with an unclean election.
-        unclean_epoch: LeaderEpoch,
         high_watermark: Offset,
         last_stable_offset: Offset,
     },
@@ -112,13 +110,13 @@ impl<D: Disk> Partition<D> {
                 let is_waiting = needs_local_records && (log.has_remote_records() || !self.recalling.is_idle());
                 needs.leadership = self.caught_up == Some(epoch) && !is_waiting;
             }
-            Role::Leader { unclean_epoch, high_watermark, last_stable_offset, .. } => {
+            Role::Leader { high_watermark, last_stable_offset, .. } => {
                 if log.config().remote.drops_remote_records {
                     log.set_start_offset(log.local_start_offset());
                 }
                 self.reader.loader.view.iter().for_each(|view| retention::expire(context, log, &view.manifest));
                 let writer = self.writer.as_mut().expect("a leader has a writer");
-                let leader = Leader { unclean_epoch, high_watermark, last_stable_offset };
+                let leader = Leader { high_watermark, last_stable_offset };
                 needs.sync = writer.drive(context, &mut self.reader, log, Some(leader))?;
             }
         }
@@ -159,9 +157,9 @@ impl<D: Disk> Partition<D> {
             return Ok(false);
         }
         if let Some(view) = self.reader.loader.view.as_ref().filter(|view| view.is_confirmed())
-            && matches!(compare(log, &view.manifest)?, Agreement::Agrees | Agreement::Behind)
+            && compare(log, &view.manifest)? == Agreement::Agrees
         {
-            log.set_uploaded_offset(view.manifest.end.min(log.end_offset()));
+            log.set_uploaded_offset(view.manifest.end);
         }
         if log.awaits_upload(context.now.wall) {
             self.reader.loader.request(context);
@@ -208,7 +206,9 @@ impl<D: Disk> Partition<D> {
                 true => Arc::default(),
                 false => match self.state_at(context, manifest.end) {
                     Ok((_, index)) => index,
-                    Err(_) => return Ok(false),
+                    // The damage is reported to consumers, and producers are learned from their next batches.
+                    Err(Wait::Failed(_)) if is_lacking => Arc::default(),
+                    Err(Wait::Failed(_) | Wait::Pending) => return Ok(false),
                 },
             };
             if is_lacking {
@@ -256,7 +256,8 @@ impl<D: Disk> Partition<D> {
     }
 }
 
-/// Two logs with the same leader epoch at an offset are equal up to there, so one batch decides.
+/// Two logs with the same leader epoch at an offset are equal up to there, so one batch decides. After a rollback of the disks
+/// an epoch is used twice, and only the batch's checksum shows it.
 pub(crate) fn compare<D: Disk>(log: &mut Log<D>, manifest: &Manifest) -> Result<Agreement, Error> {
     let (local_start, last) = (log.local_start_offset(), manifest.end.min(log.end_offset()).plus(-1));
     if log.has_remote_records() && manifest.next_offset() < local_start {
@@ -268,7 +269,9 @@ pub(crate) fn compare<D: Disk>(log: &mut Log<D>, manifest: &Manifest) -> Result<
         // Compaction may have removed the batch here.
         let agrees =
             if header.base_offset > last { header.leader_epoch >= epoch } else { header.leader_epoch == epoch };
-        if !agrees {
+        let is_last_uploaded = header.base_offset <= last && last.next() == manifest.end;
+        let fingerprints = log::fingerprint(&header).zip(manifest.fingerprint).filter(|_| is_last_uploaded);
+        if !agrees || fingerprints.is_some_and(|(own, uploaded)| own != uploaded) {
             return Ok(Agreement::Diverged);
         }
     }

@@ -40,7 +40,7 @@ fn any_manifest(rng: &mut Rng) -> Manifest {
         manifest
             .push(Extent { id: any_id(rng), base, end, bytes, max_timestamp, parts }, &[(LeaderEpoch(epoch), base)]);
     }
-    manifest
+    Manifest { fingerprint: rng.one_in(2).then(|| number(rng, 32)), ..manifest }
 }
 
 fn any_index(rng: &mut Rng) -> Index {

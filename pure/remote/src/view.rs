@@ -4,7 +4,7 @@ use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::job::{JobClass, Outcome};
 use crate::keys::{self, CLAIM, MANIFEST};
-use crate::{Bucket, ErrorKind, Manifest, ManifestId, PartitionKeys, Result, Term, document, manifest};
+use crate::{Bucket, Error, ErrorKind, Manifest, ManifestId, PartitionKeys, Result, Term, document, manifest};
 use log::Disk;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -37,6 +37,11 @@ impl Listing {
         self.manifests.iter().map(|id| id.term).chain(self.claims.iter().copied()).max()
     }
 
+    /// A claim is deleted only after a higher one is written, so a manifest without any has lost its neighbours.
+    pub fn is_claimed(&self, manifest: ManifestId) -> bool {
+        self.claims.iter().any(|term| *term >= manifest.term)
+    }
+
     /// The keys that a confirmed manifest supersedes.
     pub fn older_than(&self, current: ManifestId, keys: &PartitionKeys) -> Vec<String> {
         let manifests = self.manifests.iter().filter(|id| **id < current).map(|id| keys.manifest(*id));
@@ -51,13 +56,15 @@ pub struct View {
     pub manifest: Arc<Manifest>,
     /// The highest term that was claimed after the manifest had been written.
     pub newest_term: Option<Term>,
+    /// The claim of the manifest's term, or a higher one, exists.
+    pub is_claimed: bool,
 }
 
 impl View {
     /// Whether every later leader builds on this manifest: none had claimed the partition when it was already there.
     #[must_use]
     pub fn is_confirmed(&self) -> bool {
-        self.id.map(|id| id.term) == self.newest_term
+        self.id.map(|id| id.term) == self.newest_term && (self.is_claimed || self.id.is_none())
     }
 
     pub fn read(bucket: &dyn Bucket, keys: &PartitionKeys) -> Result<View> {
@@ -69,24 +76,46 @@ impl View {
         loop {
             let listing = Listing::read(bucket, keys)?;
             let id = listing.manifests.iter().max().copied();
-            let Some(newest) = id.filter(|_| id != known.id) else {
-                let manifest = if id.is_some() { known.manifest.clone() } else { Arc::default() };
-                return Ok(View { id, manifest, newest_term: listing.newest_term() });
-            };
             attempts += 1;
+            let Some(newest) = id else {
+                // A leader commits a manifest before its first segment.
+                match has_segments(bucket, keys)? {
+                    false => return Ok(View { newest_term: listing.newest_term(), ..View::default() }),
+                    true if attempts < LOAD_ATTEMPTS => continue,
+                    true => {
+                        return Err(Error::corrupt(
+                            bucket,
+                            &keys.manifests(),
+                            "it has no manifest, but the partition has segments",
+                        ));
+                    }
+                }
+            };
+            let view = |manifest, listing: &Listing| View {
+                id,
+                manifest,
+                newest_term: listing.newest_term(),
+                is_claimed: listing.is_claimed(newest),
+            };
+            if id == known.id {
+                return Ok(view(known.manifest.clone(), &listing));
+            }
             match document::read(bucket, &keys.manifest(newest), manifest::BYTES_MAX, Manifest::decode) {
                 Err(error) if error.kind == ErrorKind::NotFound && attempts < LOAD_ATTEMPTS => {}
                 // One listing is not a snapshot, so it cannot show that the manifest preceded every claim.
-                read => {
-                    return Ok(View {
-                        id,
-                        manifest: Arc::new(read?),
-                        newest_term: Listing::read(bucket, keys)?.newest_term(),
-                    });
-                }
+                read => return Ok(view(Arc::new(read?), &Listing::read(bucket, keys)?)),
             }
         }
     }
+}
+
+fn has_segments(bucket: &dyn Bucket, keys: &PartitionKeys) -> Result<bool> {
+    let mut is_found = false;
+    bucket.list(&keys.segments(), &mut |key, _| {
+        is_found = keys::parse(key).is_some();
+        if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    Ok(is_found)
 }
 
 /// Loads views one at a time, and less often while they do not change.

@@ -14,10 +14,16 @@ pub struct BackupJob {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct BackedUp {
-    pub(crate) offset: i64,
-    /// Higher than `offset` if another controller or cluster is ahead. Nothing was deleted then.
-    pub(crate) newest_offset: i64,
+pub enum BackedUp {
+    /// The cluster has no lineage yet, and the bucket has no backup under its id.
+    BucketIsUnused,
+    /// The bucket has backups of another cluster with this id. Nothing was written or deleted.
+    BucketIsForeign,
+    Done {
+        offset: i64,
+        /// Higher than `offset` if another controller or cluster is ahead. Nothing was deleted then.
+        newest_offset: i64,
+    },
 }
 
 impl BackupJob {
@@ -25,11 +31,18 @@ impl BackupJob {
     pub(crate) fn run(self) -> remote::Result<BackedUp> {
         let BackupJob { storage, cluster_id, image, now, deletes_topics } = self;
         let (bucket, offset) = (&*storage.bucket, image.offset);
-        let newest_offset = match cluster::backups(bucket, &cluster_id)?.first() {
-            Some((newest, _)) if *newest >= offset => *newest,
-            Some(_) | None => Backup { offset, created_at: now, records: image.encoded_snapshot().collect() }
-                .write(bucket, &cluster_id)?,
+        let backups = cluster::backups(bucket, &cluster_id)?;
+        let lineage = match image.bucket_lineage() {
+            None if backups.is_empty() => return Ok(BackedUp::BucketIsUnused),
+            Some(own) if backups.iter().all(|(_, key)| cluster::lineage(key) == Some(own)) => own,
+            None | Some(_) => return Ok(BackedUp::BucketIsForeign),
         };
+        let newest_offset =
+            match backups.first() {
+                Some((newest, _)) if *newest >= offset => *newest,
+                Some(_) | None => Backup { offset, created_at: now, records: image.encoded_snapshot().collect() }
+                    .write(bucket, &cluster_id, lineage)?,
+            };
         if deletes_topics && newest_offset == offset {
             let was_known = |offset: u64| i64::try_from(offset).is_ok_and(|offset| image.descends_from(offset));
             for topic in cluster::topics(bucket, &cluster_id)?.into_iter().filter(|topic| image.topic(*topic).is_none())
@@ -37,6 +50,6 @@ impl BackupJob {
                 cluster::delete_topic(bucket, &cluster_id, topic, &was_known)?;
             }
         }
-        Ok(BackedUp { offset, newest_offset })
+        Ok(BackedUp::Done { offset, newest_offset })
     }
 }

@@ -87,7 +87,9 @@ fn remote_config(name: &str, topic: &TopicConfig) -> RemoteConfig {
     let is_tiered = topic.remote_storage && !topic.cleanup_policy.compact;
     let local = |local: i64, total: i64| u64::try_from(if local == -2 { total } else { local }).ok();
     // A restore ends every transaction, so the coordinator's state would be wrong afterwards.
-    let is_backed_up = topic.remote_backup && name != metadata::names::TRANSACTION_STATE;
+    // During a recall, followers may still need the objects that the leader has downloaded.
+    let is_backed_up =
+        (topic.remote_backup || topic.remote_recall_on_disable) && name != metadata::names::TRANSACTION_STATE;
     RemoteConfig {
         is_tiered,
         uploads: if is_tiered { !topic.remote_copy_disable } else { is_backed_up },

@@ -1,5 +1,6 @@
 //! Routes the result of a finished job to the module that started it.
 
+use crate::interface::backup::BackedUp;
 use crate::interface::job::{JobDone, JobFor};
 use crate::interface::{Level, Ticket};
 use crate::shard::Shard;
@@ -46,7 +47,12 @@ impl<D: Disk> Shard<D> {
             }
             (JobFor::Swap(swap), JobDone::Swapped(done)) => self.replicas.swapped(&mut self.context, &swap, done),
             (JobFor::Remote { .. }, JobDone::Remote(done)) => self.replicas.remote_job_done(&mut self.context, *done),
-            (JobFor::Backup, JobDone::BackedUp(result)) => self.backups.job_done(&self.context, result),
+            (JobFor::Backup, JobDone::BackedUp(result)) => {
+                if matches!(result, Ok(BackedUp::BucketIsUnused)) {
+                    self.membership.start_lineage(&mut self.context);
+                }
+                self.backups.job_done(&self.context, result);
+            }
             (JobFor::Nobody, JobDone::Removed(Err(error))) => {
                 self.context
                     .log(Level::Warn, format!("failed to remove the directory of a deleted partition: {error}"));

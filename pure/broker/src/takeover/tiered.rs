@@ -1,11 +1,12 @@
 //! Refuses clusters whose remote records this node cannot read: those in the remote tier of a Kafka plugin, and those in a bucket
 //! that is not configured. It would raise the log start offset, and Kafka would delete the remote segments below it after a rollback.
 
-use super::image_of;
+use super::{has_metadata_log, image_of};
 use bytes::Bytes;
+use log::Disk;
 use metadata::Image;
 use metadata::config::Settings;
-use metadata::remote_storage::{self, URL};
+use metadata::remote_storage::{self, LINEAGE, URL};
 use metadata::zookeeper::{REMOTE_STORAGE, refuse_tiered};
 use std::collections::BTreeSet;
 
@@ -35,6 +36,11 @@ pub(super) fn check(records: Result<Vec<Bytes>, String>, settings: &Settings) ->
 }
 
 fn require_bucket(image: &Image, settings: &Settings) -> Result<(), String> {
+    // Only a restored cluster has topics before any broker has registered.
+    let is_restored = image.bucket_lineage().is_some() && image.brokers().next().is_none();
+    if is_restored && image.topics().next().is_some() && !remote_storage::is_configured(settings) {
+        return Err(format!("{URL} is not set, but this node was restored and its records are in that bucket"));
+    }
     let topics = Vec::from_iter(own_topics(image));
     if topics.is_empty() || remote_storage::is_configured(settings) {
         return Ok(());
@@ -45,10 +51,17 @@ fn require_bucket(image: &Image, settings: &Settings) -> Result<(), String> {
     ))
 }
 
-/// An empty image if no topic was ever tiered.
+/// Whether the cluster of these directories has used a bucket.
+pub fn has_used_bucket<D: Disk>(disks: &[D]) -> bool {
+    let records =
+        disks.iter().filter(|disk| has_metadata_log(*disk)).filter_map(|disk| quorum::read_at_rest(disk).ok());
+    records.filter_map(|records| read(records).ok()).any(|image| image.bucket_lineage().is_some())
+}
+
+/// An empty image if the cluster has never used remote storage.
 fn read(records: Vec<Bytes>) -> Result<Image, String> {
     // Most clusters never had the setting, and need not build their image twice.
-    let name = REMOTE_STORAGE.as_bytes();
-    let mentions = |record: &Bytes| record.windows(name.len()).any(|bytes| bytes == name);
+    let names = [REMOTE_STORAGE.as_bytes(), LINEAGE.as_bytes()];
+    let mentions = |record: &Bytes| names.iter().any(|name| record.windows(name.len()).any(|bytes| bytes == *name));
     if records.iter().any(mentions) { image_of(records) } else { Ok(Image::default()) }
 }

@@ -42,6 +42,10 @@ pub enum Command {
     FenceAll,
     /// This cluster may be a copy of one that still uses the bucket.
     ProtectBucket,
+    /// The bucket has no backup under this cluster's id, so uploads may begin.
+    StartLineage {
+        lineage: i64,
+    },
     /// The only broker of its cluster stops. What it leads it goes on leading.
     Rest {
         broker: NodeId,

@@ -155,6 +155,9 @@ impl Controller {
             }
             Command::FenceAll => (brokers::fence_all(image, settings), Reply::FenceBroker),
             Command::ProtectBucket => (Vec::from_iter(remote_storage::protect(image, settings)), Reply::FenceBroker),
+            Command::StartLineage { lineage } => {
+                (Vec::from_iter(remote_storage::start_lineage(image, *lineage)), Reply::FenceBroker)
+            }
             Command::Rest { broker, epoch } => {
                 let current = image.broker(*broker).filter(|broker| broker.epoch == *epoch && !broker.fenced);
                 let records = current.map(|broker| vec![brokers::registration_change(broker, 1, 1)]);

@@ -1,6 +1,6 @@
 //! Commits a manifest: writes it, then lists the claims to confirm it.
 
-use super::{Leader, Outcome, Phase, Writer, is_discarded};
+use super::{Leader, Outcome, Phase, Writer, describe_lost_claim, is_discarded};
 use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::reader::Reader;
@@ -37,12 +37,15 @@ impl<F: log::DiskFile> Writer<F> {
         current: &Manifest,
         leader: Leader,
     ) {
-        let Some(first) = current.extents.first() else { return };
         if is_discarded(log) {
             self.rebuild = None;
-            return self.replace(context, log, Manifest::default(), leader);
+            if !current.extents.is_empty() {
+                self.replace(context, log, Manifest::default(), leader);
+            }
+            return;
         }
-        if first.is_page()
+        if let Some(first) = current.extents.first()
+            && first.is_page()
             && first.end > log.start_offset()
             && let Ok(segments) = reader.page(context, first)
         {
@@ -119,8 +122,13 @@ impl<F: log::DiskFile> Writer<F> {
             self.phase = Phase::Fenced { since: context.now.at, by: newest_term };
             return reader.loader.invalidate();
         }
+        if !listing.is_claimed(id) {
+            context.report(ProblemKind::Conflict, describe_lost_claim(context));
+            (self.phase, self.rebuild) = (Phase::Survey { is_passive: true }, None);
+            return reader.loader.invalidate();
+        }
         self.backoff = Backoff::default();
-        reader.loader.view = Some(View { id: Some(id), manifest, newest_term });
+        reader.loader.view = Some(View { id: Some(id), manifest, newest_term, is_claimed: true });
         self.garbage.add(garbage.into_iter().chain(listing.older_than(id, &context.keys)));
         if needs_sweep {
             self.garbage.request_sweep();

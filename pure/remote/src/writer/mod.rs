@@ -27,7 +27,6 @@ const DEPOSED_MS: u64 = 60_000;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Leader {
-    pub unclean_epoch: LeaderEpoch,
     pub high_watermark: Offset,
     pub last_stable_offset: Offset,
 }
@@ -153,18 +152,17 @@ impl<F: log::DiskFile> Writer<F> {
             self.phase = Phase::Fenced { since: context.now.at, by: view.newest_term };
             return Ok(());
         }
-        let is_superseded = |leader: Leader| {
-            let is_older = view.id.is_some_and(|id| id.term.leader_epoch < leader.unclean_epoch);
-            !log.has_remote_records() && (is_older || is_discarded(log))
-        };
         let base = match (agreement, leader) {
             (None, _) => None,
+            (Some(_), Some(_)) if view.id.is_some() && !view.is_claimed => {
+                context.report(ProblemKind::Conflict, describe_lost_claim(context));
+                reader.loader.request(context);
+                None
+            }
             (Some(Agreement::Agrees), _) | (Some(Agreement::Behind | Agreement::Diverged), None) => {
                 Some(Manifest::clone(&view.manifest))
             }
-            (Some(Agreement::Behind | Agreement::Diverged), Some(leader)) if is_superseded(leader) => {
-                Some(Manifest::default())
-            }
+            (Some(Agreement::Behind | Agreement::Diverged), Some(_)) if is_discarded(log) => Some(Manifest::default()),
             (Some(conflict), _) => {
                 context.report(ProblemKind::Conflict, describe_conflict(context, log, &view.manifest, conflict));
                 reader.loader.request(context);
@@ -273,6 +271,11 @@ fn start<D: Disk>(
 fn is_discarded<D: Disk>(log: &Log<D>) -> bool {
     let remote = log.config().remote;
     !remote.uploads && !remote.is_tiered && !log.has_remote_records()
+}
+
+fn describe_lost_claim<D: Disk>(context: &Context<'_, D>) -> String {
+    let directory = context.storage.bucket.describe(&context.keys.manifests());
+    format!("the claim has disappeared from {directory}; the bucket was emptied, replaced or unmounted")
 }
 
 fn describe_conflict<D: Disk>(

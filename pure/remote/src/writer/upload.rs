@@ -94,7 +94,7 @@ impl<F: DiskFile> Writer<F> {
         leader: Leader,
     ) -> std::result::Result<bool, log::Error> {
         let stable = if log.config().remote.uploads { leader.last_stable_offset } else { Offset::ZERO };
-        let due = self.schedule.due_offset(context, current.end.max(log.start_offset()), stable);
+        let due = self.schedule.due_offset(context, current.next_offset().max(log.start_offset()), stable);
         if self.upload.is_some() || self.commit.is_some() {
             return Ok(false);
         }
@@ -227,7 +227,7 @@ impl<F: DiskFile> Writer<F> {
         }
         let is_replacement = is_rebuild || manifest.extents.is_empty() && !current.extents.is_empty();
         manifest.push(segment, &exported.epochs);
-        manifest.uploaded_at = context.now.wall;
+        (manifest.uploaded_at, manifest.fingerprint) = (context.now.wall, exported.fingerprint);
         if is_rebuild && manifest.end < required_end(log, current) {
             self.rebuild = Some(manifest);
         } else if is_replacement {

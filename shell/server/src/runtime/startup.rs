@@ -55,7 +55,8 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     let data_dirs = data_dirs.collect();
     let present: Vec<LocalDisk> = disks.iter().flatten().cloned().collect();
     limit_dirty_bytes(config, &present);
-    let bucket = location.map(|location| open_bucket(config, location, broker::is_new(&disks))).transpose()?;
+    let bucket =
+        location.map(|location| open_bucket(config, location, &present, broker::is_new(&disks))).transpose()?;
     let import = reimport::refuse_stale(config, &present)?;
     apply_stored_security(config, &present)?;
     let has_metadata = broker::has_metadata(&present);
@@ -105,7 +106,12 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     Ok(Prepared { listeners, addresses, peer, data_dirs, locks, clock, shards: booted.shards, watchdog })
 }
 
-fn open_bucket(config: &Config, location: Location, is_new: bool) -> Result<Arc<ObjectBucket>, String> {
+fn open_bucket(
+    config: &Config,
+    location: Location,
+    disks: &[LocalDisk],
+    is_new: bool,
+) -> Result<Arc<ObjectBucket>, String> {
     if let Some(directory) = location.directory() {
         let absolute = |path: &Path| {
             path.canonicalize().or_else(|_| std::path::absolute(path)).unwrap_or_else(|_| path.to_owned())
@@ -114,6 +120,13 @@ fn open_bucket(config: &Config, location: Location, is_new: bool) -> Result<Arc<
             config.data_dirs.iter().find(|data_dir| absolute(directory).starts_with(absolute(data_dir)))
         {
             return Err(format!("vltava.remote.storage.url must be outside the data directory {}", data_dir.display()));
+        }
+        if !directory.exists() && broker::takeover::has_used_bucket(disks) {
+            return Err(format!(
+                "vltava.remote.storage.url: the directory {} does not exist, but this cluster has uploaded to a bucket before. \
+                 Correct the URL or mount the directory; create it only if no record is in the bucket alone",
+                absolute(directory).display()
+            ));
         }
     }
     location.create_directory()?;

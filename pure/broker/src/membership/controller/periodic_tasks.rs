@@ -53,6 +53,13 @@ impl<D: Disk> Membership<D> {
         self.schedule_sessions(context);
     }
 
+    /// The time names the lineage, because two clusters with one id do not start theirs in the same millisecond.
+    pub(crate) fn start_lineage(&mut self, context: &mut Context<D>) {
+        if self.controller_host.as_ref().is_some_and(|controller_host| controller_host.active.is_some()) {
+            self.decide(context, &Command::StartLineage { lineage: context.now.wall.0.max(0) }, None);
+        }
+    }
+
     /// Takes a broker that is dead out of all it leads and is in sync for.
     pub(crate) fn fence(&mut self, context: &mut Context<D>, broker: NodeId, epoch: i64) {
         if self.is_active_controller(context) {

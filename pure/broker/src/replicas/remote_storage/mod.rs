@@ -39,9 +39,11 @@ impl<D: Disk> Replicas<D> {
     /// Called with each image, before its partitions are updated.
     pub(super) fn configure_remote(&mut self, context: &mut Context<D>) {
         let Some(remote) = &mut self.remote else { return };
-        remote.manager.configure(context.remote_tuning(), context.image.offset.max(0).unsigned_abs());
+        let tuning = context.remote_tuning();
+        let has_switched = remote.manager.tuning().is_read_only != tuning.is_read_only;
+        remote.manager.configure(tuning, context.image.offset.max(0).unsigned_abs());
         let is_active = context.image.allows_remote_storage();
-        if std::mem::replace(&mut remote.is_active, is_active) != is_active {
+        if std::mem::replace(&mut remote.is_active, is_active) != is_active || has_switched {
             let open: Vec<TopicPartition> = self.partitions.open_replicas().map(|(partition, _)| partition).collect();
             open.into_iter().for_each(|partition| self.touch(partition));
         }
@@ -94,7 +96,7 @@ impl<D: Disk> Replicas<D> {
             }
         } else if replica.is_leader() {
             let (high_watermark, last_stable_offset) = (replica.high_watermark(), replica.last_stable_offset());
-            Role::Leader { epoch, unclean_epoch: state.unclean_epoch, high_watermark, last_stable_offset }
+            Role::Leader { epoch, high_watermark, last_stable_offset }
         } else {
             Role::Follower { epoch }
         })
@@ -108,8 +110,10 @@ impl<D: Disk> Replicas<D> {
             self.partitions.peek(partition).and_then(|replica| replica.log()).filter(|_| needs.has_restarted)
         {
             let (title, start, local_start) = (context.title(partition), log.start_offset(), log.local_start_offset());
+            let is_elected = self.remote.as_ref().is_some_and(|remote| remote.elected.contains(&partition));
+            let role = if is_elected { " as the elected leader" } else { "" };
             let text = format!(
-                "{title}: continuing at offset {local_start}; the records from offset {start} on are in remote storage"
+                "{title}: continuing at offset {local_start}{role}; the records from offset {start} on are in remote storage"
             );
             context.log_about(context.about(partition), Level::Info, text);
             self.events.push(Event::MayFetch(partition));

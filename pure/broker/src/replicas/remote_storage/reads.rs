@@ -26,16 +26,16 @@ impl<D: Disk> Replicas<D> {
                 // A consumer retries at once, so it gets even an error only after the wait.
                 Err(wait) => wait,
             },
-            &PartitionOp::ListOffset { spec: OffsetSpec::At(timestamp), isolation, current_leader_epoch } => {
-                match self.offset_for_timestamp(context, partition, timestamp, (isolation, current_leader_epoch)) {
-                    Ok(Some(listed)) => return Some(Outcome::Listed(listed)),
-                    Ok(None) if is_late => {
-                        return Some(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out reading remote storage"));
-                    }
-                    Ok(None) => remote::Wait::Pending,
-                    Err(failure) => return Some(failed(failure)),
+            &PartitionOp::ListOffset { spec: OffsetSpec::At(timestamp), isolation, current_leader_epoch } => match self
+                .offset_for_timestamp(context, partition, timestamp, (isolation, current_leader_epoch))
+            {
+                Ok(Some(listed)) => return Some(Outcome::Listed(listed)),
+                Ok(None) if is_late => {
+                    return Some(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out reading remote storage"));
                 }
-            }
+                Ok(None) => remote::Wait::Pending,
+                Err(failure) => return Some(failed(failure)),
+            },
             _ => unreachable!("no other operation reads remote records"),
         };
         if is_late {

@@ -9,16 +9,16 @@ use bytes::Bytes;
 use log::MemoryDisk;
 use types::{ErrorCode, NodeId, Offset, Rng};
 
-const FREQUENT_UPLOADS: &[(&str, &str)] = &[("vltava.remote.upload.interval.ms", "2000")];
+pub const FREQUENT_UPLOADS: &[(&str, &str)] = &[("vltava.remote.upload.interval.ms", "2000")];
 
-fn plan(brokers: &Brokers, selection: Selection) -> (Restore, Vec<PartitionReport>) {
+pub fn plan(brokers: &Brokers, selection: Selection) -> (Restore, Vec<PartitionReport>) {
     let restore = Restore::plan(brokers.bucket.clone(), selection).unwrap();
     let reports = restore.partitions().into_iter().map(|partition| restore.inspect(partition).unwrap()).collect();
     (restore, reports)
 }
 
 /// Replaces the broker by a restored one on an empty disk.
-fn restore(brokers: &mut Brokers, selection: Selection, mode: Mode) {
+pub fn restore(brokers: &mut Brokers, selection: Selection, mode: Mode) {
     brokers.kill(1);
     let ((restore, reports), disk) = (plan(brokers, selection), MemoryDisk::new(99).named(ROOTS[0]));
     restore.apply((&disk, NodeId(1)), &reports, mode, brokers.now, &mut Rng::new(brokers.now.at.0)).unwrap();

@@ -28,6 +28,8 @@ const KNOWN: [&str; 8] = [
     "failed_directory",
     "open_transactions",
 ];
+/// Warnings that leave a broker ready, but never end without an operator.
+const SEVERE: [&str; 2] = ["remote_conflict", "remote_object_damaged"];
 
 /// Asks each broker that has such a page.
 pub async fn examine(session: &Session, overview: &Overview, time_limit: Duration) -> Vec<Finding> {
@@ -93,8 +95,11 @@ async fn ask(host: &str, port: u16) -> Result<(StatusCode, String), Box<dyn Erro
 fn read(about: &str, status: StatusCode, text: &str) -> Vec<Finding> {
     let lines = text.lines().filter_map(|line| line.split_once(": "));
     let news = lines.filter(|(kind, _)| !KNOWN.contains(kind));
-    let weigh = if status.is_success() { Finding::note } else { Finding::problem };
-    news.map(|(_, text)| weigh(about.to_owned(), text.to_owned())).collect()
+    let finding = |(kind, text): (&str, &str)| match status.is_success() && !SEVERE.contains(&kind) {
+        true => Finding::note(about, text),
+        false => Finding::problem(about, text),
+    };
+    news.map(finding).collect()
 }
 
 #[cfg(test)]
@@ -118,5 +123,7 @@ mod tests {
         let page = "ready, with warnings:\nslow_disk: the disk of /data is slow: 10 calls\nbrokers_away: 3\n";
         let found = read("broker 1", StatusCode::OK, page);
         assert_eq!(found, [Finding::note("broker 1", "the disk of /data is slow: 10 calls")]);
+        let found = read("broker 1", StatusCode::OK, "ready, with warnings:\nremote_conflict: uploads are stopped\n");
+        assert_eq!(found, [Finding::problem("broker 1", "uploads are stopped")]);
     }
 }

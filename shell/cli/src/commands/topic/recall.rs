@@ -49,6 +49,12 @@ impl Recall {
         }
         if !self.mode.dry_run {
             wait_until_local(session, &topics).await?;
+            // It has kept the objects in the bucket until now, and Kafka does not know it.
+            for name in &tiered {
+                let changes = vec![(Text::from_static(RECALL), ConfigChange::Delete)];
+                let altered = session.client.alter_configs(Resource::Topic(name.clone()), changes, false);
+                session.request(format!("completing the recall of topic `{name}`"), altered).await?;
+            }
         }
         for topic in topics.iter().filter(|topic| !self.all || tiered.contains(&topic.name)) {
             let what = format!("topic {}", topic.name);
@@ -57,7 +63,7 @@ impl Recall {
         Ok(())
     }
 
-    /// Returns whether the topic was tiered.
+    /// Returns whether the topic was tiered, or its recall was interrupted.
     async fn disable(&self, session: &Session, name: &Text) -> Result<bool, CliError> {
         let (resource, doing) = (Resource::Topic(name.clone()), format!("disabling tiered storage for topic `{name}`"));
         let configs = session.request(doing.clone(), session.client.configs(resource.clone())).await?;
@@ -78,11 +84,7 @@ impl Recall {
             ])
             .await?;
         }
-        // It only permits the change above, and Kafka does not know it.
-        if is_true(ENABLE) || is_true(RECALL) {
-            alter(vec![delete(RECALL)]).await?;
-        }
-        Ok(is_true(ENABLE))
+        Ok(is_true(ENABLE) || is_true(RECALL))
     }
 }
 

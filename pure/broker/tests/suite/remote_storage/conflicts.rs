@@ -1,0 +1,136 @@
+//! A bucket that contradicts the disks: neither side may lose records.
+
+use super::fixture::*;
+use super::restore::{FREQUENT_UPLOADS, plan, restore};
+use crate::brokers::{Brokers, ROOTS};
+use crate::directories::delete_records;
+use crate::share_partitions::queue::create_topic;
+use broker::restore::{Mode, Selection};
+use log::{Disk, MemoryDisk};
+use metadata::config::ResourceKind::Topic;
+use types::Offset;
+
+fn copy(disk: &MemoryDisk) -> MemoryDisk {
+    let copy = MemoryDisk::new(7).named(ROOTS[0]);
+    for (path, bytes) in disk.files() {
+        if let Some((folder, _)) = path.rsplit_once('/').filter(|(folder, _)| !copy.exists(folder)) {
+            copy.create_folder(folder).unwrap();
+        }
+        copy.write_small(&path, &bytes, true).unwrap();
+    }
+    copy
+}
+
+fn remove_objects(brokers: &mut Brokers, suffix: &str) {
+    for key in brokers.objects(suffix) {
+        brokers.bucket.memory.objects().remove(&key);
+    }
+}
+
+#[test]
+fn an_empty_cluster_with_the_same_id_leaves_the_backup_alone() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
+    brokers.offload(7).kill(1);
+    let before = brokers.bucket.memory.objects().clone();
+    brokers.disks[0] = vec![MemoryDisk::new(7).named(ROOTS[0])];
+    brokers.restart(1, &[0]);
+    brokers.sleep_ms(1000);
+    // Its metadata offset passes that of the backup.
+    (0..40).for_each(|number| create_topic(&mut brokers, &format!("new-{number}"), &[&[1]], &[]));
+    create_topic(&mut brokers, "t", &[&[1]], &[SMALL_SEGMENTS, TIERED, KEEPS_ACTIVE]);
+    assert_eq!(brokers.offload(7).offset(EARLIEST_LOCAL), 0);
+    assert!(brokers.warning("remote_backup_failing").contains("vltava restore"));
+    assert!(*brokers.bucket.memory.objects() == before, "{:#?}", brokers.bucket.keys(""));
+}
+
+#[test]
+fn older_disks_stay_in_conflict_after_they_pass_the_uploaded_offsets() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED, KEEPS_ACTIVE]);
+    brokers.offload(3).stop(1);
+    let older = copy(&brokers.disks[0][0]);
+    brokers.reboot();
+    brokers.offload(4).stop(1);
+    brokers.disks[0] = vec![older];
+    brokers.reboot();
+    let uploaded = brokers.objects(".log");
+    let timestamps = brokers.write(9);
+    brokers.offload(0).reboot();
+    assert!(brokers.warning("remote_conflict").contains("older copy"));
+    assert_eq!(headers(&brokers.fetch_at(3))[0].max_timestamp.0, timestamps[0]);
+    assert_eq!(brokers.objects(".log"), uploaded);
+}
+
+#[test]
+fn a_restored_node_that_led_without_its_bucket_deletes_nothing() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    restore(brokers.offload(7), Selection::default(), Mode::Replace);
+    let own = brokers.offload(0).bucket.memory.objects().clone();
+    brokers.kill(1);
+    let ((planned, reports), disk) = (plan(&brokers, Selection::default()), MemoryDisk::new(7).named(ROOTS[0]));
+    planned.apply((&disk, types::NodeId(1)), &reports, Mode::Replace, brokers.now, &mut types::Rng::new(1)).unwrap();
+    brokers.disks[0] = vec![disk];
+    brokers.bucket.memory.objects().clear();
+    brokers.reboot();
+    brokers.offload(1).stop(1);
+    *brokers.bucket.memory.objects() = own.clone();
+    brokers.reboot();
+    assert_ne!(brokers.offload(1).warning("remote_conflict"), "");
+    assert_eq!(brokers.objects(".log"), Vec::from_iter(own.into_keys().filter(|key| key.ends_with(".log"))));
+}
+
+#[test]
+fn segments_without_a_manifest_are_damage_and_stay() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    let uploaded = brokers.offload(7).objects(".log");
+    remove_objects(&mut brokers, ".manifest");
+    let (_, reports) = plan(&brokers, Selection::default());
+    assert!(reports[0].damage[0].reason.contains("has no manifest"), "{reports:?}");
+    restore(&mut brokers, Selection::default(), Mode::Replace);
+    assert_eq!(brokers.offload(0).objects(".log"), uploaded);
+    assert!(brokers.warning("remote_unreachable").contains("has no manifest"));
+}
+
+#[test]
+fn an_emptied_bucket_frees_no_disk_space_until_its_objects_return() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED, KEEPS_ACTIVE]);
+    let local_start = brokers.offload(7).offset(EARLIEST_LOCAL);
+    let own = std::mem::take(&mut *brokers.bucket.memory.objects());
+    assert_eq!(brokers.offload(6).offset(EARLIEST_LOCAL), local_start);
+    assert!(brokers.warning("remote_conflict").contains("unmounted"));
+    *brokers.bucket.memory.objects() = own;
+    assert!(brokers.offload(0).offload(0).offset(EARLIEST_LOCAL) > local_start);
+    assert_eq!((brokers.consume(), brokers.warning("remote_conflict")), (Vec::from_iter(0..13), String::new()));
+}
+
+#[test]
+fn a_restored_partition_without_its_last_index_accepts_records() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
+    let last = brokers.offload(7).objects(".index").pop().unwrap();
+    brokers.bucket.memory.objects().remove(&last);
+    restore(&mut brokers, Selection::default(), Mode::Replace);
+    brokers.write(2);
+    delete_records(&mut brokers, "t", 7);
+    assert_eq!(brokers.offload(0).consume(), [7, 8]);
+}
+
+#[test]
+fn records_deleted_before_their_upload_still_advance_the_restored_offsets() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    for end in [1, 2, 3] {
+        brokers.write(1);
+        delete_records(&mut brokers, "t", end);
+        brokers.offload(0);
+    }
+    assert_eq!(plan(&brokers, Selection::default()).1[0].offsets, Offset(3)..Offset(3));
+}
+
+#[test]
+fn a_recall_keeps_the_objects_of_a_topic_without_backup_until_it_ends() {
+    const RECALL: &str = "vltava.remote.recall.on.disable";
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED, KEEPS_ACTIVE, ("vltava.remote.backup.enable", "false")]);
+    let uploaded = brokers.offload(7).objects(".log");
+    brokers.try_alter(Topic, "t", &[("remote.storage.enable", "false"), (RECALL, "true")]).unwrap();
+    assert_eq!((brokers.offload(0).offset(EARLIEST_LOCAL), brokers.objects(".log")), (0, uploaded));
+    brokers.try_alter(Topic, "t", &[(RECALL, "false")]).unwrap();
+    assert_eq!(brokers.offload(0).objects(".log"), [""; 0]);
+}
