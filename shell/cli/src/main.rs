@@ -1,27 +1,22 @@
 //! The `vltava` binary: parses the arguments, runs a subcommand or Kafka tool, and reports its error.
 
-mod cluster_snapshot;
 mod commands;
 mod error;
-mod health;
 mod java_options;
 mod kafka;
 mod latency;
 mod migration;
 mod offsets_csv;
 mod output;
-mod plan;
 mod progress;
-mod reassign;
-mod record_json;
 mod selectors;
 mod session;
 mod signal;
 mod table;
 mod template;
-mod throttle;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use operations::{cluster_snapshot, health, plan, reassign, record_json, throttle};
 use std::process::ExitCode;
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (build ", env!("CLI_BUILD"), ")");

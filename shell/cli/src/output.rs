@@ -3,8 +3,8 @@
 use crate::error::CliError;
 use crate::table::printable_lines;
 use indicatif::HumanCount;
+pub use operations::text::{name, some};
 use std::io::Write;
-use vltava_client::Spot;
 
 /// Writes text to standard output, with control characters escaped. The reader may stop early, as `head` does: that is an end, not a failure.
 pub fn write_out(text: impl AsRef<[u8]>) -> Result<(), CliError> {
@@ -35,22 +35,6 @@ pub fn shell_words(words: &[String], more: &[&str]) -> String {
     let program = words.first().map(|word| word.rsplit('/').next().unwrap_or(word));
     let rest = words.iter().skip(1).map(String::as_str);
     program.into_iter().chain(rest).chain(more.iter().copied()).map(quoted).collect::<Vec<_>>().join(" ")
-}
-
-/// As `topic-3`.
-pub fn name(spot: &Spot) -> String {
-    format!("{}-{}", spot.0, spot.1)
-}
-
-/// The first few, and how many more there are.
-pub fn some(names: impl ExactSizeIterator<Item = String>) -> String {
-    const SHOWN: usize = 5;
-    let count = names.len();
-    let shown: Vec<String> = names.take(SHOWN).collect();
-    match count.saturating_sub(SHOWN) {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
-    }
 }
 
 #[cfg(test)]

@@ -1,13 +1,33 @@
 //! Draws progress bars on standard error.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
+use operations::session::Progress;
+pub use operations::session::Unit;
 use std::time::Duration;
 
-/// What a bar counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unit {
-    Bytes,
-    Items,
+/// Shows the progress of an operation as a bar.
+pub struct Bar(pub ProgressBar);
+
+impl Progress for Bar {
+    fn is_visible(&self) -> bool {
+        !self.0.is_hidden()
+    }
+
+    fn set_position(&self, position: u64) {
+        self.0.set_position(position);
+    }
+
+    fn set_message(&self, message: String) {
+        self.0.set_message(message);
+    }
+
+    fn warn(&self, warning: &str) {
+        self.0.suspend(|| eprintln!("warning: {}", crate::table::printable(warning)));
+    }
+
+    fn finish(&self) {
+        self.0.finish_and_clear();
+    }
 }
 
 /// A rate that people can read at a glance: `633 k/s`.

@@ -6,21 +6,19 @@ use crate::progress::{self, Unit};
 use crate::table::{Table, printable};
 use clap::Args;
 use indicatif::ProgressBar;
+pub use operations::session::all;
+use operations::session::{AdminSession, Progress, SHORT_TIMEOUT, STALL_LIMIT};
 use serde_json::Value;
-use std::future::poll_fn;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::Poll;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use vltava_client::{ADMIN, AdminConfig, Client, Error, ErrorCode, Topic, definitions, read_properties};
 
 /// The default request timeout. It leaves time to diagnose a failure within ten seconds.
 const REQUEST_TIMEOUT_SECONDS: u64 = 7;
-/// The timeout of requests whose results are optional.
-const SHORT_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Connection and output options.
 #[derive(Clone, Debug, Default, Args)]
@@ -175,28 +173,42 @@ impl Connection {
     }
 }
 
+impl AdminSession for Session {
+    fn client(&self) -> &Client {
+        &self.client
+    }
+
+    fn bootstrap(&self) -> &str {
+        &self.connection.bootstrap
+    }
+
+    fn stall_limit(&self) -> Duration {
+        self.connection.timeout.map_or(STALL_LIMIT, Duration::from_secs)
+    }
+
+    fn warn(&self, warning: &str) {
+        eprintln!("warning: {}", printable(warning));
+    }
+
+    fn progress(&self, total: Option<u64>, unit: Unit) -> Box<dyn Progress> {
+        Box::new(progress::Bar(self.bar(total, unit)))
+    }
+
+    fn stopped(&self) -> Pin<Box<dyn Future<Output = ()>>> {
+        Box::pin(crate::signal::stopped())
+    }
+}
+
+/// For `context`, `request` and `with_short_timeout`.
+impl std::ops::Deref for Session {
+    type Target = dyn AdminSession;
+
+    fn deref(&self) -> &Self::Target {
+        self
+    }
+}
+
 impl Session {
-    /// For `map_err`: what failed.
-    pub fn context(&self, doing: impl Into<String>) -> impl Fn(Error) -> CliError {
-        let (doing, bootstrap) = (doing.into(), self.connection.bootstrap.clone());
-        move |error| CliError::of(&doing, &bootstrap, &error)
-    }
-
-    /// Awaits a request, and names the operation in its error.
-    pub async fn request<T>(
-        &self,
-        doing: impl Into<String>,
-        asked: impl Future<Output = Result<T, Error>>,
-    ) -> Result<T, CliError> {
-        asked.await.map_err(self.context(doing))
-    }
-
-    /// Awaits an optional request with a short timeout.
-    pub async fn with_short_timeout<T>(&self, asked: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        let answered = tokio::time::timeout(SHORT_TIMEOUT, asked).await;
-        answered.unwrap_or_else(|_| Err(Error::TimedOut { problem: None }))
-    }
-
     /// Why no answer came: brokers that cannot be reached, or no controller.
     async fn diagnosed(&self, problem: CliError) -> CliError {
         let Ok(overview) = self.with_short_timeout(self.client.overview()).await else { return problem };
@@ -282,21 +294,6 @@ impl Session {
         }
         progress::bar(total, unit)
     }
-}
-
-/// Waits for all of them at once.
-pub async fn all<T>(asked: impl Iterator<Item = impl Future<Output = T>>) -> Vec<T> {
-    let mut asked: Vec<_> = asked.map(|asked| (Box::pin(asked), None)).collect();
-    poll_fn(|context| {
-        for (asked, answer) in asked.iter_mut().filter(|(_, answer)| answer.is_none()) {
-            if let Poll::Ready(answered) = asked.as_mut().poll(context) {
-                *answer = Some(answered);
-            }
-        }
-        if asked.iter().all(|(_, answer)| answer.is_some()) { Poll::Ready(()) } else { Poll::Pending }
-    })
-    .await;
-    asked.into_iter().filter_map(|(_, answer)| answer).collect()
 }
 
 /// Reads `KEY=VALUE`.

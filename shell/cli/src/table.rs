@@ -1,5 +1,6 @@
 //! Renders rows as a text table that fits the terminal, or as JSON objects.
 
+pub use operations::text::{count, printable, printable_lines, size};
 use serde_json::{Map, Value};
 use std::fmt;
 use std::ops::Range;
@@ -133,39 +134,6 @@ impl fmt::Display for Table {
         let terminal = console::Term::stdout();
         let columns = terminal.size_checked().filter(|_| terminal.is_term()).map(|(_, columns)| usize::from(columns));
         f.write_str(&self.fit(columns))
-    }
-}
-
-/// A value that another client chose, such as a group id, on one line and without control characters.
-pub fn printable(text: &str) -> String {
-    server::logging::escape_controls(text, &[])
-}
-
-/// As `printable`, for text that is already laid out with newlines and tabs. JSON keeps its meaning.
-pub fn printable_lines(text: &str) -> String {
-    server::logging::escape_controls(text, &['\n', '\t'])
-}
-
-/// As `1 topic`, `2 topics`.
-pub fn count(number: usize, thing: &str) -> String {
-    format!("{number} {thing}{}", if number == 1 { "" } else { "s" })
-}
-
-/// A size in the unit in which it is easiest to read.
-pub fn size(bytes: u64) -> String {
-    let units = ["KiB", "MiB", "GiB", "TiB", "PiB"];
-    let mut tenths = u128::from(bytes) * 10;
-    let mut unit = None;
-    for next in units {
-        if tenths < 10_240 {
-            break;
-        }
-        tenths /= 1024;
-        unit = Some(next);
-    }
-    match unit {
-        None => format!("{bytes} B"),
-        Some(unit) => format!("{}.{} {unit}", tenths / 10, tenths % 10),
     }
 }
 

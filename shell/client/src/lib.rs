@@ -49,6 +49,8 @@ mod producer;
 mod security;
 pub mod serial;
 mod share_consumer;
+#[doc(hidden)]
+pub mod text;
 
 pub use admin::*;
 pub use aliases::*;

@@ -15,8 +15,8 @@ struct Component {
 }
 
 /// Names that are components of this repository; every other dependency comes from a registry.
-const OWN: &str =
-    "types wire record log quorum metadata coordinator replica sasl zookeeper_log broker client server vltava-client";
+const OWN: &str = "types wire record log quorum metadata coordinator replica sasl zookeeper_log broker client server vltava-client \
+     operations web_console";
 
 pub fn check(root: &Path) -> Result<Findings, String> {
     let map = fs::read_to_string(root.join(MAP)).map_err(|error| format!("{MAP}: {error}"))?;

@@ -4,6 +4,7 @@ use crate::error::CliError;
 use crate::session::{DryRun, Session};
 use crate::table::Table;
 use clap::Args;
+pub use operations::names::QUOTA_LIMITS as LIMITS;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use vltava_client::Text;
@@ -100,15 +101,6 @@ struct Remove {
     #[command(flatten)]
     mode: DryRun,
 }
-
-/// Kafka's names of the limits, in the order of the options: the last is for addresses, the others for users and clients.
-pub const LIMITS: [&str; 5] = [
-    "producer_byte_rate",
-    "consumer_byte_rate",
-    "request_percentage",
-    "controller_mutation_rate",
-    "connection_creation_rate",
-];
 
 /// Reads `10MB`: units are of thousands, and those with an `i` of 1024.
 fn bytes(text: &str) -> Result<f64, String> {

@@ -6,15 +6,13 @@ use crate::selectors::{PartitionSelector, span, spots};
 use crate::session::{DryRun, Session};
 use crate::table::Table;
 use clap::Args;
+use operations::names::OPEN_TRANSACTION_STATES as OPEN;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 use vltava_client::{
     ActiveProducer, ErrorCode, ListedTransaction, PartitionIndex, Spot, Text, Timestamp, TransactionState,
 };
-
-/// Kafka's words for what has begun and is not completed.
-const OPEN: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
 
 actions! {
     /// List, describe and abort transactions, and find hanging ones.

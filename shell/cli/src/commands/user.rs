@@ -6,6 +6,7 @@ use crate::session::Session;
 use crate::table::Table;
 use clap::Args;
 use console::Term;
+pub use operations::names::SCRAM_MECHANISMS as MECHANISMS;
 use serde_json::json;
 use std::io::{IsTerminal, Read};
 use std::path::PathBuf;
@@ -19,9 +20,6 @@ actions! {
         Remove(Remove),
     }
 }
-
-/// Kafka's names of the mechanisms.
-pub const MECHANISMS: [&str; 2] = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
 
 /// List users and their SCRAM mechanisms.
 #[derive(Debug, Args)]

@@ -10,6 +10,7 @@ use tracing_subscriber::fmt::format::{Writer, debug_fn};
 use tracing_subscriber::layer::{Context, Filter, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, fmt};
+pub use vltava_client::text::escape_controls;
 
 /// The target of the core's lines in a log filter. It does not follow the module path, so that filters keep working.
 const CORE_TARGET: &str = "server::shard";
@@ -77,24 +78,6 @@ pub(crate) fn log(level: Level, text: &str, about: &LogFields) {
         Level::Warn => tracing::warn!(target: CORE_TARGET, topic, partition, broker, client, "{text}"),
         Level::Error => tracing::error!(target: CORE_TARGET, topic, partition, broker, client, "{text}"),
     }
-}
-
-/// Escapes, in JSON's notation, the characters with which a client could forge a line or control a terminal.
-#[must_use]
-pub fn escape_controls(text: &str, except: &[char]) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for character in text.chars() {
-        // Line separators and bidirectional overrides.
-        let changes_layout = matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        match character {
-            _ if !(character.is_control() || changes_layout) || except.contains(&character) => escaped.push(character),
-            '\n' => escaped.push_str("\\n"),
-            '\r' => escaped.push_str("\\r"),
-            '\t' => escaped.push_str("\\t"),
-            _ => escaped.push_str(&format!("\\u{:04x}", u32::from(character))),
-        }
-    }
-    escaped
 }
 
 /// Standard error, for whole lines of JSON, whose encoder escapes only the ASCII control characters.

@@ -6,10 +6,11 @@ use crate::error::CliError;
 use crate::session::{DryRun, Session};
 use crate::table::{Table, count};
 use clap::Args;
+pub use operations::acl::operation;
+use operations::acl::{host, host_or_range, principal, resource_label};
 use serde_json::json;
 use server::acl;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use vltava_client::{Acl as Rule, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, Text};
 
 actions! {
@@ -98,34 +99,6 @@ struct Remove {
     mode: DryRun,
 }
 
-/// An address as rules must have it: Java's brokers compare the text.
-fn host(text: &str) -> Result<Text, String> {
-    match text.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
-        Ok(IpAddr::V4(ip)) => Ok(Text::from(ip.to_string())),
-        Ok(IpAddr::V6(ip)) => Ok(Text::from(ip.segments().map(|segment| format!("{segment:x}")).join(":"))),
-        Err(_) if text == acl::ANY => Ok(Text::from(text)),
-        Err(_) => Err("expected one IP address, such as 10.0.0.7, or `*`".to_owned()),
-    }
-}
-
-/// As `host`, or a CIDR range.
-fn host_or_range(text: &str) -> Result<Text, String> {
-    if acl::Cidr::parse(text).is_some() {
-        return Ok(Text::from(text));
-    }
-    host(text).map_err(|_| "expected an IP address, a range such as 10.0.0.0/8, or `*`".to_owned())
-}
-
-pub fn operation(text: &str) -> Result<AclOperation, String> {
-    let names: Vec<&str> = AclOperation::EACH.iter().map(|known| known.name()).collect();
-    AclOperation::named(text).ok_or_else(|| format!("unknown operation `{text}`: expected one of {}", names.join(", ")))
-}
-
-/// `alice` is `User:alice`.
-fn principal(user: &str) -> Text {
-    if user.contains(':') { Text::from(user) } else { Text::from(format!("User:{user}")) }
-}
-
 /// `orders.*` is all that begins so.
 fn pattern(name: &str) -> (AclPattern, Text) {
     match name.strip_suffix('*').filter(|prefix| !prefix.is_empty()) {
@@ -165,17 +138,6 @@ impl Operations {
             }
         }
         rules
-    }
-}
-
-/// What a rule is about, as people say it.
-fn resource_label(rule: &Rule) -> String {
-    let kind = rule.resource.name().to_lowercase().replace('_', " ");
-    match (rule.resource, rule.pattern, rule.name.as_str()) {
-        (AclResource::Cluster, ..) => "the cluster".to_owned(),
-        (_, AclPattern::Literal, acl::ANY) => format!("every {kind}"),
-        (_, AclPattern::Literal, name) => format!("{kind} {name}"),
-        (_, AclPattern::Prefixed, name) => format!("{kind} {name}*"),
     }
 }
 

@@ -1,6 +1,5 @@
 //! `vltava broker log-dirs` and `move-replicas`: describes log directories and moves replicas between them.
 
-use super::known;
 use crate::cluster_snapshot::ClusterSnapshot;
 use crate::error::{CliError, all_done};
 use crate::output::{name, some};
@@ -8,6 +7,7 @@ use crate::selectors::{PartitionSelector, spots};
 use crate::session::{DryRun, Session};
 use crate::table::{Table, count};
 use clap::Args;
+use operations::reassignment_plan::check_known;
 use serde_json::json;
 use std::collections::BTreeSet;
 use vltava_client::{NodeId, ReplicaSize, Spot};
@@ -50,7 +50,7 @@ pub struct MoveReplicas {
 impl LogDirs {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let snapshot = ClusterSnapshot::take(session).await?;
-        self.brokers.iter().try_for_each(|id| known(&snapshot, NodeId(*id)))?;
+        self.brokers.iter().try_for_each(|id| check_known(&snapshot, NodeId(*id)))?;
         let mut all = Vec::new();
         for node in
             snapshot.live_brokers().into_iter().filter(|node| self.brokers.is_empty() || self.brokers.contains(&node.0))
@@ -84,7 +84,7 @@ impl MoveReplicas {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let snapshot = ClusterSnapshot::take(session).await?;
         let node = NodeId(self.broker);
-        known(&snapshot, node)?;
+        check_known(&snapshot, node)?;
         let spots = spots(session, &self.scopes).await?;
         let here = snapshot.partitions().filter(|(_, _, known)| known.replicas.contains(&node));
         let here: BTreeSet<Spot> = here.map(|(spot, _, _)| spot).collect();

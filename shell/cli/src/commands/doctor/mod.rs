@@ -7,7 +7,7 @@ mod internal_topics;
 mod probe;
 
 use crate::error::CliError;
-use crate::health::Health;
+use crate::health::{Health, SILENCE_MS_MAX, is_nearly_full};
 use crate::output::{name, some};
 use crate::session::{Connection, Session, all};
 use crate::table::{Table, size};
@@ -23,11 +23,6 @@ use vltava_client::{Error, NodeId, Overview, Quorum, Spot, Timestamp};
 const PROBE_SECONDS_MAX: u64 = 5;
 /// Clocks that differ by more make trouble with timestamps, time-outs of transactions and retention.
 const SKEW_MS_MAX: i64 = 2000;
-/// A disk should have this share of it free, and a large one so many bytes, or retention may come too late.
-const FREE_MIN_SHARE: u64 = 20;
-const FREE_MIN_BYTES: u64 = 10 << 30;
-/// A voter that has not been heard of for longer is not there.
-const SILENCE_MS_MAX: i64 = 3_000;
 
 /// Diagnose client connectivity and cluster health.
 ///
@@ -178,7 +173,7 @@ impl Report {
                          available";
                     self.findings.push(Finding::problem(about, what).fix(fix));
                 } else if let Some((free, all)) = directory.usable_bytes.zip(directory.total_bytes)
-                    && free < (all / FREE_MIN_SHARE).min(FREE_MIN_BYTES)
+                    && is_nearly_full(free, all)
                 {
                     let what = format!(
                         "the disk of {} is nearly full: {} of {} are free",

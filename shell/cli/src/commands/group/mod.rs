@@ -1,7 +1,6 @@
 //! `vltava group`: lists, describes and deletes groups of all types, their members and their offsets.
 
 pub mod dead_letters;
-pub mod offsets;
 pub mod progress;
 pub mod reset;
 
@@ -13,6 +12,7 @@ use crate::session::{DryRun, Session};
 use crate::table::{Table, count};
 use clap::Args;
 use offsets::{GroupOffsets, Positions, positions_of};
+pub use operations::group_offsets as offsets;
 use progress::Progress;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,18 +4,16 @@ use super::occupied;
 use super::offsets::GroupOffsets;
 use crate::error::{CliError, nearest};
 use crate::offsets_csv;
-use crate::progress::Unit;
 use crate::selectors::{PartitionSelector, moment, span, spots};
 use crate::session::Session;
 use crate::table::{Table, count};
 use clap::Args;
+use operations::offset_reset::{self, Target};
+pub use operations::offset_reset::{Plan, execute};
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use vltava_client::{ErrorCode, GroupType, Offset, OffsetAt, PartitionIndex, Spot, Text, Timestamp};
-
-/// Partitions of one request: small enough for any limit, and for a bar that moves.
-const AT_ONCE: usize = 500;
+use vltava_client::{ErrorCode, GroupType, Offset, PartitionIndex, Spot, Text, Timestamp};
 
 /// Reset the offsets of a group without active members.
 ///
@@ -107,18 +105,6 @@ fn place(text: &str) -> Result<(Spot, Offset), String> {
     read().ok_or_else(|| "expected TOPIC:PARTITION=OFFSET, such as rivers:0=1200".to_owned())
 }
 
-/// The planned reset of one partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Change {
-    pub from: Option<Offset>,
-    pub to: Offset,
-    end: Offset,
-    /// What was asked for is not there.
-    is_clamped: bool,
-}
-
-pub type Plan = BTreeMap<Spot, Change>;
-
 impl Reset {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let mut notes = Vec::new();
@@ -199,80 +185,20 @@ pub async fn plan(
     selected: Option<Vec<Spot>>,
     scenario: &Scenario,
 ) -> Result<Plan, CliError> {
-    let current = group.read(session).await?;
-    let filed = match &scenario.from_file {
-        Some(file) => Some(read_file(file, group.id)?),
-        None if scenario.to.is_empty() => None,
-        None => Some(scenario.to.iter().cloned().collect()),
-    };
-    let spots: BTreeSet<Spot> = match (&filed, selected) {
-        (Some(filed), _) => filed.keys().cloned().collect(),
-        (None, Some(selected)) => selected.into_iter().collect(),
-        (None, None) => current.keys().cloned().collect(),
-    };
-    let bar = session.bar(Some(spots.len() as u64), Unit::Items).with_message("listing offsets");
-    let spots: Vec<Spot> = spots.into_iter().collect();
-    let mut plan = Plan::new();
-    for some in spots.chunks(AT_ONCE) {
-        let ask = async |at| {
-            let asked = session.client.list_offsets(some.iter().cloned(), at);
-            session.request("listing offsets", asked).await
-        };
-        let (starts, ends) = (ask(OffsetAt::Earliest).await?, ask(OffsetAt::Latest).await?);
-        let ago = scenario.by_duration.map(|ms| Timestamp(session.client.wall().0.saturating_sub(ms).max(0)));
-        let at = match scenario.to_datetime.or(ago) {
-            Some(time) => ask(OffsetAt::Time(time)).await?,
-            None => BTreeMap::new(),
-        };
-        for spot in some {
-            let known = |offsets: &BTreeMap<Spot, Option<Offset>>| offsets.get(spot).copied().flatten();
-            let (start, end) = (known(&starts).unwrap_or(Offset(0)), known(&ends).unwrap_or(Offset(0)));
-            let from = current.get(spot).and_then(|position| position.offset);
-            let wanted = match scenario {
-                Scenario { to_earliest: true, .. } => start,
-                Scenario { to_latest: true, .. } => end,
-                Scenario { to_offset: Some(offset), .. } => Offset(*offset),
-                // Nothing is that new: on with what comes.
-                Scenario { to_datetime: Some(_), .. } | Scenario { by_duration: Some(_), .. } => {
-                    known(&at).unwrap_or(end)
-                }
-                Scenario { shift_by: Some(by), .. } => match from {
-                    Some(from) => Offset(from.0.saturating_add(*by)),
-                    None => return Err(nothing_committed(group.id, spot, "--shift-by")),
-                },
-                _ => match filed.as_ref().map_or(from, |filed| filed.get(spot).copied()) {
-                    Some(offset) => offset,
-                    None => return Err(nothing_committed(group.id, spot, "--to-current")),
-                },
-            };
-            let to = wanted.clamp(start, end);
-            plan.insert(spot.clone(), Change { from, to, end, is_clamped: to != wanted });
+    let target = match scenario {
+        Scenario { from_file: Some(file), .. } => Target::Offsets(read_file(file, group.id)?),
+        Scenario { to, .. } if !to.is_empty() => Target::Offsets(to.iter().cloned().collect()),
+        Scenario { to_earliest: true, .. } => Target::Earliest,
+        Scenario { to_latest: true, .. } => Target::Latest,
+        Scenario { to_offset: Some(offset), .. } => Target::Offset(Offset(*offset)),
+        Scenario { to_datetime: Some(time), .. } => Target::Time(*time),
+        Scenario { by_duration: Some(ms), .. } => {
+            Target::Time(Timestamp(session.client.wall().0.saturating_sub(*ms).max(0)))
         }
-        bar.inc(some.len() as u64);
-    }
-    bar.finish_and_clear();
-    Ok(plan)
-}
-
-fn nothing_committed(group: &str, spot: &Spot, option: &str) -> CliError {
-    CliError::failed(format!(
-        "group `{group}` has no committed offset for {}, which {option} requires: use --to-earliest or \
-         --to-latest",
-        crate::output::name(spot)
-    ))
-}
-
-/// Commits a plan, a part at a time. What was set stays set where a later part fails.
-pub async fn execute(session: &Session, group: GroupOffsets<'_>, plan: &Plan) -> Result<(), CliError> {
-    let bar = session.bar(Some(plan.len() as u64), Unit::Items).with_message("setting offsets");
-    let all: Vec<(Spot, Offset)> = plan.iter().map(|(spot, change)| (spot.clone(), change.to)).collect();
-    for (place, some) in all.chunks(AT_ONCE).enumerate() {
-        let doing = format!("committing offsets of group `{}` ({} committed so far)", group.id, place * AT_ONCE);
-        group.write(session, some.iter().cloned().collect(), &doing).await?;
-        bar.inc(some.len() as u64);
-    }
-    bar.finish_and_clear();
-    Ok(())
+        Scenario { shift_by: Some(by), .. } => Target::Shift(*by),
+        Scenario { .. } => Target::Current,
+    };
+    offset_reset::plan(session, group, selected, &target).await
 }
 
 /// Skips the lines of other groups.

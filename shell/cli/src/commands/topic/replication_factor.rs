@@ -1,13 +1,14 @@
 //! `vltava topic set-replication-factor`: adds or removes replicas of every partition of a topic.
 
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::commands::reassignment::{Plan, ReassignOptions, notes};
+use crate::commands::reassignment::{self, ReassignOptions};
 use crate::error::CliError;
 use crate::output::{name, some};
 use crate::plan::resize;
 use crate::session::Session;
 use crate::table::count;
 use clap::Args;
+use operations::reassignment_plan::{Plan, notes};
 use std::collections::BTreeSet;
 use vltava_client::{Partition, Resource};
 
@@ -58,6 +59,7 @@ impl SetReplicationFactor {
             notes.push(format!("min.insync.replicas is {min_isr}: writes with acks=all stop when one replica is down"));
         }
         let resume_command = format!("vltava topic set-replication-factor {} {factor}", topic.name);
-        Plan { title, moves, elect: Vec::new(), notes, resume_command }.run(session, &snapshot, &self.moving).await
+        let plan = Plan { title, moves, elect: Vec::new(), notes, resume_command };
+        reassignment::run(&plan, session, &snapshot, &self.moving).await
     }
 }

@@ -1,292 +1,40 @@
-//! Sends dead letters back to their source partitions.
-//!
-//! Each letter is sent, confirmed and then committed before the next one, so a crash repeats at most one. A transaction
-//! would not do better: share groups read uncommitted records by default, and would receive every aborted attempt.
-//! The command joins the position group as a member, so that concurrent runs never hold the same partition.
+//! Sends dead letters back, and prints how many went to each topic.
 
-use super::letter::{Failure, is_of_group, without_error_headers};
-use super::listing::{Entry, Scan};
-use super::originals::Originals;
-use super::{POLL_WAIT, Queue, location, stall_limit};
 use crate::error::CliError;
-use crate::progress::Unit;
 use crate::session::Session;
-use crate::signal::stopped;
 use crate::table::{Table, count, printable};
-use indicatif::ProgressBar;
+use operations::dead_letters::Queue;
+use operations::dead_letters::redrive::{self, Summary};
 use serde_json::json;
-use std::collections::BTreeMap;
-use std::pin::pin;
-use std::task::Poll;
-use std::time::{Duration, Instant};
-use vltava_client::{
-    Consumer, ConsumerOptions, ErrorCode, GroupOptions, Offset, Producer, ProducerOptions, ProducerRecord, Reset, Spot,
-    Text, Topic,
-};
-
-/// How long the partitions of a killed run stay assigned to it.
-const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
-/// Few enough to be sent within `max.poll.interval.ms`.
-const POLL_RECORDS: usize = 100;
-/// Above any default limit of a topic, so that the broker decides whether a record is too large.
-const REQUEST_BYTES_MAX: usize = 100 << 20;
-
-/// Counts the letters that were processed, and checks where they go.
-struct Tally<'a> {
-    session: &'a Session,
-    queue: &'a Queue<'a>,
-    limit: u64,
-    topics: BTreeMap<Text, Topic>,
-    sent: BTreeMap<Text, usize>,
-    skipped: usize,
-    bar: ProgressBar,
-}
 
 pub async fn run(session: &Session, queue: &Queue<'_>, limit: Option<u64>, is_execute: bool) -> Result<(), CliError> {
-    let (limit, bar) = (limit.unwrap_or(u64::MAX), session.bar(None, Unit::Items));
-    let mut tally = Tally { session, queue, limit, topics: BTreeMap::new(), sent: BTreeMap::new(), skipped: 0, bar };
-    let result = if is_execute { execute(&mut tally).await } else { dry_run(&mut tally).await };
-    tally.bar.finish_and_clear();
-    if result.is_ok() || is_execute && tally.processed() > 0 {
-        tally.print(is_execute)?;
+    let summary = redrive::run(session, queue, limit, is_execute).await;
+    if summary.failure.is_none() || is_execute && summary.records() + summary.skipped > 0 {
+        print(session, queue, &summary, is_execute)?;
     }
-    result?;
-    if is_execute && tally.skipped > 0 {
-        return Err(CliError::failed(format!("{} could not be sent back", count(tally.skipped, "dead letter"))));
-    }
-    Ok(())
+    summary.result(is_execute)
 }
 
-async fn dry_run(tally: &mut Tally<'_>) -> Result<(), CliError> {
-    let mut scan = Scan::new(tally.session, tally.queue, tally.queue.pending(tally.session).await?);
-    while !tally.is_full() {
-        let Some(entry) = scan.next().await? else { break };
-        let topic = tally.record_for(&entry).await?.map(|record| record.topic);
-        tally.add(topic);
-    }
-    Ok(())
-}
-
-async fn execute(tally: &mut Tally<'_>) -> Result<(), CliError> {
-    let (session, queue) = (tally.session, tally.queue);
-    if queue.pending(session).await?.is_empty() {
-        return Ok(());
-    }
-    let mut redrive = Redrive::new(tally);
-    let result = redrive.run().await;
-    redrive.consumer.close().await;
-    result
-}
-
-struct Redrive<'a, 'b> {
-    tally: &'b mut Tally<'a>,
-    consumer: Consumer,
-    producer: Producer,
-    originals: Originals<'a>,
-    /// What this run has committed.
-    committed: BTreeMap<Spot, Offset>,
-}
-
-impl<'a, 'b> Redrive<'a, 'b> {
-    fn new(tally: &'b mut Tally<'a>) -> Redrive<'a, 'b> {
-        let session = tally.session;
-        let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        let group = GroupOptions {
-            id: Text::from(tally.queue.position_group.as_str()),
-            session_timeout_ms: ms(SESSION_TIMEOUT),
-            heartbeat_ms: ms(SESSION_TIMEOUT / 10),
-            auto_commit_ms: None,
-            ..GroupOptions::default()
-        };
-        let (group, reset, poll_records_max) = (Some(group), Reset::Earliest, POLL_RECORDS);
-        let consumer =
-            session.client.consumer(ConsumerOptions { group, reset, poll_records_max, ..Default::default() });
-        let mut options = ProducerOptions {
-            linger_ms: 0,
-            request_bytes_max: REQUEST_BYTES_MAX,
-            buffer_bytes: REQUEST_BYTES_MAX,
-            delivery_timeout_ms: ms(stall_limit(session)),
-            ..ProducerOptions::default()
-        };
-        options.cluster.allow_auto_create_topics = false;
-        let (producer, originals) = (session.client.producer(options), Originals::new(session));
-        Redrive { tally, consumer, producer, originals, committed: BTreeMap::new() }
-    }
-
-    async fn run(&mut self) -> Result<(), CliError> {
-        let (session, queue) = (self.tally.session, self.tally.queue);
-        let failed = session.context(format!("reading topic `{}` as group `{}`", queue.topic, queue.position_group));
-        let mut stop = pin!(stopped());
-        // A signal takes effect between letters, never between sending one and committing it.
-        let mut check_signal = async || match std::future::poll_fn(|cx| Poll::Ready(stop.as_mut().poll(cx))).await {
-            Poll::Ready(()) => Err(CliError::failed("interrupted: run the command again to continue")),
-            Poll::Pending => Ok(()),
-        };
-        self.consumer.subscribe([queue.topic.clone()]).await.map_err(&failed)?;
-        let (mut pending, mut progress_at) = (queue.pending(session).await?, Instant::now());
-        while !pending.is_empty() {
-            check_signal().await?;
-            let records = self.consumer.poll(POLL_WAIT).await.map_err(&failed)?;
-            for (spot, letter) in records.iter().filter(|(_, letter)| is_of_group(letter, queue.group)) {
-                if queue.retained.get(spot).is_some_and(|range| letter.offset < range.end) {
-                    check_signal().await?;
-                    let entry = Entry::read(spot.clone(), letter.clone(), &mut self.originals).await?;
-                    self.send(&entry).await?;
-                    if self.tally.is_full() {
-                        return Ok(());
-                    }
-                }
+fn print(session: &Session, queue: &Queue<'_>, summary: &Summary, is_execute: bool) -> Result<(), CliError> {
+    let mut table = Table::new("topic, >records");
+    summary.sent.iter().for_each(|(topic, records)| table.row(json!([topic.as_str(), records])));
+    let (sent, Queue { group, topic, .. }) = (summary.records(), queue);
+    let json = || {
+        json!({ "group": group, "topic": topic.as_str(), "done": is_execute, "records": sent,
+                "skipped": summary.skipped, "topics": table.json() })
+    };
+    let text = || {
+        let (group, letters) = (printable(group), count(sent, "dead letter"));
+        let skipped = if summary.skipped > 0 { format!(" and skip {}", summary.skipped) } else { String::new() };
+        let result = match is_execute {
+            _ if sent + summary.skipped == 0 => {
+                format!("no pending dead letters of group {group} in {}", printable(topic))
             }
-            self.commit_positions(&pending).await?;
-            // Partitions that another run holds count too: it may stop before their end.
-            let remaining = queue.pending(session).await?;
-            if remaining != pending {
-                (pending, progress_at) = (remaining, Instant::now());
-            } else if progress_at.elapsed() > stall_limit(session) + SESSION_TIMEOUT {
-                return Err(failed(vltava_client::Error::TimedOut { problem: self.consumer.last_error() }));
-            }
-        }
-        Ok(())
-    }
-
-    async fn send(&mut self, entry: &Entry) -> Result<(), CliError> {
-        let record = self.tally.record_for(entry).await?;
-        let topic = record.as_ref().map(|record| record.topic.clone());
-        if let Some(record) = record {
-            let doing = format!("sending {} to topic `{}`", location(&entry.spot, entry.letter.offset), record.topic);
-            let delivered = async { self.producer.send(record).await?.await };
-            self.tally
-                .session
-                .request(doing, delivered)
-                .await
-                .map_err(|error| self.tally.with_skip_hint(entry, error))?;
-        }
-        self.tally.add(topic);
-        self.commit(BTreeMap::from([(entry.spot.clone(), entry.letter.offset.next())])).await
-    }
-
-    /// Moves past other groups' letters, transaction markers and gaps, up to the end that the topic had at the start.
-    async fn commit_positions(&mut self, pending: &BTreeMap<Spot, std::ops::Range<Offset>>) -> Result<(), CliError> {
-        let (session, queue) = (self.tally.session, self.tally.queue);
-        let positions = session.request("reading the consumer's positions", self.consumer.positions()).await?;
-        let mut offsets = BTreeMap::new();
-        for (spot, position) in positions {
-            let Some(range) = pending.get(&spot) else { continue };
-            let offset = position.min(range.end);
-            if offset > range.start && Some(&offset) > self.committed.get(&spot) {
-                offsets.insert(spot, offset);
-            }
-        }
-        if offsets.is_empty() {
-            return Ok(());
-        }
-        // Before a rebalance, a run that started later may have committed beyond this run's end.
-        let still_pending = queue.pending(session).await?;
-        offsets.retain(|spot, _| still_pending.contains_key(spot));
-        if offsets.is_empty() { Ok(()) } else { self.commit(offsets).await }
-    }
-
-    async fn commit(&mut self, offsets: BTreeMap<Spot, Offset>) -> Result<(), CliError> {
-        let group = &self.tally.queue.position_group;
-        let doing = format!("committing the position as group `{group}` (the next run may repeat the last letter)");
-        self.tally.session.request(doing, self.consumer.commit(offsets.clone())).await?;
-        self.committed.extend(offsets);
-        Ok(())
-    }
-}
-
-impl Tally<'_> {
-    /// The record to send, or `None` with a warning if the letter can never be sent.
-    async fn record_for(&mut self, entry: &Entry) -> Result<Option<ProducerRecord>, CliError> {
-        let why = match (&entry.failure, &entry.original) {
-            (None, _) => "its error headers do not name a source".to_owned(),
-            (Some(Failure { source, offset, .. }), None) => {
-                format!("it is not a copy, and {} is gone", location(source, *offset))
-            }
-            (Some(Failure { source: (name, index), .. }), Some(original)) => match self.topic(name).await {
-                Err(error) => return Err(self.with_skip_hint(entry, error)),
-                Ok(topic) if topic.is_internal => format!("its source `{name}` is an internal topic"),
-                Ok(topic) => {
-                    // With the original timestamp, retention could delete the record before it is delivered.
-                    return Ok(Some(ProducerRecord {
-                        topic: name.clone(),
-                        partition: topic.partition(*index).map(|partition| partition.index),
-                        timestamp: None,
-                        key: original.key.clone(),
-                        value: original.value.clone(),
-                        headers: without_error_headers(original),
-                    }));
-                }
-            },
+            true => format!("sent back {letters} of group {group}"),
+            false => format!("dry run: add --execute to send back {letters}{skipped}"),
         };
-        let warning = printable(&format!("skipping {}: {why}", location(&entry.spot, entry.letter.offset)));
-        self.bar.suspend(|| eprintln!("warning: {warning}"));
-        Ok(None)
-    }
-
-    async fn topic(&mut self, name: &Text) -> Result<&Topic, CliError> {
-        if !self.topics.contains_key(name) {
-            let topic = self.session.client.topic(name.clone()).await.map_err(|error| match error.code() {
-                Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
-                    CliError::missing(format!("the source topic `{name}` does not exist"))
-                }
-                _ => self.session.context(format!("describing topic `{name}`"))(error),
-            })?;
-            self.topics.insert(name.clone(), topic);
-        }
-        Ok(&self.topics[name])
-    }
-
-    /// A letter that may succeed later stops the run, since the position cannot pass it without losing it.
-    fn with_skip_hint(&self, entry: &Entry, error: CliError) -> CliError {
-        let ((topic, partition), offset) = (&entry.spot, entry.letter.offset);
-        let hint = format!(
-            "fix that and run the command again, or skip {} with `vltava group reset-offsets {} --to \
-             {topic}:{partition}={} --execute`, which also skips the pending letters before it",
-            location(&entry.spot, offset),
-            self.queue.position_group,
-            offset.next()
-        );
-        CliError { message: format!("{}; {}", error.message, printable(&hint)), ..error }
-    }
-
-    fn add(&mut self, destination: Option<Text>) {
-        match destination {
-            Some(topic) => *self.sent.entry(topic).or_default() += 1,
-            None => self.skipped += 1,
-        }
-        self.bar.inc(1);
-    }
-
-    fn processed(&self) -> usize {
-        self.sent.values().sum::<usize>() + self.skipped
-    }
-
-    fn is_full(&self) -> bool {
-        self.processed() as u64 >= self.limit
-    }
-
-    fn print(&self, is_execute: bool) -> Result<(), CliError> {
-        let mut table = Table::new("topic, >records");
-        self.sent.iter().for_each(|(topic, records)| table.row(json!([topic.as_str(), records])));
-        let (sent, Queue { group, topic, .. }) = (self.processed() - self.skipped, self.queue);
-        let json = || {
-            json!({ "group": group, "topic": topic.as_str(), "done": is_execute, "records": sent,
-                "skipped": self.skipped, "topics": table.json() })
-        };
-        let text = || {
-            let (group, letters) = (printable(group), count(sent, "dead letter"));
-            let skipped = if self.skipped > 0 { format!(" and skip {}", self.skipped) } else { String::new() };
-            let summary = match is_execute {
-                _ if self.processed() == 0 => {
-                    format!("no pending dead letters of group {group} in {}", printable(topic))
-                }
-                true => format!("sent back {letters} of group {group}"),
-                false => format!("dry run: add --execute to send back {letters}{skipped}"),
-            };
-            let note = "note: every other group that reads these topics receives the records again";
-            if sent == 0 { format!("{summary}\n") } else { format!("{table}{note}\n{summary}\n") }
-        };
-        self.session.print(json, text)
-    }
+        let note = "note: every other group that reads these topics receives the records again";
+        if sent == 0 { format!("{result}\n") } else { format!("{table}{note}\n{result}\n") }
+    };
+    session.print(json, text)
 }

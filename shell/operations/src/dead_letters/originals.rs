@@ -2,8 +2,8 @@
 
 use super::POLL_WAIT;
 use super::letter::{Failure, is_copy};
-use crate::error::CliError;
-use crate::session::Session;
+use crate::error::OperationError;
+use crate::session::AdminSession;
 use std::collections::BTreeMap;
 use std::time::Instant;
 use vltava_client::{ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, Reset, Spot};
@@ -12,21 +12,25 @@ use vltava_client::{ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode,
 const CACHED_MAX: usize = 32;
 
 pub struct Originals<'a> {
-    session: &'a Session,
+    session: &'a dyn AdminSession,
     consumer: Consumer,
     /// Failures tend to come in runs, so the next one is often in the same poll.
     cached: BTreeMap<Spot, Vec<ConsumedRecord>>,
 }
 
 impl<'a> Originals<'a> {
-    pub fn new(session: &'a Session) -> Originals<'a> {
+    pub fn new(session: &'a dyn AdminSession) -> Originals<'a> {
         // A fetch that waits at the end of one partition would delay the next lookup.
         let options = ConsumerOptions { reset: Reset::None, fetch_wait_ms: 10, ..ConsumerOptions::default() };
-        Originals { session, consumer: session.client.consumer(options), cached: BTreeMap::new() }
+        Originals { session, consumer: session.client().consumer(options), cached: BTreeMap::new() }
     }
 
     /// The key, value and headers of the failed record. `None` if retention, compaction or a deletion has removed it.
-    pub async fn of(&mut self, letter: &ConsumedRecord, failure: &Failure) -> Result<Option<ConsumedRecord>, CliError> {
+    pub async fn of(
+        &mut self,
+        letter: &ConsumedRecord,
+        failure: &Failure,
+    ) -> Result<Option<ConsumedRecord>, OperationError> {
         if is_copy(letter) {
             return Ok(Some(letter.clone()));
         }
@@ -57,7 +61,7 @@ impl<'a> Originals<'a> {
         self.consumer.assign([(source.clone(), Some(offset))]).await?;
         self.consumer.seek(source.clone(), offset).await?;
         let started = Instant::now();
-        while started.elapsed() < super::stall_limit(self.session) {
+        while started.elapsed() < self.session.stall_limit() {
             let records = self.consumer.poll(POLL_WAIT).await?;
             if !records.is_empty() || self.consumer.position(source)? > Some(offset) {
                 return Ok(records.iter().map(|(_, record)| record.clone()).collect());

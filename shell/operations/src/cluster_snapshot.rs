@@ -1,10 +1,10 @@
 //! Collects a snapshot of the cluster: brokers, partitions, replica sizes and ongoing reassignments.
 
-use crate::error::CliError;
+use crate::error::OperationError;
 use crate::plan;
-use crate::session::{Session, all};
+use crate::session::{AdminSession, all};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Error, NodeId, Overview, Partition, Reassignment, Roster, Spot, Topic};
+use vltava_client::{Error, NodeId, Overview, Partition, Reassignment, Registered, Roster, Spot, Topic};
 
 #[derive(Debug)]
 pub struct ClusterSnapshot {
@@ -20,20 +20,20 @@ pub struct ClusterSnapshot {
 
 impl ClusterSnapshot {
     /// Also works without an active controller: only it knows the reassignments, and none progresses without it.
-    pub async fn take(session: &Session) -> Result<ClusterSnapshot, CliError> {
+    pub async fn take(session: &dyn AdminSession) -> Result<ClusterSnapshot, OperationError> {
         ClusterSnapshot::collect(session, false).await
     }
 
     /// Fails unless the reassignments can be listed, for callers that must not mistake unknown for finished.
-    pub async fn take_with_controller(session: &Session) -> Result<ClusterSnapshot, CliError> {
+    pub async fn take_with_controller(session: &dyn AdminSession) -> Result<ClusterSnapshot, OperationError> {
         ClusterSnapshot::collect(session, true).await
     }
 
-    async fn collect(session: &Session, needs_controller: bool) -> Result<ClusterSnapshot, CliError> {
+    async fn collect(session: &dyn AdminSession, needs_controller: bool) -> Result<ClusterSnapshot, OperationError> {
         let doing = || session.context("describing the cluster");
-        let roster = session.client.roster().await.map_err(doing())?;
+        let roster = session.client().roster().await.map_err(doing())?;
         let reassignments = async || {
-            let request = session.client.reassignments();
+            let request = session.client().reassignments();
             if needs_controller {
                 return session.request("listing reassignments", request).await.map(Some);
             }
@@ -45,7 +45,7 @@ impl ClusterSnapshot {
         // Listed before and after the metadata: a partition whose move starts or ends in between shows its old and new
         // replicas together, and a plan would take that for its replication factor.
         let mut moving = reassignments().await?;
-        let overview = session.client.overview().await.map_err(doing())?;
+        let overview = session.client().overview().await.map_err(doing())?;
         if let Some(moving) = &mut moving {
             moving.extend(reassignments().await?.unwrap_or_default());
         }
@@ -53,7 +53,7 @@ impl ClusterSnapshot {
         let mut snapshot =
             ClusterSnapshot { roster, overview, moving, sizes: BTreeMap::new(), unresponsive: Vec::new() };
         let live_brokers: Vec<NodeId> = snapshot.live_brokers().into_iter().collect();
-        let asked = live_brokers.iter().map(|node| session.with_short_timeout(session.client.broker_sizes(*node)));
+        let asked = live_brokers.iter().map(|node| session.with_short_timeout(session.client().broker_sizes(*node)));
         let answers = all(asked).await;
         for (node, answer) in live_brokers.into_iter().zip(answers) {
             match answer {
@@ -92,6 +92,15 @@ impl ClusterSnapshot {
         let leads = self.partitions().filter(|(_, _, known)| known.leader == Some(node)).count();
         let sizes = self.sizes.iter().filter(|((_, holder), _)| *holder == node).map(|(_, size)| *size);
         (replicas, leads, sizes.fold(0, u64::saturating_add))
+    }
+
+    /// `alive`, `fenced`, or `silent` for a broker that did not respond.
+    pub fn state(&self, registered: &Registered) -> &'static str {
+        match registered.broker.node {
+            node if registered.is_fenced || !self.live_brokers().contains(&node) => "fenced",
+            node if self.unresponsive.contains(&node) => "silent",
+            _ => "alive",
+        }
     }
 
     /// Offline partitions, which have no leader to copy from.

@@ -137,9 +137,21 @@ fn take_bytes(fields: &Map<String, Value>, name: &str) -> Result<Option<Bytes>, 
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
-    use crate::template::tests::record;
+    use vltava_client::{LeaderEpoch, Offset, TimestampType};
+
+    pub fn record(value: &'static [u8]) -> ConsumedRecord {
+        ConsumedRecord {
+            offset: Offset(7),
+            timestamp: Timestamp(9),
+            timestamp_type: TimestampType::CreateTime,
+            leader_epoch: LeaderEpoch(0),
+            key: None,
+            value: Some(value.into()),
+            headers: vec![("a".into(), Some("b".into())), ("c".into(), None)],
+        }
+    }
 
     #[test]
     fn json_keeps_bytes_that_are_no_text() {

@@ -1,14 +1,11 @@
 //! Executes a plan from `plan`: reassigns a few partitions at a time and waits for them. It is safe to interrupt at any
 //! point.
 
-use crate::error::CliError;
-use crate::output::{name, some};
+use crate::error::OperationError;
 use crate::plan::Move;
-use crate::progress::Unit;
-use crate::session::Session;
-use crate::signal::stopped;
+use crate::session::{self, AdminSession, Unit};
+use crate::text::{name, some};
 use crate::throttle::{self, Rate};
-use indicatif::ProgressBar;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::{Pin, pin};
 use std::time::Duration;
@@ -24,7 +21,7 @@ const TRIES_MAX: u32 = 30;
 const TRY_WAIT: Duration = Duration::from_secs(1);
 
 pub struct Executor<'a> {
-    pub session: &'a Session,
+    pub session: &'a dyn AdminSession,
     pub moves: Vec<Move>,
     pub throttle: Option<Rate>,
     /// The brokers that are alive.
@@ -49,10 +46,10 @@ pub struct Outcome {
 
 impl Executor<'_> {
     /// Moves, waits until all is moved, and elects the preferred leaders.
-    pub async fn run(self) -> Result<Outcome, CliError> {
+    pub async fn run(self) -> Result<Outcome, OperationError> {
         let mut outcome = Outcome::default();
         // From here on stopping is not just ending: what was set is to be told of.
-        let mut stop = pin!(stopped());
+        let mut stop = pin!(self.session.stopped());
         let all: Vec<Move> = self.ongoing.iter().map(as_move).chain(self.moves.iter().cloned()).collect();
         let throttle = self.throttle.filter(|_| all.iter().any(|known| known.adding().next().is_some()));
         if let Some(rate) = throttle {
@@ -101,7 +98,7 @@ impl Executor<'_> {
                 () = &mut *stop => return Err(self.stopped(outcome.moved, in_flight.len())),
                 () = tokio::time::sleep(POLL) => {}
             }
-            let moving = with_retries(async || self.session.client.reassignments().await).await;
+            let moving = with_retries(async || self.session.client().reassignments().await).await;
             let moving = moving.map_err(self.session.context("listing reassignments"))?;
             before.retain(|spot, _| moving.contains_key(spot));
             let done: Vec<Spot> = in_flight.keys().filter(|spot| !moving.contains_key(*spot)).cloned().collect();
@@ -110,7 +107,7 @@ impl Executor<'_> {
                 progress.finished(known);
             }
         }
-        progress.bar.finish_and_clear();
+        progress.bar.finish();
         outcome.awaited = self.ongoing.len();
         self.verify(&refused).await
     }
@@ -120,14 +117,14 @@ impl Executor<'_> {
         &self,
         moves: Vec<&'m Move>,
         in_flight: &mut BTreeMap<Spot, &'m Move>,
-    ) -> Result<Vec<String>, CliError> {
+    ) -> Result<Vec<String>, OperationError> {
         if moves.is_empty() {
             return Ok(Vec::new());
         }
         let nodes = |known: &Move| Some(known.to.iter().copied().map(NodeId).collect::<Vec<_>>());
         let targets: BTreeMap<Spot, _> = moves.iter().map(|known| (spot(known), nodes(known))).collect();
         in_flight.extend(moves.iter().map(|known| (spot(known), *known)));
-        let refused = with_retries(async || self.session.client.reassign(targets.clone()).await).await;
+        let refused = with_retries(async || self.session.client().reassign(targets.clone()).await).await;
         let refused = refused.map_err(self.session.context("moving replicas"))?;
         let said = refused.into_iter().filter_map(|(spot, refused)| {
             in_flight.remove(&spot);
@@ -140,7 +137,7 @@ impl Executor<'_> {
 
     fn stopped(&self, moved: usize, in_flight: usize) -> Stopped {
         let throttle = if self.throttle.is_some() { " and remove the throttle" } else { "" };
-        let problem = CliError::failed(format!(
+        let problem = OperationError::failed(format!(
             "interrupted: {moved} of {} partitions were moved, and {in_flight} reassignments continue in the \
              background. Run `{}` to resume, `vltava cluster moves` to list them, or `vltava cluster moves \
              --cancel` to cancel them{throttle}",
@@ -160,7 +157,7 @@ impl Executor<'_> {
             return Ok(());
         }
         let (count, names) = (wrong.len(), some(wrong.into_iter()));
-        Err(CliError::failed(format!(
+        Err(OperationError::failed(format!(
             "{count} partitions were not moved: {names}; run `{}` to retry",
             self.resume_command
         ))
@@ -168,10 +165,10 @@ impl Executor<'_> {
     }
 
     /// Partitions that do not lie as planned, once brokers have had the time to learn of it.
-    async fn missed(&self) -> Result<Vec<String>, CliError> {
+    async fn missed(&self) -> Result<Vec<String>, OperationError> {
         let mut missed = Vec::new();
         for _ in 0..20 {
-            let overview = with_retries(async || self.session.client.overview().await).await;
+            let overview = with_retries(async || self.session.client().overview().await).await;
             let overview = overview.map_err(self.session.context("verifying the reassignments"))?;
             let lies_as_planned = |known: &Move| {
                 let topic = overview.topics.iter().find(|topic| topic.name == *known.topic.as_str());
@@ -191,14 +188,14 @@ impl Executor<'_> {
         Ok(missed)
     }
 
-    async fn elect(&self, outcome: &mut Outcome) -> Result<(), CliError> {
+    async fn elect(&self, outcome: &mut Outcome) -> Result<(), OperationError> {
         let mut left: BTreeSet<Spot> = self.moves.iter().map(spot).chain(self.elect.iter().cloned()).collect();
         let mut failed: Vec<(Spot, Refused)> = Vec::new();
         for _ in 0..10 {
             if left.is_empty() {
                 return Ok(());
             }
-            failed = match self.session.client.elect_leaders(false, Some(left.iter().cloned().collect())).await {
+            failed = match self.session.client().elect_leaders(false, Some(left.iter().cloned().collect())).await {
                 Err(Error::Unsupported) => {
                     outcome.warnings.push("the cluster does not support preferred leader election".to_owned());
                     return Ok(());
@@ -225,11 +222,11 @@ impl Executor<'_> {
 struct Stopped {
     /// A person asked for it.
     is_stopped: bool,
-    problem: CliError,
+    problem: OperationError,
 }
 
-impl From<CliError> for Stopped {
-    fn from(problem: CliError) -> Stopped {
+impl From<OperationError> for Stopped {
+    fn from(problem: OperationError) -> Stopped {
         Stopped { is_stopped: false, problem }
     }
 }
@@ -261,7 +258,7 @@ fn spot(known: &Move) -> Spot {
 
 /// The bar: bytes where there are any to copy, else partitions.
 struct Progress {
-    bar: ProgressBar,
+    bar: Box<dyn session::Progress>,
     finished_bytes: std::cell::Cell<u64>,
     has_bytes: bool,
 }
@@ -271,7 +268,7 @@ impl Progress {
         let bytes = executor.moves.iter().map(Move::bytes_copied).fold(0, u64::saturating_add);
         let has_bytes = bytes > 0;
         let total = if has_bytes { bytes } else { executor.moves.len() as u64 };
-        let bar = executor.session.bar(Some(total), if has_bytes { Unit::Bytes } else { Unit::Items });
+        let bar = executor.session.progress(Some(total), if has_bytes { Unit::Bytes } else { Unit::Items });
         Progress { bar, finished_bytes: std::cell::Cell::new(0), has_bytes }
     }
 
@@ -280,7 +277,7 @@ impl Progress {
     }
 
     async fn show(&self, executor: &Executor<'_>, moved: usize, in_flight: &BTreeMap<Spot, &Move>, round: u32) {
-        if self.bar.is_hidden() {
+        if !self.bar.is_visible() {
             return;
         }
         self.bar.set_message(format!("{moved} of {} partitions", executor.moves.len()));
@@ -295,11 +292,11 @@ impl Progress {
 }
 
 /// How much of what is under way has been copied; a broker that does not say counts for nothing.
-async fn copied(session: &Session, in_flight: &BTreeMap<Spot, &Move>) -> u64 {
+async fn copied(session: &dyn AdminSession, in_flight: &BTreeMap<Spot, &Move>) -> u64 {
     let takers: BTreeSet<i32> = in_flight.values().flat_map(|known| known.adding()).collect();
     let mut sum = 0_u64;
     for taker in takers {
-        for size in session.client.broker_sizes(NodeId(taker)).await.unwrap_or_default() {
+        for size in session.client().broker_sizes(NodeId(taker)).await.unwrap_or_default() {
             if let Some(known) = in_flight.get(&size.spot).filter(|known| known.adding().any(|id| id == taker)) {
                 sum = sum.saturating_add(size.size_bytes.min(known.bytes));
             }

@@ -1,7 +1,7 @@
 //! Sets Kafka's replication throttles before a reassignment, and removes them afterwards.
 
 use crate::plan::Move;
-use crate::session::Session;
+use crate::session::AdminSession;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use vltava_client::{ConfigChange, NodeId, Resource, Text};
@@ -50,44 +50,44 @@ pub fn rate(text: &str) -> Result<Rate, String> {
 }
 
 /// Limits the copying of these moves. Returns what was refused, in words; the moves are possible without it.
-pub async fn set(session: &Session, rate: Rate, brokers: &BTreeSet<NodeId>, moves: &[Move]) -> Vec<String> {
+pub async fn set(session: &dyn AdminSession, rate: Rate, brokers: &BTreeSet<NodeId>, moves: &[Move]) -> Vec<String> {
     let mut refused = Refusals::default();
     for broker in brokers {
         let set = RATES.iter().map(|name| (*name, rate.0.to_string()));
-        refused.note(session.client.alter_configs(resource(*broker), sets(set), false).await);
+        refused.note(session.client().alter_configs(resource(*broker), sets(set), false).await);
     }
     for (topic, (leaders, followers)) in replicas(moves) {
         let set = sets([(LEADERS, leaders), (FOLLOWERS, followers)]);
-        refused.note(session.client.alter_configs(Resource::Topic(text(topic)), set, false).await);
+        refused.note(session.client().alter_configs(Resource::Topic(text(topic)), set, false).await);
     }
     refused.said
 }
 
 /// Takes the limits of these topics and brokers away. Returns what was refused, in words.
-pub async fn clear(session: &Session, brokers: &BTreeSet<NodeId>, topics: &BTreeSet<String>) -> Vec<String> {
+pub async fn clear(session: &dyn AdminSession, brokers: &BTreeSet<NodeId>, topics: &BTreeSet<String>) -> Vec<String> {
     let mut refused = Refusals::default();
     let deletes = |names: [&'static str; 2]| {
         names.into_iter().map(|name| (Text::from_static(name), ConfigChange::Delete)).collect::<Vec<_>>()
     };
     for topic in topics {
         let resource = Resource::Topic(text(topic));
-        refused.note(session.client.alter_configs(resource, deletes([LEADERS, FOLLOWERS]), false).await);
+        refused.note(session.client().alter_configs(resource, deletes([LEADERS, FOLLOWERS]), false).await);
     }
     for broker in brokers {
-        refused.note(session.client.alter_configs(resource(*broker), deletes(RATES), false).await);
+        refused.note(session.client().alter_configs(resource(*broker), deletes(RATES), false).await);
     }
     refused.said
 }
 
 /// Topics that list throttled replicas although nothing of them moves: an interrupted command left the lists behind. A list of
 /// `*` was set by the operator and does not count.
-pub async fn leftovers(session: &Session) -> BTreeSet<String> {
+pub async fn leftovers(session: &dyn AdminSession) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    let (Ok(overview), Ok(moving)) = (session.client.overview().await, session.client.reassignments().await) else {
+    let (Ok(overview), Ok(moving)) = (session.client().overview().await, session.client().reassignments().await) else {
         return found;
     };
     for topic in overview.topics.iter().filter(|topic| !moving.keys().any(|spot| spot.0 == topic.name)) {
-        let configs = session.client.configs(Resource::Topic(topic.name.clone())).await.unwrap_or_default();
+        let configs = session.client().configs(Resource::Topic(topic.name.clone())).await.unwrap_or_default();
         let mut lists = configs.iter().filter(|config| config.name == LEADERS || config.name == FOLLOWERS);
         if lists.any(|list| list.value.as_deref().is_some_and(|replicas| replicas.contains(':'))) {
             found.insert(topic.name.to_string());

@@ -57,7 +57,7 @@ mod tests {
             let name = name.strip_prefix('.').map_or(name.to_owned(), |name| format!("{PREFIX}{name}"));
             (Text::from(name), value.map(|value| Bytes::from(value.to_owned())))
         };
-        ConsumedRecord { headers: headers.split(' ').map(header).collect(), ..crate::template::tests::record(b"") }
+        ConsumedRecord { headers: headers.split(' ').map(header).collect(), ..crate::record_json::tests::record(b"") }
     }
 
     #[test]

@@ -1,9 +1,8 @@
 //! Reads and writes a group's position: its committed offsets, or the start offsets of a share group.
 
-use crate::error::{CliError, all_done};
-use crate::output::{name, some};
-use crate::session::{Session, all};
-use crate::table::printable;
+use crate::error::{OperationError, all_done};
+use crate::session::{AdminSession, all};
+use crate::text::{name, some};
 use std::collections::BTreeMap;
 use vltava_client::{Error, ErrorCode, GroupType, ListedGroup, Offset, Spot};
 
@@ -38,13 +37,13 @@ impl<'a> GroupOffsets<'a> {
     }
 
     /// The positions in topics that still exist. Empty if the group does not.
-    pub async fn read(self, session: &Session) -> Result<Positions, CliError> {
+    pub async fn read(self, session: &dyn AdminSession) -> Result<Positions, OperationError> {
         session.request(format!("fetching the offsets of group `{}`", self.id), self.fetch(session)).await
     }
 
-    async fn fetch(self, session: &Session) -> Result<Positions, Error> {
+    async fn fetch(self, session: &dyn AdminSession) -> Result<Positions, Error> {
         if !self.is_share {
-            let committed = match session.client.committed_offsets(self.id).await {
+            let committed = match session.client().committed_offsets(self.id).await {
                 Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => BTreeMap::new(),
                 result => result?,
             };
@@ -52,28 +51,33 @@ impl<'a> GroupOffsets<'a> {
             return Ok(committed.into_iter().map(|(spot, offset)| (spot, position(offset))).collect());
         }
         let (mut positions, mut failures) = (Positions::new(), Vec::new());
-        for (spot, result) in session.client.share_offsets(self.id).await? {
+        for (spot, result) in session.client().share_offsets(self.id).await? {
             let share = result.inspect_err(|why| failures.push(format!("{} ({why})", name(&spot)))).unwrap_or_default();
             positions.insert(spot, Position { offset: share.start_offset, lag: share.lag });
         }
         if !failures.is_empty() {
             let warning = format!("cannot read the state of group `{}` in {}", self.id, some(failures.into_iter()));
-            eprintln!("warning: {}", printable(&warning));
+            session.warn(&warning);
         }
         Ok(positions)
     }
 
     /// `doing` names the operation in an error.
-    pub async fn write(self, session: &Session, offsets: BTreeMap<Spot, Offset>, doing: &str) -> Result<(), CliError> {
+    pub async fn write(
+        self,
+        session: &dyn AdminSession,
+        offsets: BTreeMap<Spot, Offset>,
+        doing: &str,
+    ) -> Result<(), OperationError> {
         if !self.is_share {
-            return session.request(doing, session.client.alter_offsets(self.id, offsets)).await;
+            return session.request(doing, session.client().alter_offsets(self.id, offsets)).await;
         }
-        all_done(doing, session.request(doing, session.client.alter_share_offsets(self.id, offsets)).await?).map(drop)
+        all_done(doing, session.request(doing, session.client().alter_share_offsets(self.id, offsets)).await?).map(drop)
     }
 }
 
 /// The positions of each group; none for a group whose coordinator does not respond in time.
-pub async fn positions_of(session: &Session, groups: &[ListedGroup]) -> Vec<Positions> {
+pub async fn positions_of(session: &dyn AdminSession, groups: &[ListedGroup]) -> Vec<Positions> {
     let mut positions = Vec::new();
     for chunk in groups.chunks(GROUPS_AT_ONCE) {
         let requests =

@@ -1,0 +1,153 @@
+//! Parses the parts of an ACL, and explains an authorization decision by evaluating the cluster's ACLs with the broker's authorizer.
+
+use crate::error::OperationError;
+use crate::session::AdminSession;
+pub use metadata::acl::CLUSTER;
+use metadata::acl::{self, Authorizer, Question, Rules, Verdict};
+use std::net::IpAddr;
+use vltava_client::{
+    Acl as Rule, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, Config, ErrorCode, Resource, Text,
+    Uuid,
+};
+
+/// An operation that a principal attempts.
+pub struct Access<'a> {
+    /// A user name, or a principal such as `User:alice`.
+    pub user: &'a str,
+    /// Without it, host-specific ACLs are ignored.
+    pub host: Option<&'a str>,
+    pub operation: AclOperation,
+    pub resource: AclResource,
+    pub name: &'a str,
+}
+
+pub struct Explanation {
+    pub allowed: bool,
+    pub why: String,
+    /// The ACL that decides, if one does.
+    pub rule: Option<Rule>,
+    pub has_authorizer: bool,
+}
+
+pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<Explanation, OperationError> {
+    let known_codes =
+        acl::Operation::from_code(access.operation.code()).zip(acl::ResourceType::from_code(access.resource.code()));
+    let (operation, resource) = known_codes
+        .ok_or_else(|| OperationError::usage("the authorizer does not know this operation or resource type"))?;
+    let listed = match session.client().acls(AclFilter::default()).await {
+        Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => {
+            let why = "no authorizer is configured, so all operations are allowed";
+            return Ok(Explanation { allowed: true, why: why.to_owned(), rule: None, has_authorizer: false });
+        }
+        listed => listed.map_err(session.context("listing ACLs"))?,
+    };
+    let (authorizer, is_told) = authorizer(session).await?;
+    let rules: Rules = (0_u128..).zip(&listed).map(|(number, rule)| known(number, rule)).collect();
+    let principal = principal(access.user);
+    let host = access.host.unwrap_or("an address that no rule names");
+    let question = Question { principal: &principal, host, operation, resource, name: access.name };
+    let verdict = authorizer.decide(&rules, &question);
+    let rule = |id: Uuid| {
+        let number = usize::try_from(u128::from_be_bytes(id.0)).ok();
+        number.and_then(|number| listed.get(number))
+    };
+    let said = |id| {
+        rule(id).map_or_else(String::new, |rule| {
+            let who = if rule.principal == *acl::EVERYBODY { "everybody" } else { rule.principal.as_str() };
+            let from = if rule.host == *acl::ANY { String::new() } else { format!(" from {}", rule.host) };
+            let verb = if rule.permission == AclPermission::Allow { "allows" } else { "denies" };
+            format!("an ACL {verb} {who} {} on {}{from}", rule.operation.name(), resource_label(rule))
+        })
+    };
+    let mut why = match verdict {
+        Verdict::SuperUser => "the principal is in super.users".to_owned(),
+        Verdict::Allowed(id) | Verdict::Denied(id) => said(id),
+        Verdict::NotAllowed => "the resource has ACLs, but none allows this operation for the principal".to_owned(),
+        Verdict::Unnamed { allowed: true } => {
+            "no ACL matches the resource, and allow.everyone.if.no.acl.found is true".to_owned()
+        }
+        Verdict::Unnamed { allowed: false } => "no ACL matches the resource".to_owned(),
+    };
+    if !is_told && matches!(verdict, Verdict::NotAllowed | Verdict::Unnamed { .. }) {
+        why.push_str("; super.users was not checked, because the broker does not report it");
+    }
+    let rule = rule_of(verdict).and_then(rule).cloned();
+    Ok(Explanation { allowed: verdict.is_allowed(), why, rule, has_authorizer: true })
+}
+
+/// What the brokers were told beside the rules, where one says so.
+async fn authorizer(session: &dyn AdminSession) -> Result<(Authorizer, bool), OperationError> {
+    let overview = session.request("describing the cluster", session.client().overview()).await?;
+    let mut known: Vec<Config> = Vec::new();
+    if let Some(first) = overview.brokers.first() {
+        let broker = Resource::Broker(Text::from(first.node.to_string()));
+        known = session.client().configs(broker).await.unwrap_or_default();
+    }
+    let value = |name: &str| known.iter().find(|known| known.name == name)?.value.clone();
+    let is_told = value("super.users").is_some();
+    let users = value("super.users").unwrap_or_default();
+    let super_users = users.split(';').map(str::trim).filter(|user| !user.is_empty()).map(Text::from).collect();
+    let allows_unnamed = value("allow.everyone.if.no.acl.found").is_some_and(|value| value == "true");
+    Ok((Authorizer { super_users, allows_unnamed }, is_told))
+}
+
+fn rule_of(verdict: Verdict) -> Option<Uuid> {
+    match verdict {
+        Verdict::Allowed(id) | Verdict::Denied(id) => Some(id),
+        Verdict::SuperUser | Verdict::NotAllowed | Verdict::Unnamed { .. } => None,
+    }
+}
+
+/// A rule as the broker decides by it, with its place in the list for an id.
+fn known(number: u128, rule: &Rule) -> acl::Acl {
+    acl::Acl {
+        id: Uuid(number.to_be_bytes()),
+        resource_type: rule.resource.code(),
+        resource_name: rule.name.clone(),
+        pattern_type: rule.pattern.code(),
+        principal: rule.principal.clone(),
+        host: rule.host.clone(),
+        operation: rule.operation.code(),
+        permission_type: rule.permission.code(),
+        ..Default::default()
+    }
+}
+
+/// An address as rules must have it: Java's brokers compare the text.
+pub fn host(text: &str) -> Result<Text, String> {
+    match text.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
+        Ok(IpAddr::V4(ip)) => Ok(Text::from(ip.to_string())),
+        Ok(IpAddr::V6(ip)) => Ok(Text::from(ip.segments().map(|segment| format!("{segment:x}")).join(":"))),
+        Err(_) if text == acl::ANY => Ok(Text::from(text)),
+        Err(_) => Err("expected one IP address, such as 10.0.0.7, or `*`".to_owned()),
+    }
+}
+
+/// As `host`, or a CIDR range.
+pub fn host_or_range(text: &str) -> Result<Text, String> {
+    if acl::Cidr::parse(text).is_some() {
+        return Ok(Text::from(text));
+    }
+    host(text).map_err(|_| "expected an IP address, a range such as 10.0.0.0/8, or `*`".to_owned())
+}
+
+pub fn operation(text: &str) -> Result<AclOperation, String> {
+    let names: Vec<&str> = AclOperation::EACH.iter().map(|known| known.name()).collect();
+    AclOperation::named(text).ok_or_else(|| format!("unknown operation `{text}`: expected one of {}", names.join(", ")))
+}
+
+/// `alice` is `User:alice`.
+pub fn principal(user: &str) -> Text {
+    if user.contains(':') { Text::from(user) } else { Text::from(format!("User:{user}")) }
+}
+
+/// What a rule is about, as people say it.
+pub fn resource_label(rule: &Rule) -> String {
+    let kind = rule.resource.name().to_lowercase().replace('_', " ");
+    match (rule.resource, rule.pattern, rule.name.as_str()) {
+        (AclResource::Cluster, ..) => "the cluster".to_owned(),
+        (_, AclPattern::Literal, acl::ANY) => format!("every {kind}"),
+        (_, AclPattern::Literal, name) => format!("{kind} {name}"),
+        (_, AclPattern::Prefixed, name) => format!("{kind} {name}*"),
+    }
+}

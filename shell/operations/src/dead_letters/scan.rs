@@ -1,0 +1,102 @@
+//! Scans a dead-letter topic for one group's letters without changing anything.
+
+use super::letter::{Failure, is_of_group};
+use super::originals::Originals;
+use super::{POLL_WAIT, Queue, location};
+use crate::error::OperationError;
+use crate::session::AdminSession;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::time::Instant;
+use vltava_client::{ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, Reset, Spot};
+
+/// A dead letter and the record that it stands for.
+pub struct Entry {
+    pub spot: Spot,
+    pub letter: ConsumedRecord,
+    /// `None` if the error headers are invalid.
+    pub failure: Option<Failure>,
+    /// `None` if the record is gone too.
+    pub original: Option<ConsumedRecord>,
+}
+
+impl Entry {
+    pub(super) async fn read(
+        spot: Spot,
+        letter: ConsumedRecord,
+        originals: &mut Originals<'_>,
+    ) -> Result<Entry, OperationError> {
+        let failure = Failure::read(&letter);
+        let original = match &failure {
+            Some(failure) => originals.of(&letter, failure).await?,
+            None => None,
+        };
+        Ok(Entry { spot, letter, failure, original })
+    }
+
+    /// `processed`, `invalid`, `gone` or `pending`.
+    pub fn status(&self, pending: &BTreeMap<Spot, Range<Offset>>) -> &'static str {
+        match self {
+            _ if pending.get(&self.spot).is_none_or(|range| self.letter.offset < range.start) => "processed",
+            Entry { failure: None, .. } => "invalid",
+            Entry { original: None, .. } => "gone",
+            Entry { .. } => "pending",
+        }
+    }
+}
+
+/// Yields a group's letters in these ranges, one partition after another.
+pub struct Scan<'a> {
+    session: &'a dyn AdminSession,
+    queue: &'a Queue<'a>,
+    consumer: Consumer,
+    originals: Originals<'a>,
+    /// What has not been polled yet.
+    ranges: BTreeMap<Spot, Range<Offset>>,
+    polled: VecDeque<(Spot, ConsumedRecord)>,
+}
+
+impl<'a> Scan<'a> {
+    pub fn new(
+        session: &'a dyn AdminSession,
+        queue: &'a Queue<'a>,
+        mut ranges: BTreeMap<Spot, Range<Offset>>,
+    ) -> Scan<'a> {
+        ranges.retain(|_, range| !range.is_empty());
+        let options = ConsumerOptions { reset: Reset::Earliest, fetch_wait_ms: 10, ..ConsumerOptions::default() };
+        let (consumer, originals) = (session.client().consumer(options), Originals::new(session));
+        Scan { session, queue, consumer, originals, ranges, polled: VecDeque::new() }
+    }
+
+    pub async fn next(&mut self) -> Result<Option<Entry>, OperationError> {
+        loop {
+            if let Some((spot, letter)) = self.polled.pop_front() {
+                return Entry::read(spot, letter, &mut self.originals).await.map(Some);
+            }
+            let Some((spot, range)) = self.ranges.pop_first() else { return Ok(None) };
+            let failed = self.session.context(format!("reading {}", location(&spot, range.start)));
+            let position = self.poll(&spot, &range).await.map_err(failed)?;
+            if position < range.end {
+                self.ranges.insert(spot, position..range.end);
+            }
+        }
+    }
+
+    /// Polls until the position advances, and returns it.
+    async fn poll(&mut self, spot: &Spot, range: &Range<Offset>) -> Result<Offset, Error> {
+        if !self.consumer.assignment()?.contains(spot) {
+            self.consumer.assign([(spot.clone(), Some(range.start))]).await?;
+        }
+        let started = Instant::now();
+        while started.elapsed() < self.session.stall_limit() {
+            let records = self.consumer.poll(POLL_WAIT).await?;
+            let letters =
+                records.iter().filter(|(_, record)| record.offset < range.end && is_of_group(record, self.queue.group));
+            self.polled.extend(letters.map(|(spot, record)| (spot.clone(), record.clone())));
+            if let Some(position) = self.consumer.position(spot)?.filter(|position| *position > range.start) {
+                return Ok(position);
+            }
+        }
+        Err(Error::TimedOut { problem: self.consumer.last_error() })
+    }
+}

@@ -1,0 +1,85 @@
+//! Finds partitions that are under-replicated, under `min.insync.replicas` or offline, and disks that are nearly full.
+
+use crate::error::OperationError;
+use crate::session::AdminSession;
+use crate::text::name;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use vltava_client::{Overview, PartitionIndex, Spot, Text};
+
+const MIN_ISR: &str = "min.insync.replicas";
+/// A disk should have this share of it free, and a large one so many bytes, or retention may come too late.
+const FREE_MIN_SHARE: u64 = 20;
+const FREE_MIN_BYTES: u64 = 10 << 30;
+/// A voter that has not been heard of for longer is not there.
+pub const SILENCE_MS_MAX: i64 = 3_000;
+
+pub fn is_nearly_full(free_bytes: u64, total_bytes: u64) -> bool {
+    free_bytes < (total_bytes / FREE_MIN_SHARE).min(FREE_MIN_BYTES)
+}
+
+#[derive(Debug, Default)]
+pub struct Health {
+    pub partitions: usize,
+    /// A replica is missing from those in sync.
+    pub under_replicated: Vec<Spot>,
+    /// Fewer are in sync than producers with acks=all need.
+    pub under_min_isr: Vec<Spot>,
+    /// Nobody can read or write them.
+    pub leaderless: Vec<Spot>,
+}
+
+impl Health {
+    pub async fn of(session: &dyn AdminSession, overview: &Overview) -> Result<Health, OperationError> {
+        let (health, failure) = Health::as_far_as_known(session, overview).await;
+        failure.map_or(Ok(health), Err)
+    }
+
+    /// Also returns why `under_min_isr` is incomplete, if it is: it needs the topics' configurations.
+    pub async fn as_far_as_known(session: &dyn AdminSession, overview: &Overview) -> (Health, Option<OperationError>) {
+        let mut health = Health::default();
+        let mut behind: BTreeMap<Text, Vec<(PartitionIndex, usize)>> = BTreeMap::new();
+        for topic in overview.topics.iter().filter(|topic| topic.error.is_ok()) {
+            health.partitions += topic.partitions.len();
+            for partition in &topic.partitions {
+                if partition.isr.len() < partition.replicas.len() {
+                    health.under_replicated.push((topic.name.clone(), partition.index));
+                    behind.entry(topic.name.clone()).or_default().push((partition.index, partition.isr.len()));
+                }
+                if partition.leader.is_none() {
+                    health.leaderless.push((topic.name.clone(), partition.index));
+                }
+            }
+        }
+        let topics: Vec<Text> = overview
+            .topics
+            .iter()
+            .map(|topic| &topic.name)
+            .filter(|name| behind.contains_key(*name))
+            .cloned()
+            .collect();
+        let described = match session.client().topic_configs(&topics, &[Text::from_static(MIN_ISR)]).await {
+            Ok(described) => described,
+            Err(error) => return (health, Some(session.context("describing topic configurations")(error))),
+        };
+        let mut failure = None;
+        for (topic, configs) in described {
+            let configs = configs.unwrap_or_else(|refused| {
+                let doing = format!("describing the configuration of topic `{topic}`");
+                failure.get_or_insert_with(|| session.context(doing)(refused.into()));
+                Vec::new()
+            });
+            let min_isr = configs.iter().find(|config| config.name == MIN_ISR);
+            let min_isr: usize = min_isr.and_then(|config| config.value.as_ref()?.parse().ok()).unwrap_or(1);
+            let under = behind.get(&topic).into_iter().flatten().filter(|(_, in_sync)| *in_sync < min_isr);
+            health.under_min_isr.extend(under.map(|(index, _)| (topic.clone(), *index)));
+        }
+        (health, failure)
+    }
+
+    pub fn json(&self) -> Value {
+        let names = |spots: &[Spot]| spots.iter().map(name).collect::<Value>();
+        json!({ "partitions": self.partitions, "under_replicated": names(&self.under_replicated),
+            "under_min_isr": names(&self.under_min_isr), "without_leader": names(&self.leaderless) })
+    }
+}

@@ -1,0 +1,19 @@
+//! Administrative operations that the CLI and the web console share. They reach the cluster through the Kafka protocol, and
+//! print nothing: a front end implements [`session::AdminSession`] and presents the results.
+
+pub mod acl;
+pub mod cluster_snapshot;
+pub mod dead_letters;
+pub mod error;
+pub mod group_offsets;
+pub mod health;
+pub mod names;
+pub mod offset_reset;
+pub mod plan;
+pub mod reassign;
+pub mod reassignment_plan;
+pub mod record_json;
+pub mod session;
+pub mod text;
+pub mod throttle;
+pub mod upgrade;

@@ -1,0 +1,16 @@
+//! Kafka's names for quotas, SCRAM mechanisms and transaction states.
+
+/// Kafka's names of the limits: the last is for addresses, the others for users and clients.
+pub const QUOTA_LIMITS: [&str; 5] = [
+    "producer_byte_rate",
+    "consumer_byte_rate",
+    "request_percentage",
+    "controller_mutation_rate",
+    "connection_creation_rate",
+];
+
+/// Kafka's names of the mechanisms.
+pub const SCRAM_MECHANISMS: [&str; 2] = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
+
+/// Kafka's words for what has begun and is not completed.
+pub const OPEN_TRANSACTION_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];

@@ -1,0 +1,216 @@
+//! Plans a drain or a balance from a cluster snapshot, with notes for the user, and executes or cancels it.
+
+use crate::cluster_snapshot::ClusterSnapshot;
+use crate::error::OperationError;
+use crate::plan::{Cluster as PlannerInput, Move, Unplaceable, balance, busiest_bytes, drain};
+use crate::reassign::{Executor, Outcome};
+use crate::session::AdminSession;
+use crate::text::{name, some};
+use crate::throttle::{self, Rate};
+use std::collections::{BTreeMap, BTreeSet};
+use vltava_client::{NodeId, Reassignment, Spot};
+
+/// What is assumed of a broker where no throttle says it: one gigabit link.
+pub const USUAL_RATE: Rate = Rate(100_000_000);
+
+/// Planned reassignments and elections, with notes for the user.
+pub struct Plan {
+    /// What it is for, such as `drain broker 3`.
+    pub title: String,
+    pub moves: Vec<Move>,
+    /// Partitions that may need another leader besides.
+    pub elect: Vec<Spot>,
+    pub notes: Vec<String>,
+    /// The command that goes on where this one was stopped.
+    pub resume_command: String,
+}
+
+impl Plan {
+    /// Moves all replicas off a broker. Without `allow_fewer_replicas`, fails if one of them fits nowhere.
+    pub fn drain(
+        snapshot: &ClusterSnapshot,
+        leaving: NodeId,
+        allow_fewer_replicas: bool,
+    ) -> Result<Plan, OperationError> {
+        check_known(snapshot, leaving)?;
+        if snapshot.live_brokers().iter().all(|node| *node == leaving) {
+            return Err(OperationError::failed(format!(
+                "cannot drain broker {leaving}: there is no other live broker; start one first"
+            )));
+        }
+        let (moves, unplaceable) = drain(&snapshot.planner_input(), leaving.0);
+        let mut notes = notes(snapshot);
+        if !unplaceable.is_empty() {
+            let names = some(unplaceable.iter().map(|known| format!("{}-{}", known.topic, known.index)));
+            let count = unplaceable.len();
+            if !allow_fewer_replicas {
+                return Err(OperationError::failed(format!(
+                    "{count} partitions already have a replica on every live broker, so broker {leaving} cannot be \
+                     drained: {names}; add a broker, or use --allow-fewer-replicas to reduce their replication factor"
+                )));
+            }
+            notes.push(format!("the replication factor of {count} partitions will be reduced by one: {names}"));
+            notes.extend(awaited(snapshot, &unplaceable));
+        }
+        let option = if allow_fewer_replicas { " --allow-fewer-replicas" } else { "" };
+        let resume_command = format!("vltava broker drain {leaving}{option}");
+        Ok(Plan { title: format!("drain broker {leaving}"), moves, elect: vec![], notes, resume_command })
+    }
+
+    /// Spreads replicas and leaders evenly over the live brokers.
+    pub fn balance(snapshot: &ClusterSnapshot) -> Plan {
+        let planner_input = snapshot.planner_input();
+        let moves = balance(&planner_input);
+        let mut notes = notes(snapshot);
+        let live_brokers: BTreeSet<i32> = planner_input.brokers.keys().copied().collect();
+        let away: BTreeSet<i32> =
+            snapshot.known().into_iter().map(|node| node.0).filter(|id| !live_brokers.contains(id)).collect();
+        if !away.is_empty() {
+            let names = some(away.iter().map(i32::to_string));
+            notes.push(format!(
+                "skipping offline brokers {names}; use `vltava broker drain` to reassign their replicas"
+            ));
+        }
+        let elect = elections(snapshot, &planner_input, &moves);
+        let title = "balance the cluster".to_owned();
+        Plan { title, moves, elect, notes, resume_command: "vltava cluster balance".to_owned() }
+    }
+
+    /// The bytes to copy.
+    pub fn bytes(&self) -> u64 {
+        self.moves.iter().map(Move::bytes_copied).fold(0, u64::saturating_add)
+    }
+
+    /// The estimated duration.
+    pub fn seconds(&self, throttle: Option<Rate>) -> u64 {
+        busiest_bytes(&self.moves).div_ceil(throttle.unwrap_or(USUAL_RATE).0)
+    }
+
+    pub async fn execute(
+        &self,
+        session: &dyn AdminSession,
+        snapshot: &ClusterSnapshot,
+        throttle: Option<Rate>,
+    ) -> Result<Outcome, OperationError> {
+        let option = throttle.map(|rate| format!(" --throttle {rate}")).unwrap_or_default();
+        let executor = Executor {
+            session,
+            moves: self.moves.clone(),
+            throttle,
+            live_brokers: snapshot.live_brokers(),
+            ongoing: snapshot.moving.clone(),
+            elect: self.elect.clone(),
+            resume_command: format!("{}{option}", self.resume_command),
+        };
+        executor.run().await
+    }
+}
+
+/// What every plan should say about the state of the cluster.
+pub fn notes(snapshot: &ClusterSnapshot) -> Vec<String> {
+    let mut notes = Vec::new();
+    if !snapshot.moving.is_empty() {
+        let count = snapshot.moving.len();
+        notes.push(format!("{count} reassignments are already in progress; the plan includes them and waits for them"));
+    }
+    let leaderless = snapshot.leaderless();
+    if !leaderless.is_empty() {
+        let names = some(leaderless.iter().map(name));
+        notes.push(format!("skipping offline partitions, which have no leader to copy from: {names}"));
+    }
+    for node in &snapshot.unresponsive {
+        notes.push(format!("broker {node} did not report its replica sizes"));
+    }
+    notes
+}
+
+/// Partitions that do not move and are led by another than the first of their replicas, though that one is in sync.
+fn elections(snapshot: &ClusterSnapshot, planner_input: &PlannerInput, moves: &[Move]) -> Vec<Spot> {
+    let moved: BTreeSet<(&str, i32)> = moves.iter().map(|known| (known.topic.as_str(), known.index)).collect();
+    let waits = snapshot.partitions().filter(|(spot, _, known)| {
+        let first = known.replicas.first();
+        let can_lead =
+            first.is_some_and(|first| known.isr.contains(first) && planner_input.brokers.contains_key(&first.0));
+        can_lead && known.leader != first.copied() && !moved.contains(&(&*spot.0, spot.1.0))
+    });
+    waits.map(|(spot, _, _)| spot).collect()
+}
+
+/// A replica less is kept only once all that stay are in sync: else it might be one of the few copies that there are.
+fn awaited(snapshot: &ClusterSnapshot, unplaceable: &[Unplaceable]) -> Option<String> {
+    let live_brokers = snapshot.live_brokers();
+    let is_away = |id: &i32| !live_brokers.contains(&NodeId(*id));
+    let away: BTreeSet<i32> = unplaceable.iter().flat_map(|known| &known.left).copied().filter(is_away).collect();
+    let count = unplaceable.iter().filter(|known| known.left.iter().any(is_away)).count();
+    (count > 0).then(|| {
+        let names = some(away.iter().map(ToString::to_string));
+        format!(
+            "{count} of these partitions keep their replica until the following offline brokers rejoin the ISR: \
+             {names}"
+        )
+    })
+}
+
+/// Refuses a broker of which nobody knows.
+pub fn check_known(snapshot: &ClusterSnapshot, node: NodeId) -> Result<(), OperationError> {
+    let known = snapshot.known();
+    if known.contains(&node) {
+        return Ok(());
+    }
+    let names: Vec<String> = known.iter().map(NodeId::to_string).collect();
+    Err(OperationError::missing(format!("broker {node} does not exist (known broker ids: {})", names.join(", "))))
+}
+
+/// Fails if replicas arrived or stayed while the broker was drained. Returns what else decommissioning it needs.
+pub async fn check_drained(session: &dyn AdminSession, leaving: NodeId) -> Result<Option<String>, OperationError> {
+    let snapshot = ClusterSnapshot::take(session).await?;
+
+    let here = snapshot.partitions().filter(|(_, _, known)| known.replicas.contains(&leaving));
+    let here: Vec<String> = here.map(|(spot, _, _)| name(&spot)).collect();
+    if here.is_empty() {
+        let votes = session
+            .client()
+            .quorum()
+            .await
+            .is_ok_and(|quorum| quorum.voters.len() > 1 && quorum.voters.iter().any(|voter| voter.node == leaving));
+        return Ok(votes.then(|| {
+            format!(
+                "broker {leaving} is empty, but is still a voter in the metadata quorum: run `vltava \
+                     cluster remove-voter {leaving}` before decommissioning it"
+            )
+        }));
+    }
+    let why = if snapshot.leaderless().iter().any(|spot| here.contains(&name(spot))) {
+        format!("offline partitions cannot be copied: start broker {leaving} and run the command again")
+    } else {
+        "run the command again".to_owned()
+    };
+    let (count, names) = (here.len(), some(here.into_iter()));
+    Err(OperationError::failed(format!("broker {leaving} still has {count} replicas: {names}; {why}")))
+}
+
+/// Cancels these reassignments, and removes all replication throttles.
+pub async fn cancel_moves(
+    session: &dyn AdminSession,
+    moving: &BTreeMap<Spot, Reassignment>,
+) -> Result<(), OperationError> {
+    let mut refused = Vec::new();
+    if !moving.is_empty() {
+        let targets = moving.keys().map(|spot| (spot.clone(), None)).collect();
+        refused = session.request("cancelling reassignments", session.client().reassign(targets)).await?;
+        // What came to its end meanwhile cannot be taken back, and need not be.
+        refused.retain(|(_, why)| why.code != vltava_client::ErrorCode::NO_REASSIGNMENT_IN_PROGRESS);
+    }
+    // Who was throttled is not known any more: a topic or broker without the settings is not changed by this.
+    let snapshot = ClusterSnapshot::take(session).await?;
+    let topics = snapshot.overview.topics.iter().map(|topic| topic.name.to_string()).collect();
+    let kept = throttle::clear(session, &snapshot.live_brokers(), &topics).await;
+    for why in &kept {
+        session.warn(&format!("failed to remove a throttle: {why}"));
+    }
+    if !refused.is_empty() {
+        let names = some(refused.iter().map(|(spot, why)| format!("{} ({why})", name(spot))));
+        return Err(OperationError::failed(format!("failed to cancel reassignments: {names}")));
+    }
+    Ok(())
+}
