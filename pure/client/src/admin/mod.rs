@@ -37,7 +37,7 @@ pub use groups::{
     DeleteGroup, DescribeConsumerGroup, DescribeGroup, FindCoordinator, Group, GroupMember, ListGroups, ListedGroup,
     RemoveMembers,
 };
-pub use offsets::{AlterOffsets, CommittedOffsets, DeleteOffsets, ListOffsets, OffsetAt};
+pub use offsets::{AlterOffsets, CommittedOffsets, CommittedOffsetsOfGroups, DeleteOffsets, ListOffsets, OffsetAt};
 pub use quorum::{AddVoter, DescribeQuorum, Quorum, QuorumReplica, RemoveVoter, VoterListener};
 pub use reassignments::{AlterReassignments, AlterReplicaLogDirs, ElectLeaders, ListReassignments, Reassignment};
 pub use records::{ActiveProducer, DeleteRecords, DescribeProducers};

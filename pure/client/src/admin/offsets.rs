@@ -8,7 +8,10 @@ use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use wire::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use wire::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use wire::offset_fetch_request::OffsetFetchRequestGroup;
-use wire::{ListOffsetsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, Request, Response};
+use wire::{
+    ListOffsetsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetFetchResponse, Request,
+    Response,
+};
 
 /// The offset to look up in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,6 +114,57 @@ impl AdminRequest for CommittedOffsets {
         let of_group = response.groups.iter().map(|group| group.error_code).find(|code| !code.is_ok());
         Refused::check(of_group.unwrap_or(response.error_code), None)?;
         Ok(found.into_iter().filter(|(_, at)| at.offset.0 >= 0).map(|(spot, at)| (spot, at.offset)).collect())
+    }
+}
+
+/// The committed offsets of several groups with the same coordinator. Brokers before Kafka 3.0 answer only for the first.
+#[derive(Clone, Debug)]
+pub struct CommittedOffsetsOfGroups<'a> {
+    pub groups: &'a [Text],
+    /// Newer responses identify topics by id.
+    pub topics: &'a BTreeMap<TopicId, Text>,
+}
+
+impl AdminRequest for CommittedOffsetsOfGroups<'_> {
+    type Answer = Vec<(Text, Result<BTreeMap<TopicPartition, Offset>, Refused>)>;
+
+    fn request(&self) -> Request {
+        let group = |id: &Text| OffsetFetchRequestGroup {
+            group_id: id.clone(),
+            member_id: None,
+            member_epoch: -1,
+            topics: None,
+            ..Default::default()
+        };
+        let (group_id, groups) =
+            (self.groups.first().cloned().unwrap_or_default(), self.groups.iter().map(group).collect());
+        OffsetFetchRequest { group_id, topics: None, groups, ..Default::default() }.into()
+    }
+
+    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
+        let Response::OffsetFetch(response) = response else { return Err(Refused::foreign()) };
+        let offsets = |code, response: &OffsetFetchResponse| {
+            Refused::check(code, None)?;
+            let (found, _) = consumer::committed(response, |id| self.topics.get(&id).cloned());
+            Ok(found
+                .into_iter()
+                .filter(|(_, at)| at.offset.0 >= 0)
+                .map(|(partition, at)| (partition, at.offset))
+                .collect())
+        };
+        if response.groups.is_empty() {
+            return Ok(self
+                .groups
+                .first()
+                .map(|id| (id.clone(), offsets(response.error_code, &response)))
+                .into_iter()
+                .collect());
+        }
+        let each = response.groups.into_iter().map(|group| {
+            let (id, code) = (group.group_id.clone(), group.error_code);
+            (id, offsets(code, &OffsetFetchResponse { groups: vec![group], ..Default::default() }))
+        });
+        Ok(each.collect())
     }
 }
 

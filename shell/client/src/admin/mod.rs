@@ -2,6 +2,7 @@
 //!
 //! Child modules hold the operations, including those that span several brokers. Responses are decoded by the engine.
 
+mod batches;
 mod calls;
 mod cluster;
 mod configs;

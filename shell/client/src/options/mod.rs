@@ -146,6 +146,17 @@ impl<O: Kind> Config<O> {
         Ok(self)
     }
 
+    /// Authenticates with a password, or with a token for OAUTHBEARER. Unlike options, these values are taken literally:
+    /// they are not trimmed, and config providers do not resolve them, so they may come from an untrusted user.
+    #[doc(hidden)]
+    pub fn signed_in(mut self, mechanism: &str, username: &str, secret: &str) -> Result<Config<O>, Error> {
+        let login = SaslMechanism::named(mechanism)
+            .and_then(|mechanism| Login::of_user(mechanism, username.to_owned(), secret.to_owned()));
+        let unknown = || Error::BadOption(format!("the SASL mechanism `{mechanism}` takes no password or token"));
+        self.dialer.login = Some(Arc::new(login.ok_or_else(unknown)?));
+        Ok(self)
+    }
+
     /// What a client is started with.
     pub(crate) fn ready(mut self, cluster: impl Fn(&mut O) -> &mut Options) -> Result<(O, Dialer), Error> {
         let cluster = cluster(&mut self.options);

@@ -51,6 +51,20 @@ pub enum Source {
 }
 
 impl Login {
+    /// With a password, or with a bearer token for OAUTHBEARER.
+    pub fn of_user(mechanism: SaslMechanism, username: String, secret: String) -> Option<Login> {
+        let source = match mechanism {
+            SaslMechanism::Gssapi => return None,
+            SaslMechanism::OAuthBearer => {
+                Source::Supplier(Arc::new(move || std::future::ready(Ok(secret.clone().into()))))
+            }
+            SaslMechanism::Plain | SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => {
+                Source::Password { username, password: Secret(secret), is_delegation_token: false }
+            }
+        };
+        Some(Login { mechanism, source, extensions: Vec::new() })
+    }
+
     /// What the options make of it; `tls` is for a token's endpoint.
     pub fn new(options: Sasl, tls: Option<Arc<Tls>>) -> std::result::Result<Login, String> {
         let mechanism = options.mechanism.unwrap_or(SaslMechanism::Gssapi);

@@ -1,0 +1,56 @@
+//! Requests to one broker about many topics or groups, for Vltava's console. They are not part of this crate's stable API.
+
+use super::Client;
+use crate::error::Error;
+use client::admin::*;
+use client::{NodeId, Offset, Target, Text, TopicId, TopicPartition};
+use std::collections::BTreeMap;
+
+/// The groups in one OffsetFetch request.
+const PAGE_GROUPS: usize = 1000;
+
+#[doc(hidden)]
+impl Client {
+    /// As `overview`, for these topics only.
+    pub async fn overview_of(&self, topics: Vec<Text>) -> Result<Overview, Error> {
+        self.call(Target::Any, DescribeTopics { names: Some(topics) }).await
+    }
+
+    /// The groups that a broker coordinates.
+    pub async fn groups_on(&self, node: NodeId) -> Result<Vec<ListedGroup>, Error> {
+        self.call(Target::Node(node), ListGroups).await
+    }
+
+    /// The transactions that a broker coordinates, in one of these states.
+    pub async fn transactions_on(&self, node: NodeId, states: Vec<Text>) -> Result<Vec<ListedTransaction>, Error> {
+        self.call(Target::Node(node), ListTransactions { states, ..ListTransactions::default() }).await
+    }
+
+    /// As `list_offsets`, from one leader, without retries, and with a result for each partition.
+    pub async fn offsets_on(
+        &self,
+        node: NodeId,
+        partitions: Vec<TopicPartition>,
+        at: OffsetAt,
+    ) -> Result<PartitionResults<Option<Offset>>, Error> {
+        let request = ListOffsets { spots: partitions, at, read_committed: false, timeout_ms: self.timeout_ms() };
+        self.call_once(self.deadline(), Target::Node(node), &request).await
+    }
+
+    /// The committed offsets of groups that a broker coordinates, without the groups for which it returns an error.
+    pub async fn committed_offsets_on(
+        &self,
+        node: NodeId,
+        mut groups: &[Text],
+        topics: &BTreeMap<TopicId, Text>,
+    ) -> Result<BTreeMap<Text, BTreeMap<TopicPartition, Offset>>, Error> {
+        let mut all = BTreeMap::new();
+        while !groups.is_empty() {
+            let page = &groups[..groups.len().min(PAGE_GROUPS)];
+            let results = self.call(Target::Node(node), CommittedOffsetsOfGroups { groups: page, topics }).await?;
+            groups = &groups[results.len().clamp(1, page.len())..];
+            all.extend(results.into_iter().filter_map(|(group, offsets)| Some((group, offsets.ok()?))));
+        }
+        Ok(all)
+    }
+}
