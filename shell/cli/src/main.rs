@@ -50,6 +50,7 @@ enum Command {
     Quota(commands::quota::Quota),
     Broker(commands::broker::Broker),
     Cluster(commands::cluster::Cluster),
+    Console(commands::console::Console),
     Doctor(commands::doctor::Doctor),
     Completion(commands::completion::Completion),
 }
@@ -100,6 +101,7 @@ fn run(command: Command) -> Result<(), error::CliError> {
         Command::Quota(quota) => quota.run(),
         Command::Broker(broker) => broker.run(),
         Command::Cluster(cluster) => cluster.run(),
+        Command::Console(console) => console.run(),
         Command::Doctor(doctor) => doctor.run(),
         Command::Config(config) => config.run(),
         Command::Completion(completion) => completion.run(&mut Arguments::command()),

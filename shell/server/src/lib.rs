@@ -14,7 +14,7 @@ mod storage;
 mod zookeeper;
 
 pub use broker::{Found, LastUser, PartitionFate, Recovery, acl, between_brokers};
-pub use observability::logging;
+pub use observability::{extension, logging};
 pub use offline::inspect;
 pub use offline::inspect::{bring_metadata, give_back, inspect};
 pub use offline::quorum_recovery::plan_recovery;

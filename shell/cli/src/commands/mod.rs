@@ -37,6 +37,7 @@ pub mod broker;
 pub mod cluster;
 pub mod completion;
 pub mod config;
+pub mod console;
 pub mod consume;
 pub mod doctor;
 pub mod group;

@@ -1,5 +1,6 @@
 //! `vltava serve`: runs a node in the foreground until SIGINT or SIGTERM.
 
+use super::console::embedded::{self, Banner};
 use crate::error::CliError;
 use clap::Args;
 use server::Server;
@@ -76,8 +77,9 @@ impl Serve {
         if let Some(zookeeper) = config.zookeeper.as_ref().filter(|_| std::env::var_os("VLTAVA_KAFKA_ENV").is_some()) {
             wait_for_zookeeper(&zookeeper.servers);
         }
-        let server = Server::start(config).map_err(CliError::failed)?;
-        server.run(say_ready).map_err(CliError::failed)
+        let (extension, banner) = embedded::prepare(&config).unzip();
+        let server = Server::start_with(config, extension).map_err(CliError::failed)?;
+        server.run(|server| say_ready(server, banner)).map_err(CliError::failed)
     }
 }
 
@@ -103,11 +105,14 @@ fn wait_for_zookeeper(servers: &str) {
     }
 }
 
-/// The one line on standard output: a program that started the broker may wait for it.
-fn say_ready(server: &Server) {
+/// A program that started the broker may wait for the first line on standard output.
+fn say_ready(server: &Server, console: Option<Banner>) {
     let addresses: Vec<String> = server.addresses().iter().map(ToString::to_string).collect();
     let folders: Vec<String> = server.data_dirs().iter().map(|folder| folder.display().to_string()).collect();
     let (addresses, data_dir) = (addresses.join(", "), folders.join(", "));
     // Nobody may be reading.
     let _ = writeln!(std::io::stdout(), "vltava is ready: clients at {addresses}, data in {data_dir}");
+    if let Some((console, address)) = console.zip(server.http()) {
+        let _ = writeln!(std::io::stdout(), "{}", console.line(address));
+    }
 }

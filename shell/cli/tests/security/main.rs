@@ -9,6 +9,7 @@ macro_rules! message {
 
 mod audit;
 mod connection;
+mod console;
 mod enforcement;
 mod java_options;
 mod manual;

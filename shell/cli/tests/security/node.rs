@@ -59,15 +59,20 @@ impl Node {
 
     /// Starts or restarts the broker, and waits until it is ready.
     pub fn serve(&mut self, command: &str) {
-        self.kill();
-        let file = |name| File::create(self.directory.join(name)).expect("the directory is writable");
-        let process = self.shell(&format!("exec {command}")).stdout(file("out")).stderr(file("log")).spawn();
-        self.process = Some(process.expect("bash is installed"));
+        self.spawn(command);
         wait("the broker", || {
             let status = self.process.as_mut().and_then(|process| process.try_wait().ok()?);
             assert_eq!(status, None, "{}", self.read("log"));
             self.read("out").contains("is ready")
         });
+    }
+
+    /// Starts a process without waiting for it.
+    pub fn spawn(&mut self, command: &str) {
+        self.kill();
+        let file = |name| File::create(self.directory.join(name)).expect("the directory is writable");
+        let process = self.shell(&format!("exec {command}")).stdout(file("out")).stderr(file("log")).spawn();
+        self.process = Some(process.expect("bash is installed"));
     }
 
     pub fn kill(&mut self) {

@@ -5,6 +5,7 @@
 
 mod address;
 mod bootstrap;
+mod console;
 mod dynamic;
 mod enforcement;
 mod host_name;
@@ -18,6 +19,7 @@ mod zookeeper;
 
 pub use address::Address;
 pub use bootstrap::{BOOTSTRAP_FILE, hash_scram_users};
+pub use console::{Console, ConsoleListener};
 pub use dynamic::{DynamicSecurity, DynamicSecurity as Doors, limits};
 pub use security::{ListenerAccess, ListenerAccess as Door};
 pub use zookeeper::ZooKeeper;
@@ -87,6 +89,8 @@ pub struct Config {
     pub join_security: Vec<(String, Secret)>,
     /// None if the HTTP endpoint is disabled.
     pub http: Option<Http>,
+    /// None if the web console is off.
+    pub console: Option<Console>,
     pub limits: ConnectionLimits,
     pub sockets: SocketOptions,
     pub request_bytes_max: usize,
@@ -186,6 +190,8 @@ impl Config {
         }
         notes.extend(enforcement::shared_listener_warning(&settings, &listeners, &security));
         let http = http(&settings, &of_listeners, &listeners).map_err(|problem| vec![problem])?;
+        let console = console::read(&settings, &of_listeners, &listeners, is_controller_alone);
+        let console = console.map_err(|problem| vec![problem])?;
         let secured = dynamic::SecuritySnapshot {
             overrides: BTreeMap::new(),
             listeners: listeners.clone(),
@@ -212,6 +218,7 @@ impl Config {
             doors,
             join_security,
             http,
+            console,
             limits: limits(&settings).map_err(|problem| vec![problem])?,
             sockets: sockets(&settings),
             request_bytes_max: bytes(&settings, "socket.request.max.bytes").unwrap_or(usize::MAX),

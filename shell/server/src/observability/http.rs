@@ -5,7 +5,7 @@
 use crate::config::Config;
 use crate::network::buffers::RequestMemory;
 use crate::network::listener;
-use crate::observability::http_listener::BoundedListener;
+use crate::observability::extension::{self, Extension, NodeView};
 use crate::observability::metrics::{self, History, Process};
 use crate::observability::watchdog::Watchdog;
 use crate::platform;
@@ -22,7 +22,7 @@ use base64ct::{Base64, Encoding};
 use broker::sasl::Digest;
 use broker::{HealthIssue, MetricsSnapshot};
 use std::collections::BTreeSet;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -46,13 +46,17 @@ pub struct Endpoint {
     pub listener: TcpListener,
     tls: Option<Arc<tls::Server>>,
     password: Option<Secret>,
+    /// Further routes, and the addresses of the listeners to build them with.
+    pub extension: Option<(Extension, Vec<SocketAddr>)>,
 }
 
 /// Binds the HTTP port. A failure is only a warning unless `vltava.http.listen` is set.
 pub fn bind(config: &Config) -> Result<Option<Endpoint>, String> {
     let Some(http) = &config.http else { return Ok(None) };
     match listener::bind(&http.address.host, http.address.port, config.sockets) {
-        Ok(listener) => Ok(Some(Endpoint { listener, tls: http.tls.clone(), password: http.password.clone() })),
+        Ok(listener) => {
+            Ok(Some(Endpoint { listener, tls: http.tls.clone(), password: http.password.clone(), extension: None }))
+        }
         Err(error) if http.is_set => Err(format!("vltava.http.listen: cannot listen on {}: {error}", http.address)),
         Err(error) => {
             tracing::warn!(
@@ -66,18 +70,17 @@ pub fn bind(config: &Config) -> Result<Option<Endpoint>, String> {
 
 /// Serves for as long as the process runs.
 pub async fn serve(at: Endpoint, shards: Vec<Mailbox>, memory: Arc<RequestMemory>, watchdog: Arc<Watchdog>) {
-    let Endpoint { listener, tls, password } = at;
+    let Endpoint { listener, tls, password, extension } = at;
+    let node = NodeView { shards: shards.clone(), watchdog: watchdog.clone() };
+    let more = extension.map_or_else(Router::new, |(build, addresses)| build(&addresses, node));
     let router = Router::new()
         .route("/metrics", get(metrics_page))
         .route("/health", get(health_page))
         .route("/health/live", get(liveness_page))
         .with_state(Arc::new(Sources { shards, memory, watchdog, history: Mutex::default() }))
+        .merge(more)
         .layer(from_fn_with_state(password, guard));
-    let served = match tokio::net::TcpListener::from_std(listener) {
-        Ok(listener) => axum::serve(BoundedListener::new(listener, tls), router).await,
-        Err(error) => Err(error),
-    };
-    if let Err(error) = served {
+    if let Err(error) = extension::serve(listener, tls, router).await {
         tracing::error!("the HTTP server for /metrics and /health failed: {error}");
     }
 }
@@ -133,11 +136,8 @@ async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse 
 
 /// Readiness: lists the failed checks, then the warnings.
 async fn health_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
-    let known = match observe(&sources.shards, false).await {
-        Ok(shards) => shards.into_iter().flat_map(|shard| shard.ailments).collect(),
-        Err(stuck) => vec![stuck],
-    };
-    let known = known.into_iter().chain(sources.watchdog.warnings());
+    let node = NodeView { shards: sources.shards.clone(), watchdog: sources.watchdog.clone() };
+    let known = node.health_issues().await.into_iter();
     let (hindering, notes): (Vec<HealthIssue>, Vec<HealthIssue>) = known.partition(|ailment| ailment.hinders);
     let (status, title) = match (hindering.is_empty(), notes.is_empty()) {
         (true, true) => (StatusCode::OK, "healthy\n"),
@@ -162,7 +162,7 @@ async fn liveness_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse
 }
 
 /// A snapshot of each shard. Fails if one does not respond in time.
-async fn observe(shards: &[Mailbox], with_metrics: bool) -> Result<Vec<MetricsSnapshot>, HealthIssue> {
+pub(super) async fn observe(shards: &[Mailbox], with_metrics: bool) -> Result<Vec<MetricsSnapshot>, HealthIssue> {
     let stuck =
         || HealthIssue::hinders("stuck", format!("a shard did not respond within {} ms", RESPONSE_MAX.as_millis()));
     let mut answers = Vec::new();

@@ -1,5 +1,6 @@
 //! Logging, metrics, health checks and their HTTP endpoint.
 
+pub mod extension;
 pub(crate) mod http;
 mod http_listener;
 pub(crate) mod log_limiter;

@@ -4,6 +4,7 @@ use crate::config::Config;
 use crate::network::buffers::RequestMemory;
 use crate::network::connection_limits::ConnectionLimiter;
 use crate::network::listener::Placement;
+use crate::observability::extension::Extension;
 use crate::observability::http;
 use crate::runtime::background::{self, BackgroundThread, ZooKeeperTask};
 use crate::runtime::mailbox::{Mail, Mailbox};
@@ -44,12 +45,20 @@ pub struct Server {
 impl Server {
     /// Starts a node. On return it is listening, and a single-node cluster also serves requests.
     pub fn start(config: Config) -> Result<Server, String> {
+        Server::start_with(config, None)
+    }
+
+    /// As `start`, with further routes on the HTTP port.
+    pub fn start_with(config: Config, extension: Option<Extension>) -> Result<Server, String> {
         let startup::Prepared { listeners, addresses, peer, data_dirs, locks, clock, shards, watchdog } =
             startup::prepare(&config)?;
         let has_control_shard = startup::has_control_shard(&config);
         let placement = Placement { has_control_shard, controller_listener: peer.is_some().then_some(addresses.len()) };
         let tls_listeners = background::tls_listeners(&config);
-        let http = http::bind(&config)?;
+        let mut http = http::bind(&config)?;
+        if let Some(endpoint) = &mut http {
+            endpoint.extension = extension.map(|extension| (extension, addresses.clone()));
+        }
         let http_address = http.as_ref().and_then(|endpoint| endpoint.listener.local_addr().ok());
         let (mailboxes, mails): (Vec<_>, Vec<_>) = shards.iter().map(|_| mpsc::unbounded_channel()).unzip();
         let (zookeeper_task, mut zookeeper) = config.zookeeper.map(ZooKeeperTask::new).unzip();

@@ -24,6 +24,11 @@ const ELSEWHERE: &[(&str, &str)] = &[
          controller.quorum.voters controller.quorum.bootstrap.servers vltava.http.listen vltava.log.format \
          vltava.log.dirty.bytes.max",
     ),
+    (
+        source!("shell/cli/tests/security/console/guards.rs"),
+        "vltava.console.allow.insecure vltava.console.hosts vltava.console.mode",
+    ),
+    (source!("shell/cli/tests/security/console/sign_in.rs"), "vltava.console.listener.name vltava.console.session.ms"),
     (source!("shell/cli/tests/commands/kafka/cases/features.txt"), "vltava.initial.features"),
     (source!("test/deploy/deployments/apache.yaml"), "vltava.cluster.id"),
     (source!("test/sim/src/cluster/mod.rs"), "vltava.initial.scram.users"),

@@ -129,13 +129,31 @@ pub const TABLE: &[Definition] = &[
         "Id of a new cluster, as with `kafka-storage format --cluster-id`. A node refuses to start in a \
          cluster with a different id.",
     ),
+    boolean("vltava.console.allow.insecure", "false").doc(
+        "Serve the web console to other hosts even without sign-in or without HTTPS. Otherwise it then answers \
+         only on loopback.",
+    ),
+    list("vltava.console.hosts", "").doc(
+        "Host names under which browsers reach the web console, besides localhost, IP addresses and the \
+         hosts of this node's listeners.",
+    ),
+    string("vltava.console.listener.name", NULL).doc(
+        "Listener through which the web console connects to the cluster. If unset, a SASL listener if there is \
+         one, and otherwise the inter-broker listener.",
+    ),
+    string("vltava.console.mode", "read-write")
+        .valid(Valid::OneOf(&["read-write", "read-only", "off"]))
+        .doc("What the web console on the HTTP port may do."),
+    long("vltava.console.session.ms", "28800000")
+        .between(1000, 2_592_000_000)
+        .doc("Time after which a sign-in to the web console expires."),
     string("vltava.http.listen", NULL).doc(
-        "Address of the /metrics and /health endpoints: host:port, `https://host:port` (with the broker's \
+        "Address of the web console, /metrics and /health: host:port, `https://host:port` (with the broker's \
          key store), or `none`. If unset, the first listener's host and its port plus 10000.",
     ),
     password("vltava.http.password", NULL).doc(
-        "Password required for /metrics and /health, sent with HTTP basic authentication (any user name) or \
-         as a bearer token.",
+        "Password required for every request to the HTTP port, sent with HTTP basic authentication (any user \
+         name) or as a bearer token.",
     ),
     list("vltava.initial.features", "").valid(Valid::ListOf(INITIAL_FEATURES)).doc(
         "Feature levels that a new cluster starts with instead of Kafka 4.3's, as `kafka-storage format \

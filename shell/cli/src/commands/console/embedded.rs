@@ -1,0 +1,93 @@
+//! Mounts the web console on the HTTP port of `vltava serve`.
+
+use server::config::{Config, ConsoleListener, Listener};
+use server::extension::{Extension, NodeView};
+use std::net::SocketAddr;
+use vltava_client::AdminConfig;
+use web_console::{Access, Cluster, HealthIssue, LocalFuture, LocalNode, Options, Traffic};
+
+/// What `vltava serve` prints about the console.
+pub struct Banner {
+    is_https: bool,
+    is_open_to_other_hosts: bool,
+    unavailable: Option<String>,
+}
+
+impl Banner {
+    pub fn line(&self, address: SocketAddr) -> String {
+        let url = web_console::url(address, self.is_https);
+        match &self.unavailable {
+            Some(why) => format!("no web console: {why}"),
+            None if self.is_open_to_other_hosts || address.ip().is_loopback() || address.ip().is_unspecified() => {
+                format!("web console: {url}")
+            }
+            None => format!("no web console: {url} is not a loopback address; see vltava.console.allow.insecure"),
+        }
+    }
+}
+
+/// `None` if the console or the HTTP port is off.
+pub fn prepare(config: &Config) -> Option<(Extension, Banner)> {
+    let (console, is_https) = (config.console.clone()?, config.http.as_ref()?.tls.is_some());
+    let has_sign_in = console.listener.as_ref().is_ok_and(|listener| !listener.mechanisms.is_empty());
+    let is_open_to_other_hosts = console.allow_insecure || has_sign_in && is_https;
+    let banner = Banner { is_https, is_open_to_other_hosts, unavailable: console.listener.as_ref().err().cloned() };
+    let (listeners, id) = (config.listeners.clone(), config.settings.node_id().0);
+    let extension = move |addresses: &[SocketAddr], view| {
+        web_console::router(Options {
+            cluster: console.listener.map(|chosen| cluster(&listeners[chosen.index], addresses[chosen.index], chosen)),
+            is_read_only: console.is_read_only,
+            is_https,
+            allow_insecure: console.allow_insecure,
+            hosts: console.hosts,
+            session_lifetime: console.session_lifetime,
+            node: Some(Box::new(Node { id, view })),
+        })
+    };
+    Some((Box::new(extension), banner))
+}
+
+fn cluster(listener: &Listener, bound: SocketAddr, chosen: ConsoleListener) -> Cluster {
+    // The certificate is for the advertised host, and the client goes there after its first request anyway.
+    let advertised = chosen.advertised.map(|address| (address.host, address.port)).filter(|(_, port)| *port != 0);
+    let bootstrap = advertised.unwrap_or_else(|| (listener.bound(bound).host.to_string(), bound.port()));
+    let access = match chosen.mechanisms.is_empty() {
+        true => Access::Anonymous,
+        false => Access::SignIn(chosen.mechanisms.iter().map(ToString::to_string).collect()),
+    };
+    let config = move || {
+        let mut config = AdminConfig::from_map(chosen.options.iter().map(|(name, value)| (name, &value.0)))?;
+        config.options.bootstrap = vec![bootstrap.clone()];
+        Ok(config)
+    };
+    Cluster { config: Box::new(config), access }
+}
+
+struct Node {
+    id: i32,
+    view: NodeView,
+}
+
+impl LocalNode for Node {
+    fn id(&self) -> i32 {
+        self.id
+    }
+
+    fn health_issues(&self) -> LocalFuture<'_, Vec<HealthIssue>> {
+        Box::pin(async {
+            let issues = self.view.health_issues().await.into_iter();
+            issues.map(|issue| HealthIssue { kind: issue.kind, text: issue.text, is_failure: issue.hinders }).collect()
+        })
+    }
+
+    fn traffic(&self) -> LocalFuture<'_, Option<Traffic>> {
+        Box::pin(async {
+            let totals = self.view.traffic().await?;
+            Some(Traffic {
+                bytes_in: totals.bytes_in,
+                bytes_out: totals.bytes_out,
+                produce_latency: totals.produce_latency,
+            })
+        })
+    }
+}

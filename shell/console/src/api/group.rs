@@ -1,0 +1,123 @@
+//! Describes one group of any type: its members, their assignments, and its lag in records and in seconds.
+
+use super::{groups, lookup};
+use crate::call::Call;
+use crate::error::{ApiError, Doing};
+use crate::records::reader::Reader;
+use crate::records::selection::Ranges;
+use crate::reply::{Outcome, Reply};
+use crate::sessions::Denial;
+use axum::http::StatusCode;
+use operations::group_offsets::GroupOffsets;
+use operations::session::SHORT_TIMEOUT;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use vltava_client::{ErrorCode, GroupDescription, GroupType, MemberDescription, OffsetAt, Spot, Tasks};
+
+/// The lag in seconds costs a fetch, so it is read for this many partitions, those with the most lag.
+const TIMED_PARTITIONS_MAX: usize = 64;
+const MEMBERS_MAX: usize = 500;
+
+pub async fn describe(call: &Call) -> Outcome {
+    let group = find(call).await?;
+    let offsets = GroupOffsets::new(&group.id, group.group_type);
+    let positions = offsets.read(call).await?;
+    let mut owners: BTreeMap<&Spot, Vec<&str>> = positions.keys().map(|spot| (spot, Vec::new())).collect();
+    for member in &group.members {
+        member.assignment.iter().for_each(|spot| owners.entry(spot).or_default().push(&member.client_id));
+    }
+    let names = BTreeSet::from_iter(owners.keys().map(|(topic, _)| topic.clone()));
+    let topics =
+        call.client().overview_of(names.iter().cloned().collect()).await.doing("describing the group's topics")?.topics;
+    let ends = lookup::offsets(call, &topics, OffsetAt::Latest).await;
+    let lag = |spot: &Spot| groups::lag(offsets.is_share, positions.get(spot)?, ends.get(spot).copied());
+    let mut lagging: Vec<&Spot> = positions.keys().filter(|spot| lag(spot) > Some(0)).collect();
+    lagging.sort_by_key(|spot| std::cmp::Reverse(lag(spot)));
+    let unread = lagging
+        .iter()
+        .take(TIMED_PARTITIONS_MAX)
+        .filter_map(|spot| Some(((*spot).clone(), positions[*spot].offset?.0..*ends.get(*spot)?)));
+    let ages = ages(call, &group.id, unread.collect()).await;
+    let seconds = |spot: &Spot| if lag(spot) == Some(0) { Some(0) } else { ages.get(spot).copied() };
+    let partitions = Vec::from_iter(&owners);
+    let rows = call.params.page(&partitions)?.iter().map(|(spot, clients)| {
+        let offset = positions.get(*spot).and_then(|position| position.offset).map(|offset| offset.0);
+        json!({
+            "topic": spot.0.as_str(), "partition": spot.1.0, "offset": offset, "end_offset": ends.get(*spot),
+            "lag": lag(spot), "lag_seconds": seconds(spot), "clients": clients,
+        })
+    });
+    let lags: Vec<i64> = positions.keys().filter_map(lag).collect();
+    Ok(Reply::Json(json!({
+        "group": group.id, "type": group.group_type.name(), "state": group.state, "assignor": group.assignor, "epoch": group.epoch,
+        "time": call.client().wall().0,
+        "lag": (!lags.is_empty()).then(|| lags.iter().copied().fold(0, i64::saturating_add)),
+        "lag_complete": lags.len() == positions.len(),
+        "lag_seconds": if lagging.is_empty() { lags.first().copied() } else { ages.values().max().copied() },
+        "topics": names.iter().map(|name| name.as_str()).collect::<Value>(),
+        "member_count": group.members.len(),
+        "members": group.members.iter().take(MEMBERS_MAX).map(|known| member(known, group.group_type)).collect::<Value>(),
+        "partition_count": partitions.len(), "partitions": rows.collect::<Value>(),
+    })))
+}
+
+pub async fn find(call: &Call) -> Result<GroupDescription, ApiError> {
+    let id = call.params.text("group")?;
+    match call.client().describe_group(id).await {
+        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {
+            Err(ApiError::missing(format!("group `{id}` does not exist")))
+        }
+        result => result.doing(format!("describing group `{id}`")),
+    }
+}
+
+pub async fn delete(call: &Call) -> Outcome {
+    let id = call.params.text("group")?;
+    call.params.confirm(id)?;
+    call.client().delete_group(id).await.doing(format!("deleting group `{id}`"))?;
+    Ok(Reply::Json(json!({ "group": id })))
+}
+
+/// The age in seconds of the first record in each range. It needs `Read` on the topic and a free slot, and is left out otherwise.
+async fn ages(call: &Call, group: &str, ranges: Ranges) -> BTreeMap<Spot, i64> {
+    let (mut ages, denial) = (BTreeMap::new(), Denial::GroupRecords(group.to_owned()));
+    if ranges.is_empty() || call.connection.denials.contains(&denial) {
+        return ages;
+    }
+    let Ok(_slot) = call.console.slots.take(call.session.owner()) else { return ages };
+    let mut reader = call.connection.lag_consumer.take().map_or_else(|| Reader::new(call, usize::MAX, 10), Reader::of);
+    let now = call.client().wall().0;
+    let note = |spot, record: vltava_client::ConsumedRecord| {
+        if record.timestamp.0 >= 0 {
+            ages.insert(spot, now.saturating_sub(record.timestamp.0).max(0) / 1000);
+        }
+    };
+    let result = tokio::time::timeout(SHORT_TIMEOUT, reader.first_records(ranges, note)).await;
+    if matches!(&result, Ok(Err(error)) if error.status == StatusCode::FORBIDDEN) {
+        call.connection.denials.insert(denial);
+    } else if matches!(result, Ok(Ok(()))) && reader.assign(Ranges::new()).await.is_ok() {
+        call.connection.lag_consumer.set(Some(reader.consumer));
+    }
+    ages
+}
+
+fn member(member: &MemberDescription, group_type: GroupType) -> Value {
+    let mut assignment: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
+    for (topic, partition) in &member.assignment {
+        assignment.entry(topic).or_default().insert(partition.0);
+    }
+    let assignment: Value =
+        assignment.into_iter().map(|(topic, partitions)| json!({ "topic": topic, "partitions": partitions })).collect();
+    json!({
+        "member": member.id, "instance": member.instance_id, "client": member.client_id, "host": member.host,
+        "assignment": assignment, "tasks": (group_type == GroupType::Streams).then(|| tasks(&member.tasks)),
+    })
+}
+
+/// Task ids as Kafka Streams logs them: `SUBTOPOLOGY_PARTITION`.
+fn tasks(tasks: &Tasks) -> Value {
+    let [active, standby] = [&tasks.active, &tasks.standby].map(|role| {
+        Vec::from_iter(role.iter().flat_map(|(id, indexes)| indexes.iter().map(move |index| format!("{id}_{index}"))))
+    });
+    json!({ "active": active, "standby": standby })
+}

@@ -1,0 +1,134 @@
+//! Requests that several pages need. Each goes to all brokers at once, and a broker that does not respond leaves a gap
+//! instead of failing the page.
+
+use crate::call::Call;
+use crate::error::{ApiError, Doing};
+use crate::sessions::Denial;
+use operations::error::is_denial;
+use operations::session::all;
+use std::collections::BTreeMap;
+use vltava_client::{Broker, Error, ErrorCode, LogDir, NodeId, OffsetAt, Overview, Spot, Topic};
+
+/// The brokers, and the topics that the user may describe.
+pub async fn metadata(call: &Call) -> Result<Overview, ApiError> {
+    let mut overview = call.client().overview().await.doing("listing topics")?;
+    overview.topics.retain(|topic| topic.error.is_ok() || !topic.partitions.is_empty());
+    Ok(overview)
+}
+
+pub async fn brokers(call: &Call) -> Result<Vec<Broker>, ApiError> {
+    Ok(call.client().overview_of(Vec::new()).await.doing("listing brokers")?.brokers)
+}
+
+pub async fn topic(call: &Call, name: &str) -> Result<Topic, ApiError> {
+    match call.client().topic(name).await {
+        Err(error)
+            if matches!(
+                error.code(),
+                Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::INVALID_TOPIC_EXCEPTION)
+            ) =>
+        {
+            Err(ApiError::missing(format!("topic `{name}` does not exist")))
+        }
+        Ok(mut topic) => {
+            topic.partitions.sort_by_key(|partition| partition.index);
+            Ok(topic)
+        }
+        failed => failed.doing(format!("describing topic `{name}`")),
+    }
+}
+
+pub fn partitions(topic: &Topic) -> impl Iterator<Item = Spot> {
+    topic.partitions.iter().map(|partition| (topic.name.clone(), partition.index))
+}
+
+/// An offset for each partition whose leader reports one.
+pub async fn offsets<'a>(
+    call: &Call,
+    topics: impl IntoIterator<Item = &'a Topic>,
+    at: OffsetAt,
+) -> BTreeMap<Spot, i64> {
+    optional_offsets(call, topics, at).await.into_iter().filter_map(|(spot, offset)| Some((spot, offset?))).collect()
+}
+
+/// As `offsets`, with `None` where the leader reports that there is no such offset.
+pub async fn optional_offsets<'a>(
+    call: &Call,
+    topics: impl IntoIterator<Item = &'a Topic>,
+    at: OffsetAt,
+) -> BTreeMap<Spot, Option<i64>> {
+    let mut by_leader: BTreeMap<NodeId, Vec<Spot>> = BTreeMap::new();
+    for topic in topics {
+        for partition in &topic.partitions {
+            if let Some(leader) = partition.leader {
+                by_leader.entry(leader).or_default().push((topic.name.clone(), partition.index));
+            }
+        }
+    }
+    let requests = by_leader
+        .into_iter()
+        .map(|(leader, spots)| call.with_short_timeout(call.client().offsets_on(leader, spots, at)));
+    let results = all(requests).await.into_iter().flatten().flatten();
+    results.filter_map(|(spot, offset)| Some((spot, offset.ok()?.map(|offset| offset.0)))).collect()
+}
+
+/// Sends an optional request that needs `Describe` on the cluster.
+pub async fn on_cluster<T>(call: &Call, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    let denials = &call.connection.denials;
+    if denials.contains(&Denial::DescribeCluster) {
+        return Err(vltava_client::Refused { code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED, message: None }.into());
+    }
+    let result = call.with_short_timeout(request).await;
+    if result.as_ref().is_err_and(|error| error.code().is_some_and(is_denial)) {
+        denials.insert(Denial::DescribeCluster);
+    }
+    result
+}
+
+/// The log directories of the brokers that report them, with these partitions or all.
+pub async fn log_dirs(call: &Call, brokers: &[Broker], partitions: Option<Vec<Spot>>) -> BTreeMap<NodeId, Vec<LogDir>> {
+    let results =
+        all(brokers.iter().map(|broker| on_cluster(call, call.client().log_dirs(broker.node, partitions.clone()))))
+            .await;
+    // Older brokers deny the request with an empty list.
+    brokers
+        .iter()
+        .zip(results)
+        .filter_map(|(broker, dirs)| Some((broker.node, dirs.ok().filter(|dirs| !dirs.is_empty())?)))
+        .collect()
+}
+
+/// The size of each partition's largest replica.
+pub async fn sizes(call: &Call, brokers: &[Broker], partitions: Option<Vec<Spot>>) -> BTreeMap<Spot, u64> {
+    let mut sizes = BTreeMap::new();
+    for replica in log_dirs(call, brokers, partitions).await.into_values().flatten().flat_map(|dir| dir.replicas) {
+        let size = sizes.entry(replica.spot).or_insert(0);
+        *size = replica.size_bytes.max(*size);
+    }
+    sizes
+}
+
+/// Collects a list from each broker, with a warning for each that fails. Fails if all do.
+pub async fn from_each<T, F: Future<Output = Result<Vec<T>, Error>>>(
+    call: &Call,
+    brokers: &[Broker],
+    what: &str,
+    request: impl Fn(NodeId) -> F,
+) -> Result<Vec<(NodeId, T)>, ApiError> {
+    let results = all(brokers.iter().map(|broker| call.with_short_timeout(request(broker.node)))).await;
+    if let Some(Err(error)) = results.first().filter(|_| results.iter().all(Result::is_err)) {
+        return Err(ApiError::of(&format!("listing {what}"), error));
+    }
+    let mut items = Vec::new();
+    for (broker, result) in brokers.iter().zip(results) {
+        match result {
+            Ok(list) => items.extend(list.into_iter().map(|item| (broker.node, item))),
+            Err(error) => call.warn(&format!("the {what} of broker {} are missing: {error}", broker.node)),
+        }
+    }
+    Ok(items)
+}
+
+pub fn ids(nodes: &[NodeId]) -> Vec<i32> {
+    nodes.iter().map(|node| node.0).collect()
+}

@@ -1,0 +1,207 @@
+//! Searches, tails, exports, shows and produces records.
+//!
+//! A stream ends before the HTTP server would close its connection, with a cursor from which the client continues.
+//! Closing the connection cancels it, and so does the end of the session.
+
+use super::lookup;
+use crate::call::Call;
+use crate::error::{ApiError, Doing};
+use crate::records::filter::Filter;
+use crate::records::merge::{self, Merge};
+use crate::records::reader::Reader;
+use crate::records::selection::{self, Ranges};
+use crate::records::{cursor, export, view};
+use crate::reply::{self, Outcome, Reply, Sink};
+use axum::http::StatusCode;
+use operations::record_json;
+use serde_json::json;
+use std::time::{Duration, Instant};
+use tokio::time::timeout;
+use vltava_client::{ConsumedRecord, PartitionIndex, ProducerOptions, ProducerRecord, Spot};
+
+const JSON_LINES: &str = "application/x-ndjson";
+const STREAM_TIME: Duration = Duration::from_secs(25);
+const PAGE_RECORDS: usize = 50;
+const PAGE_RECORDS_MAX: i64 = 500;
+/// A tail shows this many records in each interval, and counts the others.
+const TAIL_RECORDS_MAX: usize = 50;
+const TAIL_INTERVAL: Duration = Duration::from_millis(250);
+const EXPORT_RECORDS: usize = 10_000;
+const EXPORT_RECORDS_MAX: i64 = 100_000;
+const EXPORT_BYTES_MAX: usize = 256 << 20;
+const EXPORT_CHUNK_BYTES: usize = 64 << 10;
+const EXPORT_TIME: Duration = Duration::from_secs(50);
+
+pub async fn search(call: &Call) -> Outcome {
+    let from = call.params.choice("from", &["newest", "oldest", "offset", "time"])?;
+    let limit = call.params.optional_integer("limit", 1..=PAGE_RECORDS_MAX)?.unwrap_or(PAGE_RECORDS);
+    let (filter, ranges) = (Filter::read(&call.params)?, selection::ranges(call, from).await?);
+    let mut reader = Reader::new(call, ranges.len(), 10);
+    let mut merge = Merge::new(ranges, from == "newest", filter, limit);
+    Ok(events(call, async move |sink| {
+        let is_late = timeout(STREAM_TIME, merge.run(&mut reader, sink))
+            .await
+            .map_or(Ok(true), |result| result.map(|()| false))?;
+        sink.event(merge.progress(0)).await;
+        sink.event(json!({ "type": "end", "cursor": cursor::format(&merge.cursor()), "timed_out": is_late })).await;
+        Ok(())
+    }))
+}
+
+pub async fn tail(call: &Call) -> Outcome {
+    let (filter, ranges) = (Filter::read(&call.params)?, selection::ranges(call, "end").await?);
+    let mut reader = Reader::new(call, ranges.len(), 500);
+    reader.assign(ranges.into_iter().map(|(spot, range)| (spot, range.start..i64::MAX)).collect()).await?;
+    Ok(events(call, async move |sink| {
+        let (started, mut interval_at, mut matched) = (Instant::now(), Instant::now(), 0);
+        let position = |reader: &Reader| {
+            cursor::format(&reader.ranges.iter().map(|(spot, range)| (spot.1.0, range.start)).collect())
+        };
+        sink.event(json!({ "type": "start", "cursor": position(&reader) })).await;
+        loop {
+            for consumed in reader.poll().await? {
+                for record in consumed.records.iter().filter(|record| filter.matches(record)) {
+                    matched += 1;
+                    if matched <= TAIL_RECORDS_MAX {
+                        sink.bytes(merge::line(&consumed.spot, record)).await;
+                    }
+                }
+            }
+            let is_last = started.elapsed() >= STREAM_TIME;
+            if is_last || interval_at.elapsed() >= TAIL_INTERVAL {
+                if matched > TAIL_RECORDS_MAX {
+                    sink.event(json!({ "type": "skipped", "records": matched - TAIL_RECORDS_MAX })).await;
+                }
+                (interval_at, matched) = (Instant::now(), 0);
+            }
+            if is_last {
+                sink.event(json!({ "type": "end", "cursor": position(&reader), "timed_out": true })).await;
+                return Ok(());
+            }
+        }
+    }))
+}
+
+/// Streams the events of `work`, after the call's warnings. A failure is the last event.
+fn events(call: &Call, work: impl AsyncFnOnce(&Sink) -> Result<(), ApiError> + 'static) -> Reply {
+    let ((sink, response), call) = (reply::stream(JSON_LINES), call.clone());
+    tokio::task::spawn_local(async move {
+        for warning in call.report.warnings() {
+            sink.event(json!({ "type": "warning", "warning": warning })).await;
+        }
+        if let Err(error) = while_wanted(&call, &sink, work(&sink)).await {
+            let mut event = error.json();
+            event["type"] = "error".into();
+            sink.event(event).await;
+        }
+    });
+    Reply::Other(response)
+}
+
+async fn while_wanted(
+    call: &Call,
+    sink: &Sink,
+    work: impl Future<Output = Result<(), ApiError>>,
+) -> Result<(), ApiError> {
+    tokio::select! {
+        result = work => result,
+        () = sink.closed() => Ok(()),
+        () = call.session.ended() => Err(ApiError::new(StatusCode::UNAUTHORIZED, "your sign-in has ended")),
+    }
+}
+
+pub async fn export(call: &Call) -> Outcome {
+    let is_csv = call.params.choice("format", &["jsonl", "csv"])? == "csv";
+    let mut room = call.params.optional_integer("limit", 1..=EXPORT_RECORDS_MAX)?.unwrap_or(EXPORT_RECORDS);
+    let filter = Filter::read(&call.params)?;
+    let ranges = selection::ranges(call, call.params.choice("from", &["oldest", "offset", "time"])?).await?;
+    if let Some(warning) = call.report.warnings().pop() {
+        return Err(ApiError::unavailable(warning));
+    }
+    let mut reader = Reader::new(call, ranges.len(), 10);
+    reader.assign(ranges).await?;
+    // Until the first records arrive, a failure such as a denial can still have its status.
+    let mut polled = reader.next().await?;
+    while polled.as_ref().is_some_and(Vec::is_empty) {
+        polled = reader.next().await?;
+    }
+    let ((sink, response), call) =
+        (reply::stream(if is_csv { "text/csv; charset=utf-8" } else { JSON_LINES }), call.clone());
+    tokio::task::spawn_local(async move {
+        let format = if is_csv { export::csv_line } else { record_json::json_line };
+        let write = async {
+            let (mut chunk, mut sent) = (Vec::from(if is_csv { export::CSV_HEADER } else { "" }), 0);
+            while let Some(batches) = polled.take().filter(|_| room > 0) {
+                let records =
+                    batches.iter().flat_map(|consumed| consumed.records.iter().map(|record| (&consumed.spot, record)));
+                for (spot, record) in records.filter(|(_, record)| filter.matches(record)).take(room) {
+                    format(spot, record, &mut chunk);
+                    room -= 1;
+                    if sent + chunk.len() > EXPORT_BYTES_MAX {
+                        return Err(ApiError::conflict("the export is too large"));
+                    }
+                    if chunk.len() >= EXPORT_CHUNK_BYTES {
+                        sent += chunk.len();
+                        sink.bytes(std::mem::take(&mut chunk)).await;
+                    }
+                }
+                polled = if room > 0 { reader.next().await? } else { None };
+            }
+            sink.bytes(chunk).await;
+            Ok(())
+        };
+        let result = timeout(EXPORT_TIME, while_wanted(&call, &sink, write)).await;
+        if let Err(error) = result.unwrap_or_else(|_| Err(ApiError::unavailable("the export took too long"))) {
+            tracing::warn!("a console export was aborted: {}", error.message);
+            sink.abort(error.message).await;
+        }
+    });
+    Ok(Reply::Other(reply::attachment(response)))
+}
+
+pub async fn describe(call: &Call) -> Outcome {
+    let (spot, record) = find(call).await?;
+    Ok(Reply::Json(view::record(spot.1, &record, &view::DETAIL)))
+}
+
+pub async fn download(call: &Call) -> Outcome {
+    let part = call.params.choice("part", &["value", "key"])?;
+    let (_, record) = find(call).await?;
+    let bytes = if part == "key" { record.key } else { record.value };
+    let bytes = bytes.ok_or_else(|| ApiError::missing(format!("the record's {part} is null")))?;
+    Ok(Reply::Other(reply::attachment(reply::with_type("application/octet-stream", bytes))))
+}
+
+async fn find(call: &Call) -> Result<(Spot, ConsumedRecord), ApiError> {
+    let partition = PartitionIndex(call.params.integer("partition", 0..=i32::MAX.into())?);
+    let offset: i64 = call.params.integer("offset", 0..=i64::MAX - 1)?;
+    let ranges = selection::ranges(call, "offset").await?.into_iter().filter(|(_, range)| range.contains(&offset));
+    let ranges: Ranges = ranges.map(|(spot, _)| (spot, offset..offset + 1)).collect();
+    let mut found = None;
+    Reader::new(call, usize::MAX, 10).first_records(ranges, |spot, record| found = Some((spot, record))).await?;
+    found.ok_or_else(|| ApiError::missing(format!("partition {partition} has no record at offset {offset}: it is not written yet, was deleted, or is a transaction marker")))
+}
+
+/// `record` has the format of `vltava produce --from-json`.
+pub async fn produce(call: &Call) -> Outcome {
+    let topic = lookup::topic(call, call.params.text("topic")?).await?;
+    let given = call.params.value("record").ok_or_else(|| ApiError::invalid("`record` is required"))?;
+    let record = ProducerRecord { topic: topic.name.clone(), ..ProducerRecord::default() };
+    let record = record_json::from_json(given.to_string().as_bytes(), record)
+        .map_err(|why| ApiError::invalid(format!("record: {why}")))?;
+    if let Some(index) = record.partition.filter(|index| topic.partition(*index).is_none()) {
+        return Err(ApiError::missing(format!("topic `{}` has no partition {index}", topic.name)));
+    }
+    // The request limit is above the body limit, so that the broker decides whether a record is too large.
+    let mut options = ProducerOptions {
+        linger_ms: 0,
+        request_bytes_max: 4 << 20,
+        delivery_timeout_ms: 15_000,
+        ..ProducerOptions::default()
+    };
+    options.cluster.allow_auto_create_topics = false;
+    let producer = call.client().producer(options);
+    let stored =
+        async { producer.send(record).await?.await }.await.doing(format!("producing to topic `{}`", topic.name))?;
+    Ok(Reply::Json(json!({ "partition": stored.partition.0, "offset": stored.offset.map(|offset| offset.0) })))
+}

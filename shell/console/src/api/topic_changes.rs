@@ -1,0 +1,61 @@
+//! Creates, configures, grows and deletes topics.
+
+use crate::call::Call;
+use crate::error::{ApiError, Doing};
+use crate::reply::{Outcome, Reply};
+use serde_json::json;
+use vltava_client::{ConfigChange, NewTopic, Resource, Text};
+
+/// A change of these can delete records.
+const DESTRUCTIVE_CONFIGS: [&str; 4] =
+    ["retention.ms", "retention.bytes", "cleanup.policy", "remote.log.delete.on.disable"];
+
+pub async fn create(call: &Call) -> Outcome {
+    let name = call.params.text("topic")?;
+    let value = |(name, value): (&str, Option<&str>)| {
+        let value = value.ok_or_else(|| ApiError::invalid(format!("the config `{name}` needs a value")))?;
+        Ok((Text::from(name), Text::from(value)))
+    };
+    let topic = NewTopic {
+        name: name.into(),
+        partitions: call.params.optional_integer("partitions", 1..=i32::MAX.into())?,
+        replication_factor: call.params.optional_integer("replication_factor", 1..=i16::MAX.into())?,
+        configs: call.params.entries("configs")?.into_iter().map(value).collect::<Result<_, ApiError>>()?,
+        assignment: Vec::new(),
+    };
+    call.client().create_topic(topic).await.doing(format!("creating topic `{name}`"))?;
+    Ok(Reply::Json(json!({ "topic": name })))
+}
+
+/// A null value restores the default.
+pub async fn configure(call: &Call) -> Outcome {
+    let (name, configs) = (call.params.text("topic")?, call.params.entries("configs")?);
+    if configs.is_empty() {
+        return Err(ApiError::invalid("`configs` must name at least one setting"));
+    }
+    if configs.iter().any(|(config, _)| DESTRUCTIVE_CONFIGS.contains(config)) {
+        call.params.confirm(name)?;
+    }
+    let changes = configs.into_iter().map(|(name, value)| {
+        (Text::from(name), value.map_or(ConfigChange::Delete, |value| ConfigChange::Set(value.into())))
+    });
+    call.client()
+        .alter_configs(Resource::Topic(name.into()), changes.collect(), false)
+        .await
+        .doing(format!("configuring topic `{name}`"))?;
+    Ok(Reply::Json(json!({ "topic": name })))
+}
+
+pub async fn add_partitions(call: &Call) -> Outcome {
+    let (name, total) = (call.params.text("topic")?, call.params.integer("partitions", 1..=i32::MAX.into())?);
+    call.params.confirm(name)?;
+    call.client().create_partitions(name, total, false).await.doing(format!("adding partitions to topic `{name}`"))?;
+    Ok(Reply::Json(json!({ "topic": name })))
+}
+
+pub async fn delete(call: &Call) -> Outcome {
+    let name = call.params.text("topic")?;
+    call.params.confirm(name)?;
+    call.client().delete_topic(name).await.doing(format!("deleting topic `{name}`"))?;
+    Ok(Reply::Json(json!({ "topic": name })))
+}

@@ -1,0 +1,129 @@
+//! Lists and describes topics. Sizes and offsets are requested only for the page that is shown.
+
+use super::{lookup, tiering};
+use crate::call::Call;
+use crate::error::Doing;
+use crate::reply::{Outcome, Reply};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use vltava_client::{Broker, ConfigSource, OffsetAt, Partition, Resource, Spot, Topic};
+
+/// What the leaders report about partitions.
+struct Logs {
+    starts: BTreeMap<Spot, i64>,
+    ends: BTreeMap<Spot, i64>,
+    sizes: BTreeMap<Spot, u64>,
+}
+
+pub async fn list(call: &Call) -> Outcome {
+    let (is_wanted, with_internal) = (call.params.search()?, call.params.flag("internal")?);
+    let sort = call.params.choice("sort", &["name", "size", "partitions"])?;
+    let metadata = lookup::metadata(call).await?;
+    let mut topics: Vec<&Topic> = metadata
+        .topics
+        .iter()
+        .filter(|topic| (with_internal || !topic.is_internal) && is_wanted(&topic.name))
+        .collect();
+    topics.sort_by(|one, other| one.name.cmp(&other.name));
+    if sort == "size" {
+        let sizes = lookup::sizes(call, &metadata.brokers, None).await;
+        topics.sort_by_cached_key(|topic| {
+            std::cmp::Reverse(lookup::partitions(topic).filter_map(|spot| sizes.get(&spot)).sum::<u64>())
+        });
+    } else if sort == "partitions" {
+        topics.sort_by_key(|topic| std::cmp::Reverse(topic.partitions.len()));
+    }
+    let page = call.params.page(&topics)?;
+    let logs = Logs::read(call, &metadata.brokers, page).await;
+    Ok(Reply::Json(
+        json!({ "total": topics.len(), "topics": page.iter().map(|topic| logs.summary(topic)).collect::<Value>() }),
+    ))
+}
+
+pub async fn describe(call: &Call) -> Outcome {
+    let (topic, brokers) = tokio::try_join!(lookup::topic(call, call.params.text("topic")?), lookup::brokers(call))?;
+    let topics = [&topic];
+    let (logs, tiered) =
+        tokio::join!(Logs::read(call, &brokers, &topics), call.with_short_timeout(tiering::among(call, vec![&topic])));
+    let tiered = tiered.unwrap_or_default();
+    let tiers = tiering::states(call, &tiered).await;
+    let rows = call.params.page(&topic.partitions)?.iter().map(|known| {
+        let (mut row, spot) = (partition(known), (topic.name.clone(), known.index));
+        row["start_offset"] = json!(logs.starts.get(&spot));
+        row["end_offset"] = json!(logs.ends.get(&spot));
+        row["size_bytes"] = json!(logs.sizes.get(&spot));
+        if let Some(tier) = tiers.get(&spot) {
+            row["tiering"] = json!({ "local_start_offset": tier.local_start, "last_tiered_offset": tier.last_tiered, "upload_lag": tier.upload_lag });
+        }
+        row
+    });
+    let mut json = logs.summary(&topic);
+    json["partitions"] = rows.collect();
+    json["tiered"] = json!(!tiered.is_empty());
+    json["upload_lag"] =
+        json!((!tiers.is_empty()).then(|| tiers.values().map(|tier| tier.upload_lag).fold(0, i64::saturating_add)));
+    Ok(Reply::Json(json))
+}
+
+pub async fn configs(call: &Call) -> Outcome {
+    let name = call.params.text("topic")?;
+    let configs = call
+        .client()
+        .configs(Resource::Topic(name.into()))
+        .await
+        .doing(format!("describing the configuration of topic `{name}`"))?;
+    let rows = configs.iter().map(|config| {
+        let source = match config.source {
+            ConfigSource::Topic => "topic",
+            ConfigSource::Default => "default",
+            _ => "broker",
+        };
+        let value = config.value.as_ref().filter(|_| !config.sensitive);
+        json!({ "name": config.name, "value": value, "source": source, "read_only": config.read_only, "documentation": config.documentation })
+    });
+    Ok(Reply::Json(json!({ "configs": rows.collect::<Value>() })))
+}
+
+pub fn partition(partition: &Partition) -> Value {
+    json!({
+        "partition": partition.index.0, "leader": partition.leader.map(|node| node.0),
+        "replicas": lookup::ids(&partition.replicas), "isr": lookup::ids(&partition.isr),
+    })
+}
+
+impl Logs {
+    async fn read(call: &Call, brokers: &[Broker], topics: &[&Topic]) -> Logs {
+        let spots = topics.iter().flat_map(|topic| lookup::partitions(topic)).collect();
+        let list = |at| lookup::offsets(call, topics.iter().copied(), at);
+        let (starts, ends, sizes) =
+            tokio::join!(list(OffsetAt::Earliest), list(OffsetAt::Latest), lookup::sizes(call, brokers, Some(spots)));
+        Logs { starts, ends, sizes }
+    }
+
+    /// A total is null unless it is known for every partition.
+    fn summary(&self, topic: &Topic) -> Value {
+        let records =
+            lookup::partitions(topic).map(|spot| u64::try_from(self.ends.get(&spot)? - self.starts.get(&spot)?).ok());
+        let records: Option<Vec<u64>> = records.collect();
+        let sizes: Option<Vec<u64>> = lookup::partitions(topic).map(|spot| self.sizes.get(&spot).copied()).collect();
+        let count = |test: fn(&Partition) -> bool| topic.partitions.iter().filter(|partition| test(partition)).count();
+        json!({
+            "topic": topic.name.as_str(), "internal": topic.is_internal, "partition_count": topic.partitions.len(),
+            "replication_factor": topic.partitions.iter().map(|partition| partition.replicas.len()).min(),
+            "under_replicated": count(|partition| partition.isr.len() < partition.replicas.len()),
+            "offline": count(|partition| partition.leader.is_none()),
+            "records": records.as_deref().map(total), "size_bytes": sizes.as_deref().map(total),
+            "skew": sizes.as_ref().or(records.as_ref()).and_then(|values| skew(values)),
+        })
+    }
+}
+
+fn total(values: &[u64]) -> u64 {
+    values.iter().copied().fold(0, u64::saturating_add)
+}
+
+/// The largest partition as a multiple of the mean.
+fn skew(values: &[u64]) -> Option<f64> {
+    let largest = values.iter().max().filter(|largest| **largest > 0)?;
+    Some(*largest as f64 * values.len() as f64 / total(values) as f64)
+}

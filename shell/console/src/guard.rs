@@ -1,0 +1,132 @@
+//! Rejects requests from hosts that the console does not serve, through DNS rebinding, and from other web sites.
+
+use crate::error::ApiError;
+use crate::options::{Access, Options};
+use axum::http::{HeaderMap, Method, StatusCode, header};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+/// Not all of 127.0.0.0/8: a service mesh may deliver remote traffic from another address in it.
+const LOCAL_PEERS: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
+/// A reverse proxy on this machine makes every client a loopback peer, but usually adds one of these.
+const PROXY_HEADERS: [&str; 4] = ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip"];
+
+/// Checks the peer and the Host header.
+pub fn check_client(options: &Options, peer: IpAddr, headers: &HeaderMap) -> Result<(), ApiError> {
+    let host = text(headers, "host")
+        .and_then(host_name)
+        .ok_or_else(|| ApiError::invalid("the Host header is missing or invalid"))?;
+    let address = host.parse::<IpAddr>().ok();
+    let names_loopback = host == "localhost" || address.is_some_and(|address| address.to_canonical().is_loopback());
+    // An IP address cannot be rebound to another server, as a name can.
+    if !names_loopback && address.is_none() && !options.hosts.iter().any(|known| known.eq_ignore_ascii_case(&host)) {
+        return Err(ApiError::forbidden(format!(
+            "the console is not served under the host name `{host}`: add it to {}",
+            setting(options, "vltava.console.hosts", "--host")
+        )));
+    }
+    let cluster = options.cluster.as_ref().map_err(|why| ApiError::unavailable(format!("no web console: {why}")))?;
+    let is_local =
+        LOCAL_PEERS.contains(&peer) && names_loopback && !PROXY_HEADERS.iter().any(|name| headers.contains_key(*name));
+    let has_sign_in = !matches!(cluster.access, Access::Anonymous);
+    if is_local || options.allow_insecure || has_sign_in && options.is_https {
+        return Ok(());
+    }
+    let reason = if has_sign_in { "it does not use HTTPS" } else { "the cluster does not authenticate its users" };
+    let opt_in = setting(options, "vltava.console.allow.insecure=true", "--allow-insecure");
+    Err(ApiError::forbidden(format!(
+        "the console answers only on loopback, because {reason}: use an SSH tunnel, or accept the risk with {opt_in}"
+    )))
+}
+
+/// Checks that an API request comes from the console's own pages, or not from a browser.
+pub fn check_origin(options: &Options, method: &Method, headers: &HeaderMap) -> Result<(), ApiError> {
+    let is_foreign_site = headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin" && site != "none");
+    let is_foreign_origin = headers.contains_key(header::ORIGIN) && {
+        let origin = text(headers, "origin").unwrap_or_default();
+        // Behind a proxy that terminates TLS, the page has HTTPS although this server has not.
+        let authority =
+            origin.strip_prefix("https://").or(origin.strip_prefix("http://").filter(|_| !options.is_https));
+        !authority.zip(text(headers, "host")).is_some_and(|(origin, host)| origin.eq_ignore_ascii_case(host))
+    };
+    if is_foreign_site || is_foreign_origin {
+        return Err(ApiError::forbidden(
+            "the request comes from another origin; a proxy in front of the console must preserve the Host header",
+        ));
+    }
+    // No browser sends this type across origins without a preflight, which is never granted.
+    let media_type = text(headers, "content-type").and_then(|value| value.split(';').next());
+    if method == Method::POST && !media_type.is_some_and(|name| name.trim().eq_ignore_ascii_case("application/json")) {
+        return Err(ApiError::new(
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            "a POST request needs Content-Type: application/json",
+        ));
+    }
+    Ok(())
+}
+
+/// The host of a Host header, in lower case and without brackets.
+pub fn host_name(header: &str) -> Option<String> {
+    let (host, port) = match header.strip_prefix('[') {
+        Some(rest) => rest.split_once(']').filter(|(address, _)| address.parse::<Ipv6Addr>().is_ok())?,
+        None => {
+            let (host, port) = header.split_at(header.find(':').unwrap_or(header.len()));
+            let is_name = (1..=253).contains(&host.len())
+                && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
+            is_name.then_some((host, port))?
+        }
+    };
+    let is_port = |digits: &str| !digits.starts_with('+') && digits.parse::<u16>().is_ok();
+    (port.is_empty() || port.strip_prefix(':').is_some_and(is_port)).then(|| host.to_ascii_lowercase())
+}
+
+pub fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
+}
+
+fn setting(options: &Options, of_broker: &'static str, of_command: &'static str) -> &'static str {
+    if options.node.is_some() { of_broker } else { of_command }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::Cluster;
+
+    /// `setup` lists what is on: `sign-in`, `https`, `insecure`.
+    fn is_served(setup: &str, peer: &str, host: &str) -> bool {
+        let access =
+            if setup.contains("sign-in") { Access::SignIn(vec!["PLAIN".to_owned()]) } else { Access::Anonymous };
+        let options = Options {
+            cluster: Ok(Cluster { config: Box::new(|| Ok(vltava_client::AdminConfig::default())), access }),
+            is_read_only: false,
+            is_https: setup.contains("https"),
+            allow_insecure: setup.contains("insecure"),
+            hosts: vec!["broker.example".to_owned()],
+            session_lifetime: std::time::Duration::from_secs(1),
+            node: None,
+        };
+        let headers = HeaderMap::from_iter([(header::HOST, host.parse().expect("a valid header"))]);
+        check_client(&options, peer.parse().expect("an address"), &headers).is_ok()
+    }
+
+    #[test]
+    fn other_hosts_need_sign_in_with_https_or_the_opt_in() {
+        for (setup, expected) in
+            [("", false), ("https", false), ("sign-in", false), ("sign-in https", true), ("insecure", true)]
+        {
+            for host in ["localhost", "127.0.0.1:19092", "192.0.2.1:19092", "Broker.example"] {
+                assert_eq!(is_served(setup, "192.0.2.7", host), expected, "{setup}, {host}");
+            }
+            assert_eq!(is_served(setup, "127.0.0.6", "localhost"), expected, "{setup}");
+            assert!(is_served(setup, "::1", "[::1]:19092"), "{setup}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_host_name_is_never_served() {
+        for host in ["other.example", "localhost.other.example", "127.0.0.1.other.example", "localhost:1@other.example"]
+        {
+            assert!(!is_served("sign-in https insecure", "127.0.0.1", host), "{host}");
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! What the program that serves the console tells it.
+
+use std::pin::Pin;
+use std::time::Duration;
+use vltava_client::{AdminConfig, Error};
+
+/// A future that stays on the console's thread.
+pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+
+pub struct Options {
+    /// Or why the console cannot be used, which it then responds with.
+    pub cluster: Result<Cluster, String>,
+    pub is_read_only: bool,
+    pub is_https: bool,
+    /// Answer other hosts even without sign-in or without HTTPS.
+    pub allow_insecure: bool,
+    /// The host names that requests may use, besides `localhost` and IP addresses.
+    pub hosts: Vec<String>,
+    pub session_lifetime: Duration,
+    /// The broker that serves the console, if one does.
+    pub node: Option<Box<dyn LocalNode>>,
+}
+
+pub struct Cluster {
+    /// The bootstrap servers and TLS settings. It may read files, so it is called on the console's thread.
+    pub config: Box<dyn Fn() -> Result<AdminConfig, Error> + Send + Sync>,
+    pub access: Access,
+}
+
+/// How a user gets a session.
+pub enum Access {
+    /// The cluster does not authenticate its clients.
+    Anonymous,
+    /// With the cluster's own credentials, by one of these SASL mechanisms.
+    SignIn(Vec<String>),
+    /// With this key. The credentials are part of the client configuration.
+    Key(String),
+}
+
+/// The state of the local broker that the Kafka protocol does not expose. It is shown to users who may describe the cluster.
+pub trait LocalNode: Send + Sync {
+    fn id(&self) -> i32;
+    fn health_issues(&self) -> LocalFuture<'_, Vec<HealthIssue>>;
+    fn traffic(&self) -> LocalFuture<'_, Option<Traffic>>;
+}
+
+/// A line of `/health`.
+pub struct HealthIssue {
+    pub kind: &'static str,
+    pub text: String,
+    /// It makes the broker not ready.
+    pub is_failure: bool,
+}
+
+/// Totals since the broker started.
+pub struct Traffic {
+    pub bytes_in: u64,
+    pub bytes_out: u64,
+    /// Each bucket's upper bound in microseconds, if it has one, and its count.
+    pub produce_latency: Vec<(Option<u64>, u64)>,
+}

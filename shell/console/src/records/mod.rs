@@ -1,0 +1,10 @@
+//! Reads, filters and formats records.
+
+pub mod cursor;
+pub mod export;
+pub mod filter;
+pub mod json_field;
+pub mod merge;
+pub mod reader;
+pub mod selection;
+pub mod view;

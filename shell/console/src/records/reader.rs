@@ -1,0 +1,115 @@
+//! Reads ranges of offsets with a consumer whose buffers are bounded.
+
+use super::selection::Ranges;
+use crate::call::Call;
+use crate::error::{ApiError, Doing};
+use std::time::{Duration, Instant};
+use vltava_client::{Consumed, ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, Reset, Spot};
+
+/// Shared among the partitions. A broker still returns one whole batch, however large.
+const FETCH_BYTES_MAX: usize = 16 << 20;
+const POLL_WAIT: Duration = Duration::from_millis(100);
+const STALL_LIMIT: Duration = Duration::from_secs(10);
+
+pub struct Reader {
+    pub consumer: Consumer,
+    /// What is left to read.
+    pub ranges: Ranges,
+    progress_at: Instant,
+}
+
+impl Reader {
+    /// `fetch_wait_ms` should be short for bounded ranges: a fetch that waits at the end of a log delays the next one.
+    pub fn new(call: &Call, partitions: usize, fetch_wait_ms: i32) -> Reader {
+        let to_i32 = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
+        Reader::of(call.client().consumer(ConsumerOptions {
+            reset: Reset::Earliest,
+            fetch_wait_ms,
+            fetch_bytes_max: to_i32(FETCH_BYTES_MAX / 2),
+            partition_bytes_max: to_i32((FETCH_BYTES_MAX / partitions.max(1)).clamp(16 << 10, 1 << 20)),
+            poll_records_max: 2000,
+            // Short reads would evict other consumers' sessions from the broker's cache.
+            sessions: false,
+            ..ConsumerOptions::default()
+        }))
+    }
+
+    pub fn of(consumer: Consumer) -> Reader {
+        Reader { consumer, ranges: Ranges::new(), progress_at: Instant::now() }
+    }
+
+    pub async fn assign(&mut self, mut ranges: Ranges) -> Result<(), ApiError> {
+        ranges.retain(|_, range| !range.is_empty());
+        let starts = ranges.iter().map(|(spot, range)| (spot.clone(), Some(Offset(range.start))));
+        self.consumer.assign(starts).await.doing("reading records")?;
+        (self.ranges, self.progress_at) = (ranges, Instant::now());
+        Ok(())
+    }
+
+    /// The next records within the ranges, possibly none. `None` once all are read; fails if reading stalls.
+    pub async fn next(&mut self) -> Result<Option<Vec<Consumed>>, ApiError> {
+        if self.ranges.is_empty() {
+            return Ok(None);
+        }
+        let (polled, wait) = (self.poll().await?, self.progress_at.elapsed());
+        if wait > STALL_LIMIT {
+            return Err(Error::TimedOut { problem: self.consumer.last_error() }).doing("reading records");
+        }
+        Ok(Some(polled))
+    }
+
+    /// As `next`, for ranges without an end.
+    pub async fn poll(&mut self) -> Result<Vec<Consumed>, ApiError> {
+        // A poll with buffered records never waits, so without this other calls would not get the thread.
+        tokio::task::yield_now().await;
+        let mut polled: Vec<Consumed> =
+            self.consumer.poll(POLL_WAIT).await.doing("reading records")?.into_iter().collect();
+        for consumed in &mut polled {
+            let range = self.ranges.get(&consumed.spot).cloned().unwrap_or_default();
+            let index = |offset| consumed.records.partition_point(|record| record.offset.0 < offset);
+            let (first, end) = (index(range.start), index(range.end));
+            consumed.records.truncate(end);
+            consumed.records.drain(..first);
+        }
+        // The position also moves past transaction markers and compacted gaps, without any record.
+        let moved: Vec<Spot> = match polled.is_empty() {
+            true => self.ranges.keys().cloned().collect(),
+            false => polled.iter().map(|consumed| consumed.spot.clone()).collect(),
+        };
+        moved.into_iter().try_for_each(|spot| self.advance(spot)).doing("reading records")?;
+        Ok(polled)
+    }
+
+    fn advance(&mut self, spot: Spot) -> Result<(), Error> {
+        let (Some(position), Some(range)) = (self.consumer.position(&spot)?, self.ranges.get_mut(&spot)) else {
+            return Ok(());
+        };
+        if position.0 > range.start {
+            (range.start, self.progress_at) = (position.0, Instant::now());
+        }
+        if range.is_empty() {
+            self.ranges.remove(&spot);
+            self.consumer.pause([spot])?;
+        }
+        Ok(())
+    }
+
+    /// Passes the first record of each range to `found`.
+    pub async fn first_records(
+        &mut self,
+        ranges: Ranges,
+        mut found: impl FnMut(Spot, ConsumedRecord),
+    ) -> Result<(), ApiError> {
+        self.assign(ranges).await?;
+        let mut seen = std::collections::BTreeSet::new();
+        while let Some(polled) = self.next().await? {
+            for Consumed { spot, records, .. } in polled {
+                let Some(record) = records.into_iter().next().filter(|_| seen.insert(spot.clone())) else { continue };
+                self.ranges.remove(&spot);
+                self.consumer.pause([spot.clone()]).doing("reading records")?;
+                found(spot, record);
+            }
+        }
+        Ok(())
+    }
+}

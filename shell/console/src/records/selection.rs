@@ -1,0 +1,72 @@
+//! Turns the parameters of a search, tail or export into a range of offsets in each partition.
+
+use super::cursor;
+use crate::api::lookup;
+use crate::call::Call;
+use crate::error::{ApiError, Doing};
+use operations::text::{name, some};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use vltava_client::{OffsetAt, PartitionIndex, Spot, Timestamp};
+
+pub type Ranges = BTreeMap<Spot, Range<i64>>;
+
+/// `from` is `newest` (backwards from the end), `oldest`, `offset`, `time` or `end`. A cursor replaces that start.
+pub async fn ranges(call: &Call, from: &str) -> Result<Ranges, ApiError> {
+    let params = &call.params;
+    let mut topic = lookup::topic(call, params.text("topic")?).await?;
+    if let Some(index) = params.optional_integer("partition", 0..=i32::MAX.into())?.map(PartitionIndex) {
+        topic
+            .partition(index)
+            .ok_or_else(|| ApiError::missing(format!("topic `{}` has no partition {index}", topic.name)))?;
+        topic.partitions.retain(|partition| partition.index == index);
+    }
+    let offset: Option<i64> = params.optional_integer("offset", 0..=i64::MAX)?;
+    let time = params.optional_integer("timestamp", 0..=i64::MAX)?.map(Timestamp);
+    if offset.is_some() != (from == "offset") || time.is_some() != (from == "time") {
+        return Err(ApiError::invalid(
+            "from=offset needs `offset`, from=time needs `timestamp`, and neither applies otherwise",
+        ));
+    }
+    let cursor = params
+        .optional_text("cursor")?
+        .map(|text| cursor::parse(text).ok_or_else(|| ApiError::invalid("`cursor` is malformed")))
+        .transpose()?;
+    // A tail also takes up partitions that were added, or offline, when it began.
+    if let Some(cursor) = cursor.as_ref().filter(|_| from != "end") {
+        topic.partitions.retain(|partition| cursor.contains_key(&partition.index.0));
+    }
+    let (starts, ends) = tokio::join!(
+        lookup::offsets(call, [&topic], OffsetAt::Earliest),
+        lookup::offsets(call, [&topic], OffsetAt::Latest)
+    );
+    let (available, offline): (Vec<Spot>, Vec<Spot>) =
+        lookup::partitions(&topic).partition(|spot| starts.contains_key(spot) && ends.contains_key(spot));
+    if !offline.is_empty() {
+        let warning = format!(
+            "these partitions are unavailable, so their records are missing: {}",
+            some(offline.iter().map(name))
+        );
+        if available.is_empty() {
+            return Err(ApiError::unavailable(warning));
+        }
+        call.warn(&warning);
+    }
+    let at_time = match time.filter(|_| cursor.is_none()) {
+        Some(time) => {
+            call.client().list_offsets(available.clone(), OffsetAt::Time(time)).await.doing("looking up the time")?
+        }
+        None => BTreeMap::new(),
+    };
+    let range = |spot: Spot| {
+        let (start, end) = (starts[&spot], ends[&spot].max(starts[&spot]));
+        let resumed = cursor.as_ref().and_then(|cursor| cursor.get(&spot.1.0)).copied();
+        let first = match from {
+            "oldest" => start,
+            _ => offset.or(at_time.get(&spot).copied().flatten().map(|offset| offset.0)).unwrap_or(end),
+        };
+        let position = resumed.unwrap_or(first).clamp(start, end);
+        (spot, if from == "newest" { start..position } else { position..end })
+    };
+    Ok(available.into_iter().map(range).collect())
+}

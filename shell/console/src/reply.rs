@@ -1,0 +1,77 @@
+//! Builds responses: JSON documents, streams and downloads.
+
+use crate::error::ApiError;
+use axum::body::{Body, Bytes};
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::Response;
+use serde_json::Value;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use tokio::sync::mpsc;
+
+/// The chunks that wait for a slow reader. The producer waits beyond that.
+const CHUNKS_MAX: usize = 4;
+
+pub enum Reply {
+    Json(Value),
+    Other(Response),
+}
+
+pub type Outcome = Result<Reply, ApiError>;
+
+pub fn with_type(content_type: &'static str, body: impl Into<Body>) -> Response {
+    let mut response = Response::new(body.into());
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+pub fn json(status: StatusCode, value: &Value) -> Response {
+    let mut response = with_type("application/json", format!("{value}\n"));
+    *response.status_mut() = status;
+    response
+}
+
+/// Makes browsers save the response instead of displaying it.
+pub fn attachment(mut response: Response) -> Response {
+    response.headers_mut().insert(header::CONTENT_DISPOSITION, HeaderValue::from_static("attachment"));
+    response
+}
+
+/// The writing end of a streamed response.
+pub struct Sink(mpsc::Sender<io::Result<Bytes>>);
+
+pub fn stream(content_type: &'static str) -> (Sink, Response) {
+    let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
+    (Sink(sender), with_type(content_type, Body::from_stream(Chunks(receiver))))
+}
+
+impl Sink {
+    /// If the reader has gone, `closed` completes and ends the stream's task.
+    pub async fn bytes(&self, bytes: impl Into<Bytes>) {
+        let _ = self.0.send(Ok(bytes.into())).await;
+    }
+
+    pub async fn event(&self, event: Value) {
+        self.bytes(format!("{event}\n")).await;
+    }
+
+    /// Breaks the connection, so that the reader cannot take a partial download for a whole one.
+    pub async fn abort(&self, why: String) {
+        let _ = self.0.send(Err(io::Error::other(why))).await;
+    }
+
+    pub async fn closed(&self) {
+        self.0.closed().await;
+    }
+}
+
+struct Chunks(mpsc::Receiver<io::Result<Bytes>>);
+
+impl futures_core::Stream for Chunks {
+    type Item = io::Result<Bytes>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.poll_recv(context)
+    }
+}

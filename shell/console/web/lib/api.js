@@ -1,0 +1,99 @@
+// Calls the JSON API.
+
+export class ApiError extends Error {
+  /** @param {number} status 0 if there was no response. @param {string} message */
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
+}
+
+/** @param {string | null} token */
+export function setToken(token) {
+  if (token) localStorage.setItem("token", token);
+  else localStorage.removeItem("token");
+}
+
+/** Leaves out what is empty. @param {Query} query */
+export function encode(query) {
+  const given = Object.entries(query).filter(
+    ([, value]) => value !== null && value !== undefined && value !== "" && value !== false,
+  );
+  const text = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
+  return text && `?${text}`;
+}
+
+/** Keeps an integer that a number would round as a string of its digits. @param {string} text */
+function parse(text) {
+  /** @param {string} _key @param {unknown} value @param {{source?: string}} [context] */
+  const revive = (_key, value, context) =>
+    Number.isInteger(value) && !Number.isSafeInteger(value) ? (context?.source ?? value) : value;
+  return /\d{16}/.test(text) ? JSON.parse(text, revive) : JSON.parse(text);
+}
+
+/** @param {string} path @param {number} status @param {string} message */
+function refused(path, status, message) {
+  if (status === 401 && path !== "sign-in") dispatchEvent(new Event("signed-out"));
+  return new ApiError(status, message);
+}
+
+/** @param {string} path @param {RequestInit} init */
+async function send(path, init) {
+  const headers = { "content-type": "application/json", "x-console-token": localStorage.getItem("token") ?? "" };
+  const response = await fetch(`api/v1/${path}`, { ...init, headers }).catch((error) => {
+    throw init.signal?.aborted
+      ? error
+      : new ApiError(
+          0,
+          "The console does not respond. Its broker may be down: try again, or open the console of another broker.",
+        );
+  });
+  if (response.ok) return response;
+  const body = await response.json().catch(() => ({}));
+  throw refused(path, response.status, body.error ?? `HTTP status ${response.status}`);
+}
+
+/** @template T @param {string} path @param {Query} [query] @param {AbortSignal} [signal] @returns {Promise<T>} */
+export async function get(path, query = {}, signal) {
+  return parse(await (await send(path + encode(query), { signal })).text());
+}
+
+/** @template T @param {string} path @param {object} body @returns {Promise<T>} */
+export async function post(path, body) {
+  return parse(await (await send(path, { method: "POST", body: JSON.stringify(body) })).text());
+}
+
+/**
+ * Passes the events of a stream to `handle`, as many at a time as have arrived, and returns its `end` event.
+ * @param {string} path @param {Query} query @param {AbortSignal} signal @param {(events: StreamEvent[]) => void} handle
+ */
+export async function stream(path, query, signal, handle) {
+  const response = await send(path + encode(query), { signal });
+  const reader = /** @type {ReadableStream} */ (response.body).pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (;;) {
+    const { value } = await reader.read().catch(() => ({ value: undefined }));
+    if (value === undefined) throw new ApiError(0, "The connection to the console was interrupted.");
+    const lines = (rest + value).split("\n");
+    rest = lines.pop() ?? "";
+    /** @type {StreamEvent[]} */
+    const events = lines.map(parse);
+    handle(events);
+    const last = events.at(-1);
+    if (last?.type === "error") throw refused(path, last.status, last.error);
+    if (last?.type === "end") return last;
+  }
+}
+
+/** Saves a response as a file. A link cannot, because it does not send the token. @param {string} path @param {Query} query @param {string} name */
+export async function download(path, query, name) {
+  const blob = await (await send(path + encode(query), {})).blob().catch(() => {
+    throw new ApiError(
+      0,
+      "The download was aborted: it was too large or too slow, or a broker failed. Export fewer records, or use `vltava consume --json`.",
+    );
+  });
+  const link = Object.assign(document.createElement("a"), { href: URL.createObjectURL(blob), download: name });
+  link.click();
+  setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
+}

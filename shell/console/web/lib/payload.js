@@ -1,0 +1,120 @@
+// Shows a key, value or header as text, JSON or hex.
+
+import { fill, h } from "./dom.js";
+import { bytes } from "./format.js";
+import { badge, muted } from "./widgets.js";
+
+/** A browser takes seconds to lay out more. */
+const SHOWN_CHARACTERS_MAX = 200_000;
+const HEX_BYTES_MAX = 16_384;
+const COLORED_TOKENS_MAX = 20_000;
+const INDENT_MAX = 40;
+const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
+
+/** @param {NonNullable<Payload>} payload */
+function octets({ text, base64 }) {
+  return text === undefined
+    ? Uint8Array.from(atob(base64 ?? ""), (character) => character.charCodeAt(0))
+    : new TextEncoder().encode(text);
+}
+
+/** @param {Uint8Array} data */
+const hex = (data) => [...data].map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
+
+/** One line for a table. @param {Payload} payload @param {string} [nullLabel] */
+export function preview(payload, nullLabel = "null") {
+  if (!payload) return badge(nullLabel);
+  if (payload.size === 0) return muted("empty");
+  if (payload.text === undefined) return [badge("binary", "info"), " ", hex(octets(payload).subarray(0, 48))];
+  return payload.text + (payload.truncated ? "…" : "");
+}
+
+/** @param {Uint8Array} data */
+function dump(data) {
+  const lines = [];
+  for (let at = 0; at < data.length; at += 16) {
+    const row = data.subarray(at, at + 16);
+    const text = [...row].map((byte) => (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : ".")).join("");
+    lines.push(`${at.toString(16).padStart(8, "0")}  ${hex(row).padEnd(47)}  ${text}`);
+  }
+  return lines.join("\n");
+}
+
+/** @param {string} text */
+function isJson(text) {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Indents valid JSON token by token. Parsing it would round large integers and drop repeated keys. @param {string} text */
+function indented(text) {
+  const tokens = text.match(JSON_TOKEN) ?? [];
+  let depth = 0;
+  const line = () => `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
+  const parts = tokens.map((token, index) => {
+    const [before, after] = [tokens[index - 1], tokens[index + 1]];
+    if (token === "{" || token === "[") {
+      depth++;
+      return after === "}" || after === "]" ? token : token + line();
+    }
+    if (token === "}" || token === "]") {
+      depth--;
+      return before === "{" || before === "[" ? token : line() + token;
+    }
+    if (token === "," || token === ":") return token === "," ? token + line() : ": ";
+    if (tokens.length > COLORED_TOKENS_MAX) return token;
+    return h(
+      "span",
+      { class: after === ":" ? "json-key" : token.startsWith('"') ? "json-string" : "json-literal" },
+      token,
+    );
+  });
+  return tokens.length > COLORED_TOKENS_MAX ? parts.join("") : parts;
+}
+
+/** @param {string} title @param {Payload} payload @param {string} nullText @param {Child} download */
+export function payloadView(title, payload, nullText, download) {
+  const heading = h("h3", {}, title, " ", payload && muted(bytes(payload.size)));
+  if (!payload) return h("section", { class: "payload" }, heading, h("p", { class: "muted" }, nullText));
+  const data = octets(payload);
+  const text = payload.text ?? new TextDecoder().decode(data);
+  const hasJson =
+    payload.text !== undefined && !payload.truncated && text.length <= SHOWN_CHARACTERS_MAX && isJson(text);
+  const [pre, note] = [h("pre", { tabindex: 0, role: "group", "aria-label": title }), h("p", { class: "muted" })];
+  const tabs = [...(hasJson ? ["JSON"] : []), "Text", "Hex"].map((name) =>
+    h("button", { type: "button", onclick: () => show(name) }, name),
+  );
+  /** @param {string} name */
+  const show = (name) => {
+    for (const tab of tabs) tab.setAttribute("aria-pressed", String(tab.textContent === name));
+    pre.classList.toggle("hex", name === "Hex");
+    fill(
+      pre,
+      name === "JSON"
+        ? indented(text)
+        : name === "Hex"
+          ? dump(data.subarray(0, HEX_BYTES_MAX))
+          : text.slice(0, SHOWN_CHARACTERS_MAX),
+    );
+    const isCut =
+      payload.truncated || (name === "Hex" ? data.length > HEX_BYTES_MAX : text.length > SHOWN_CHARACTERS_MAX);
+    fill(
+      note,
+      payload.text === undefined && "This is not valid UTF-8. ",
+      isCut && `Only the beginning is shown. Download it for all ${bytes(payload.size)}.`,
+    );
+  };
+  show(payload.text === undefined ? "Hex" : hasJson && /^\s*[[{]/.test(text) ? "JSON" : "Text");
+  const views = h("div", { class: "segments", role: "group", "aria-label": `${title} format` }, tabs);
+  return h(
+    "section",
+    { class: "payload" },
+    h("div", { class: "row" }, heading, h("div", { class: "actions" }, views, download)),
+    pre,
+    note,
+  );
+}

@@ -1,0 +1,330 @@
+// Browses, searches, tails and exports the records of a topic.
+
+import { download, stream } from "../lib/api.js";
+import { formDialog } from "../lib/dialog.js";
+import { fill, h } from "../lib/dom.js";
+import { bytes, count, number, sentence, time } from "../lib/format.js";
+import { preview } from "../lib/payload.js";
+import { setQuery } from "../lib/view.js";
+import {
+  action,
+  button,
+  empty,
+  failure,
+  field,
+  form,
+  input,
+  loading,
+  notice,
+  select,
+  shownIf,
+  table,
+  tableRow,
+} from "../lib/widgets.js";
+import { produce } from "./produce.js";
+import { recordLink } from "./record.js";
+import { topicAccess } from "./topic.js";
+
+const PAGE_RECORDS = 50;
+const TAIL_ROWS_MAX = 200;
+const ROWS_MAX = 2000;
+
+/** @param {Page} page @param {Topic} data @param {() => void} changed */
+export function records(page, { topic, partition_count: partitions }, changed) {
+  const controls = selection(page.query, partitions);
+  const results = new Results(topic);
+  const tailButton = button("Live tail", () => (results.isTailing ? results.cancel() : tail()));
+  const search = () => {
+    setQuery(page, controls.query());
+    results.search({ topic, ...controls.query() });
+  };
+  const tail = () => results.tail({ topic, ...controls.query(), from: null, offset: null, timestamp: null });
+  results.onchange = () => tailButton.setAttribute("aria-pressed", String(results.isTailing));
+  page.signal.addEventListener("abort", () => results.cancel());
+  const produced = () => {
+    changed();
+    if (!results.isTailing) search();
+  };
+  results.search({ topic, ...controls.query() });
+  return h(
+    "div",
+    { class: "stack" },
+    form(
+      search,
+      { class: "card filters", "aria-label": "Records" },
+      controls.fields,
+      h(
+        "div",
+        { class: "actions" },
+        h("button", { class: "primary" }, "Search"),
+        tailButton,
+        h("span", { class: "spacer" }),
+        button("Export", () => exportRecords(topic, controls.query())),
+        action(page, "Produce", () => produce(topic, partitions, produced)),
+      ),
+    ),
+    results.element,
+  );
+}
+
+/** The fields that select records. @param {URLSearchParams} query @param {number} partitions */
+function selection(query, partitions) {
+  const from = select(
+    [
+      ["newest", "Newest first"],
+      ["oldest", "Oldest first"],
+      ["offset", "From an offset"],
+      ["time", "From a time"],
+    ],
+    query.get("from"),
+  );
+  const offset = input({ inputmode: "numeric", pattern: "[0-9]+", required: true, value: query.get("offset") });
+  const when = input({
+    type: "datetime-local",
+    step: 1,
+    required: true,
+    value: time(query.get("timestamp") ?? Date.now() - 3_600_000).slice(0, 19),
+  });
+  const partition = input({
+    type: "number",
+    min: 0,
+    placeholder: partitions > 1 ? `All (0 to ${partitions - 1})` : "All",
+    value: query.get("partition"),
+  });
+  const [text, key, header, json] = [
+    ["text", "In key or value"],
+    ["key", "Exact key"],
+    ["header", "name=value"],
+    ["field", "customer.id=42"],
+  ].map(([name, placeholder]) =>
+    input({ type: name === "text" ? "search" : "text", placeholder, value: query.get(name) }),
+  );
+  return {
+    fields: h(
+      "div",
+      { class: "fields" },
+      field("Order", from),
+      shownIf(from, (value) => value === "offset", field("Offset", offset)),
+      shownIf(from, (value) => value === "time", field("Time", when)),
+      field("Partition", partition),
+      field("Contains text", text),
+      field("Key", key),
+      field("Header", header),
+      field("JSON field", json),
+    ),
+    /** @returns {Query} */
+    query: () => ({
+      from: from.value,
+      offset: from.value === "offset" && offset.value,
+      timestamp: from.value === "time" && new Date(when.value).getTime(),
+      partition: partition.value,
+      text: text.value,
+      key: key.value,
+      header: header.value,
+      field: json.value,
+    }),
+  };
+}
+
+/** The table of records, and the one search or tail that fills it. */
+class Results {
+  isTailing = false;
+  onchange = () => {};
+  running = new AbortController();
+  /** @type {KafkaRecord[]} */
+  rows = [];
+  problems = h("div", { class: "stack" });
+  status = h("span", { class: "muted", role: "status" });
+  progress = h("progress", { max: 1, "aria-label": "Search progress" });
+  stop = button("Cancel", () => this.cancel(), "small");
+  placeholder = h("div");
+  footer = h("div", { class: "card-footer" });
+
+  /** @param {string} topic */
+  constructor(topic) {
+    this.topic = topic;
+    /** @type {Column<KafkaRecord>[]} */
+    this.columns = [
+      ["Time", (record) => time(record.timestamp), "mono"],
+      ["Partition", (record) => record.partition, "number"],
+      ["Offset", (record) => recordLink({ topic, ...record }, String(record.offset)), "number"],
+      ["Key", (record) => h("div", { class: "key-cell" }, preview(record.key)), "mono"],
+      ["Value", (record) => preview(record.value, "tombstone"), "mono wide"],
+      ["Size", (record) => bytes((record.key?.size ?? 0) + (record.value?.size ?? 0)), "number"],
+    ];
+    this.table = table("Records", [], this.columns);
+    this.body = /** @type {HTMLElement} */ (this.table.querySelector("tbody"));
+    this.body.addEventListener("click", ({ target }) => {
+      if (target instanceof Element && !target.closest("a") && getSelection()?.isCollapsed)
+        target.closest("tr")?.querySelector("a")?.click();
+    });
+    const bar = h(
+      "div",
+      { class: "card-header" },
+      this.status,
+      h("div", { class: "actions" }, this.progress, this.stop),
+    );
+    this.element = h(
+      "div",
+      { class: "stack" },
+      this.problems,
+      h("section", { class: "card records" }, bar, this.table, this.placeholder, this.footer),
+    );
+  }
+
+  cancel() {
+    if (this.stop.hidden) return;
+    this.running.abort();
+    fill(
+      this.status,
+      `${this.isTailing ? "Tail stopped" : "Search cancelled"}. ${count(this.rows.length, "record")} shown.`,
+    );
+    this.finish(empty("No records so far"));
+  }
+
+  /** @param {boolean} isTail @param {boolean} keepsRows */
+  begin(isTail, keepsRows) {
+    this.running.abort();
+    this.running = new AbortController();
+    this.isTailing = isTail;
+    if (!keepsRows) {
+      this.rows = [];
+      fill(this.body);
+    }
+    fill(this.problems);
+    fill(this.footer);
+    fill(this.status, isTail ? "Connecting" : "Reading");
+    fill(this.stop, isTail ? "Stop" : "Cancel");
+    this.progress.removeAttribute("value");
+    [this.progress.hidden, this.stop.hidden] = [isTail, false];
+    this.showIfEmpty(loading());
+    this.onchange();
+    return this.running.signal;
+  }
+
+  /** @param {Child} ifEmpty */
+  finish(ifEmpty) {
+    [this.progress.hidden, this.stop.hidden, this.isTailing] = [true, true, false];
+    this.showIfEmpty(ifEmpty);
+    this.onchange();
+  }
+
+  /** @param {Child} content */
+  showIfEmpty(content) {
+    this.table.hidden = this.rows.length === 0;
+    fill(this.placeholder, this.table.hidden && content);
+  }
+
+  /** Adds the records among the events at their place. @param {StreamEvent[]} events @param {(one: KafkaRecord, other: KafkaRecord) => boolean} precedes @param {number} rowsMax */
+  add(events, precedes, rowsMax) {
+    for (const event of events) {
+      if (event.type === "warning") fill(this.problems, notice("warn", null, sentence(event.warning)));
+      if (event.type !== "record") continue;
+      const found = this.rows.findIndex((row) => precedes(event, row));
+      const index = found < 0 ? this.rows.length : found;
+      this.rows.splice(index, 0, event);
+      this.body.insertBefore(tableRow(event, this.columns), this.body.children[index] ?? null);
+    }
+    for (; this.rows.length > rowsMax; this.rows.pop()) this.body.lastChild?.remove();
+    if (this.rows.length) this.showIfEmpty(null);
+  }
+
+  /** @param {unknown} error @param {() => void} retry */
+  fail(error, retry) {
+    fill(this.problems, failure(error, retry, topicAccess(this.topic, "READ")));
+    fill(this.status, "Reading failed.");
+    this.finish(null);
+  }
+
+  /** Reads one page, over as many requests as that takes. @param {Query} query @param {string | null} [cursor] */
+  async search(query, cursor = null) {
+    const signal = this.begin(false, cursor !== null && this.rows.length < ROWS_MAX);
+    const isFiltered = Boolean(query.text || query.key || query.header || query.field);
+    const [wanted, direction] = [this.rows.length + PAGE_RECORDS, query.from === "newest" ? 1 : -1];
+    let [total, scanned, earlier] = [0, 0, 0];
+    /** @param {StreamEvent[]} events */
+    const handle = (events) => {
+      // Only the matches of a search arrive out of order.
+      this.add(
+        events,
+        (one, other) => isFiltered && direction * (Number(one.timestamp) - Number(other.timestamp)) > 0,
+        Infinity,
+      );
+      for (const event of events.filter((each) => each.type === "progress")) {
+        total ||= Number(event.remaining);
+        scanned = earlier + event.records;
+        this.progress.value = total ? 1 - Number(event.remaining) / total : 1;
+        fill(this.status, `Scanned ${number(scanned)} of about ${count(total, "record")}`);
+      }
+    };
+    try {
+      let next = cursor;
+      do {
+        earlier = scanned;
+        next = (await stream("records", { ...query, cursor: next, limit: wanted - this.rows.length }, signal, handle))
+          .cursor;
+      } while (next && this.rows.length < wanted);
+      fill(
+        this.status,
+        isFiltered
+          ? `${count(this.rows.length, "matching record")} among ${number(scanned)} scanned`
+          : count(this.rows.length, "record"),
+        next ? "" : ". There are no more.",
+      );
+      fill(this.footer, next && button("Load more", () => this.search(query, next)));
+      this.finish(
+        isFiltered
+          ? empty("No record matches", "Filters are case-sensitive.")
+          : empty("No records here", "Produce one, or start the live tail and wait for the next."),
+      );
+    } catch (error) {
+      if (!signal.aborted) this.fail(error, () => this.search(query));
+    }
+  }
+
+  /** @param {Query} query */
+  async tail(query) {
+    const signal = this.begin(true, false);
+    let skipped = 0;
+    /** @param {StreamEvent[]} events */
+    const handle = (events) => {
+      this.add(events, () => true, TAIL_ROWS_MAX);
+      this.showIfEmpty(empty("Waiting for records", "New records appear here as they arrive."));
+      for (const event of events) skipped += event.type === "skipped" ? event.records : 0;
+      const text = `Live. The latest ${TAIL_ROWS_MAX} records are kept${skipped ? `; ${number(skipped)} arrived too fast to show` : ""}.`;
+      if (this.status.textContent !== text) fill(this.status, h("i", { class: "pulse" }), text);
+    };
+    try {
+      /** @type {string | null} */
+      let cursor = null;
+      while (!signal.aborted) ({ cursor } = await stream("records/tail", { ...query, cursor }, signal, handle));
+    } catch (error) {
+      if (!signal.aborted) this.fail(error, () => this.tail(query));
+    }
+  }
+}
+
+/** @param {string} topic @param {Query} query */
+function exportRecords(topic, query) {
+  const format = select([
+    ["jsonl", "JSON lines"],
+    ["csv", "CSV"],
+  ]);
+  const limit = input({ type: "number", min: 1, max: 100_000, value: 10_000, required: true });
+  const from = query.from === "newest" ? "oldest" : query.from;
+  formDialog({
+    title: "Export records",
+    text: `Downloads the whole records that match the filters, from ${from === "oldest" ? "the start of the topic" : `the chosen ${from}`} onwards. \`vltava produce --from-json\` reads JSON lines back.`,
+    body: h("div", { class: "fields" }, field("Format", format), field("Records at most", limit)),
+    label: "Download",
+    access: topicAccess(topic, "READ"),
+    async submit() {
+      await download(
+        "records/export",
+        { topic, ...query, from, format: format.value, limit: limit.value },
+        `${topic}.${format.value}`,
+      );
+      return `Exported ${topic}`;
+    },
+  });
+}

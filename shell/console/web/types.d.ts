@@ -1,0 +1,225 @@
+// The responses of the JSON API, and the types that the pages share. Only the type checker reads this file.
+
+/** A 64-bit integer: a string if a number would round it. */
+type Int64 = number | string;
+type Child = Node | string | number | null | undefined | false | Child[];
+type Attributes = Record<string, string | number | boolean | null | undefined | ((event: Event) => unknown)>;
+type Query = Record<string, string | number | boolean | null | undefined>;
+type Tone = "good" | "warn" | "bad" | "info" | "plain";
+type Column<Row> = [title: string, cell: (row: Row) => Child, style?: string];
+type Paged = { total: number };
+
+interface Session {
+  access: "anonymous" | "sign-in" | "key";
+  mechanisms: string[];
+  read_only: boolean;
+  signed_in: boolean;
+  user: string | null;
+}
+
+/** The page that is shown. Its signal aborts when the user leaves it. */
+interface Page {
+  signal: AbortSignal;
+  query: URLSearchParams;
+  session: Session;
+}
+
+interface Partition {
+  partition: number;
+  leader: number | null;
+  replicas: number[];
+  isr: number[];
+  start_offset?: Int64 | null;
+  end_offset?: Int64 | null;
+  size_bytes?: number | null;
+  tiering?: { local_start_offset: Int64 | null; last_tiered_offset: Int64 | null; upload_lag: Int64 };
+}
+
+interface TopicSummary {
+  topic: string;
+  internal: boolean;
+  partition_count: number;
+  replication_factor: number | null;
+  under_replicated: number;
+  offline: number;
+  records: Int64 | null;
+  size_bytes: number | null;
+  skew: number | null;
+}
+
+interface Topic extends TopicSummary {
+  partitions: Partition[];
+  tiered: boolean;
+  upload_lag: Int64 | null;
+}
+
+interface Config {
+  name: string;
+  value: string | null;
+  source: string;
+  read_only: boolean;
+  documentation: string | null;
+}
+
+interface Broker {
+  id: number;
+  state: string;
+  software: string | null;
+  address: string | null;
+  rack: string | null;
+  replicas: number;
+  leaders: number;
+  out_of_sync: number;
+  disks: { path: string; online: boolean; size_bytes: number; total_bytes: number | null; free_bytes: number | null }[];
+}
+
+interface Overview {
+  cluster: string;
+  controller: number | null;
+  local_broker: number | null;
+  may_describe_cluster: boolean;
+  topics: number;
+  partitions: { total: number; under_replicated: number; under_min_isr: number; offline: number };
+  findings: { severity: "problem" | "warning"; title: string; cause: string; remedy: string }[];
+  brokers: Broker[];
+  quorum: {
+    epoch: number;
+    high_watermark: Int64;
+    nodes: { id: number; role: string; lag: number | null; silent: boolean }[];
+  } | null;
+  placement: { topic: string; partition_count: number; partitions: Partition[] }[];
+  upgrade: { level: number | null; target: number; blocker: string | null } | null;
+  migration: { vltava: number; kafka: number } | null;
+}
+
+interface Tiering extends Paged {
+  upload_lag: Int64;
+  topics: { topic: string; upload_lag: Int64 }[];
+}
+
+type Bucket = { below_us: number | null; count: number };
+
+interface Sample {
+  time: number;
+  partitions: number;
+  end_offset_sum: Int64;
+  round_trips: { broker: number; ms: number | null }[];
+  local: { broker: number; bytes_in: number; bytes_out: number; produce_latency: Bucket[] } | null;
+}
+
+type Payload = { size: number; truncated: boolean; text?: string; base64?: string } | null;
+type Location64 = { topic: string; partition: number | string; offset: Int64 };
+
+interface KafkaRecord {
+  partition: number;
+  offset: Int64;
+  timestamp: Int64;
+  key: Payload;
+  value: Payload;
+  header_count: number;
+  headers: { name: string; value: Payload }[];
+}
+
+type StreamEvent =
+  | ({ type: "record" } & KafkaRecord)
+  | { type: "progress"; records: number; bytes: number; remaining: Int64 }
+  | { type: "start"; cursor: string | null }
+  | { type: "end"; cursor: string | null; timed_out: boolean }
+  | { type: "skipped"; records: number }
+  | { type: "warning"; warning: string }
+  | { type: "error"; status: number; error: string };
+
+interface GroupSummary {
+  group: string;
+  type: string;
+  state: string;
+  lag: Int64 | null;
+  topic_count: number;
+  topics: string[];
+}
+
+interface Member {
+  member: string;
+  instance: string | null;
+  client: string;
+  host: string;
+  assignment: { topic: string; partitions: number[] }[];
+  tasks: { active: string[]; standby: string[] } | null;
+}
+
+interface Group {
+  group: string;
+  type: string;
+  state: string;
+  assignor: string;
+  time: number;
+  lag: Int64 | null;
+  lag_complete: boolean;
+  lag_seconds: number | null;
+  topics: string[];
+  member_count: number;
+  members: Member[];
+  partition_count: number;
+  partitions: {
+    topic: string;
+    partition: number;
+    offset: Int64 | null;
+    end_offset: Int64 | null;
+    lag: Int64 | null;
+    lag_seconds: number | null;
+    clients: string[];
+  }[];
+}
+
+interface ResetPlan {
+  member_count: number;
+  offsets: { topic: string; partition: number; from: Int64 | null; to: Int64; lag: Int64; clamped: boolean }[];
+}
+
+interface DeadLetters {
+  topic: string;
+  more: boolean;
+  letters: (KafkaRecord & {
+    status: string;
+    source: Location64 | null;
+    delivery_count: number | null;
+    error: string | null;
+  })[];
+}
+
+interface Job {
+  id: number;
+  subject: string;
+  title: string;
+  state: "running" | "done" | "failed" | "stopped";
+  result: string | null;
+  progress: { position: number; total: number | null; unit: string; message: string };
+  warnings: string[];
+}
+
+interface Transaction {
+  id: string;
+  state: string;
+  producer_id: Int64;
+  client: string | null;
+  timeout_ms: number | null;
+  age_ms: number | null;
+  partition_count: number;
+  partitions: string[];
+}
+
+type Acl = Record<
+  "principal" | "host" | "operation" | "permission" | "resource_type" | "resource_name" | "pattern_type",
+  string
+>;
+type Quota = { entity: Record<string, string | null>; limits: Record<string, number> };
+type Reassignment = { topic: string; partition: number; replicas: number[]; adding: number[]; removing: number[] };
+
+interface ReassignmentPlan extends Paged {
+  title: string;
+  moves: { topic: string; partition: number; from: number[]; to: number[]; bytes: number }[];
+  elections: number;
+  bytes: number;
+  estimated_seconds: number;
+  notes: string[];
+}

@@ -1,0 +1,158 @@
+//! The settings of the web console, and the choice of the listener through which it reaches the cluster.
+//!
+//! The console never gets this node's credentials or key store: it acts as the user who signs in, or as nobody.
+
+use super::Listener;
+use super::address::parse_listener;
+use super::listeners::normal;
+use super::security::{self, ListenerOverrides, ListenerSettings};
+use broker::config::Settings;
+use broker::sasl::SaslMechanism;
+use broker::types::SecurityProtocol;
+use std::time::Duration;
+use vltava_client::stores::Secret;
+
+const LISTENER: &str = "vltava.console.listener.name";
+/// What a client needs to verify the brokers.
+const TRUST_SETTINGS: [&str; 5] = [
+    "ssl.endpoint.identification.algorithm",
+    "ssl.truststore.certificates",
+    "ssl.truststore.location",
+    "ssl.truststore.password",
+    "ssl.truststore.type",
+];
+
+#[derive(Clone, Debug)]
+pub struct Console {
+    pub is_read_only: bool,
+    pub allow_insecure: bool,
+    /// The host names that requests may use.
+    pub hosts: Vec<String>,
+    pub session_lifetime: Duration,
+    /// Or why no listener is usable.
+    pub listener: Result<ConsoleListener, String>,
+}
+
+/// How the console connects to the cluster.
+#[derive(Clone, Debug)]
+pub struct ConsoleListener {
+    /// Its index in `Config::listeners`.
+    pub index: usize,
+    /// Its entry in `advertised.listeners`.
+    pub advertised: Option<super::Address>,
+    /// Client options for TLS.
+    pub options: Vec<(String, Secret)>,
+    /// The SASL mechanisms to sign in with. Empty if the listener does not authenticate.
+    pub mechanisms: Vec<&'static str>,
+}
+
+/// `None` if the console is off.
+pub(super) fn read(
+    settings: &Settings,
+    own: &ListenerOverrides,
+    listeners: &[Listener],
+    is_controller_alone: bool,
+) -> Result<Option<Console>, String> {
+    let mode = settings.text("vltava.console.mode").map_or("off", |mode| mode.as_str());
+    if mode == "off" {
+        return Ok(None);
+    }
+    let mut hosts: Vec<String> = settings.list("vltava.console.hosts").iter().map(ToString::to_string).collect();
+    if let Some(host) =
+        hosts.iter().find(|host| !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)))
+    {
+        return Err(format!(
+            "vltava.console.hosts: `{host}` is not a host name; omit the scheme, the port and wildcards"
+        ));
+    }
+    hosts.extend(listeners.iter().map(|listener| listener.address.host.clone()));
+    hosts.extend(advertised(settings).map(|(_, address)| address.host));
+    hosts.retain(|host| !host.is_empty());
+    let listener = match is_controller_alone {
+        true => Err("this node is a dedicated controller: open the console of a broker".to_owned()),
+        false => {
+            let usable = |index| usable(settings, own, listeners, index);
+            match settings.text(LISTENER).map(|name| normal(name)) {
+                Some(name) => {
+                    let index = listeners.iter().position(|listener| listener.name == name);
+                    let index =
+                        index.ok_or_else(|| format!("{LISTENER}={name} is not one of this broker's listeners"))?;
+                    Ok(usable(index).map_err(|why| format!("{LISTENER}: {why}"))?)
+                }
+                None => {
+                    let tried: Vec<_> = candidates(settings, own, listeners).into_iter().map(usable).collect();
+                    let best = tried.iter().find(|result| result.is_ok()).or(tried.first());
+                    best.cloned().unwrap_or_else(|| Err("this node has no broker listener".to_owned()))
+                }
+            }
+        }
+    };
+    Ok(Some(Console {
+        is_read_only: mode == "read-only",
+        allow_insecure: settings.boolean("vltava.console.allow.insecure"),
+        hosts,
+        session_lifetime: Duration::from_millis(settings.i64("vltava.console.session.ms").unsigned_abs()),
+        listener,
+    }))
+}
+
+/// If any listener authenticates, only those that do, so that an open internal listener does not bypass sign-in.
+fn candidates(settings: &Settings, own: &ListenerOverrides, listeners: &[Listener]) -> Vec<usize> {
+    let authenticates = |listener: &Listener| {
+        listener.protocol.is_sasl()
+            || client_auth(&ListenerSettings::new(settings, own, &listener.name), listener) != "none"
+    };
+    let is_secured = listeners.iter().any(authenticates);
+    let inter_broker = security::between_brokers(settings, listeners).map(|listener| &listener.name);
+    let mut indexes: Vec<usize> =
+        (0..listeners.len()).filter(|index| !is_secured || authenticates(&listeners[*index])).collect();
+    // Users have their accounts on the client listeners. Without accounts, the inter-broker listener is the one that a broker is sure to reach.
+    indexes.sort_by_key(|index| (Some(&listeners[*index].name) == inter_broker) == is_secured);
+    indexes
+}
+
+fn usable(
+    settings: &Settings,
+    own: &ListenerOverrides,
+    listeners: &[Listener],
+    index: usize,
+) -> Result<ConsoleListener, String> {
+    let listener = &listeners[index];
+    let values = ListenerSettings::new(settings, own, &listener.name);
+    let refuse = |what: &str| {
+        format!(
+            "listener {} {what}, which a browser cannot provide: run `vltava console` with your client properties instead",
+            listener.name
+        )
+    };
+    let client_auth = client_auth(&values, listener);
+    if client_auth == "required" || client_auth == "requested" && !listener.protocol.is_sasl() {
+        return Err(refuse("authenticates with client certificates"));
+    }
+    let offered = listener.door.gate.iter().flat_map(|gate| &gate.mechanisms).map(|(mechanism, _)| *mechanism);
+    let mechanisms: Vec<_> =
+        offered.filter(|mechanism| *mechanism != SaslMechanism::Gssapi).map(SaslMechanism::name).collect();
+    if listener.protocol.is_sasl() && mechanisms.is_empty() {
+        return Err(refuse("authenticates with Kerberos tickets"));
+    }
+    let mut options = Vec::new();
+    if listener.protocol.is_tls() {
+        options.push(("security.protocol".to_owned(), Secret(SecurityProtocol::Ssl.name().to_owned())));
+        let given = TRUST_SETTINGS.into_iter().filter(|name| values.of(None, name).is_some() || settings.is_set(name));
+        options.extend(given.filter_map(|name| Some((name.to_owned(), Secret(values.text(name)?)))));
+    }
+    let advertised = advertised(settings).find(|(name, _)| *name == listener.name).map(|(_, address)| address);
+    Ok(ConsoleListener { index, advertised, options, mechanisms })
+}
+
+/// `required`, `requested` or `none`. A SASL listener takes only its own `ssl.client.auth`.
+fn client_auth(values: &ListenerSettings<'_>, listener: &Listener) -> String {
+    let value =
+        if listener.protocol.is_sasl() { values.of(None, "ssl.client.auth") } else { values.text("ssl.client.auth") };
+    value.filter(|_| listener.protocol.is_tls()).map_or("none".to_owned(), |value| value.to_ascii_lowercase())
+}
+
+fn advertised(settings: &Settings) -> impl Iterator<Item = (String, super::Address)> {
+    let entries = settings.list("advertised.listeners").iter().filter_map(|entry| parse_listener(entry).ok());
+    entries.map(|(name, address)| (normal(&name), address))
+}

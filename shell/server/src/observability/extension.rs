@@ -1,0 +1,71 @@
+//! Lets the binary add routes to the HTTP port, as it does for the web console, and gives them a view of this node.
+
+use super::http::observe;
+use super::http_listener::BoundedListener;
+use super::watchdog::Watchdog;
+use crate::runtime::mailbox::Mailbox;
+use crate::security::tls;
+use axum::Router;
+use axum::serve::ListenerExt;
+use broker::{HealthIssue, bucket_bound_us};
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+
+/// Builds further routes, given the bound address of each listener. Their requests have a `ConnectInfo<SocketAddr>`.
+pub type Extension = Box<dyn FnOnce(&[SocketAddr], NodeView) -> Router + Send>;
+
+/// The state of this node that the Kafka protocol does not expose.
+#[derive(Clone)]
+pub struct NodeView {
+    pub(super) shards: Vec<Mailbox>,
+    pub(super) watchdog: Arc<Watchdog>,
+}
+
+/// Totals since the node started.
+#[derive(Clone, Debug, Default)]
+pub struct Traffic {
+    pub bytes_in: u64,
+    pub bytes_out: u64,
+    /// A histogram of produce requests: each bucket's upper bound in microseconds, if it has one, and its count.
+    pub produce_latency: Vec<(Option<u64>, u64)>,
+}
+
+impl NodeView {
+    /// What `/health` lists.
+    pub async fn health_issues(&self) -> Vec<HealthIssue> {
+        let mut issues: Vec<HealthIssue> = match observe(&self.shards, false).await {
+            Ok(shards) => shards.into_iter().flat_map(|shard| shard.ailments).collect(),
+            Err(stuck) => vec![stuck],
+        };
+        issues.extend(self.watchdog.warnings());
+        issues
+    }
+
+    /// `None` if a shard does not respond.
+    pub async fn traffic(&self) -> Option<Traffic> {
+        let mut traffic = Traffic::default();
+        for shard in observe(&self.shards, true).await.ok()? {
+            traffic.bytes_in += shard.traffic.values().map(|topic| topic.bytes_in).sum::<u64>();
+            traffic.bytes_out += shard.traffic.values().map(|topic| topic.bytes_out).sum::<u64>();
+            for (_, produce) in shard.keys.iter().filter(|(key, _)| key.to_string() == "Produce") {
+                traffic.produce_latency.resize(produce.total.buckets.len(), (None, 0));
+                for (index, (sum, count)) in traffic.produce_latency.iter_mut().zip(produce.total.buckets).enumerate() {
+                    *sum = (bucket_bound_us(index), sum.1 + count);
+                }
+            }
+        }
+        Some(traffic)
+    }
+}
+
+/// Serves routes without a node, with the connection limits of a node's HTTP port. The listener must be non-blocking.
+pub async fn serve_http(listener: TcpListener, router: Router) -> io::Result<()> {
+    serve(listener, None, router).await
+}
+
+pub(super) async fn serve(listener: TcpListener, tls: Option<Arc<tls::Server>>, router: Router) -> io::Result<()> {
+    // Axum reports the peer address of a custom listener only through this adapter.
+    let listener = BoundedListener::new(tokio::net::TcpListener::from_std(listener)?, tls).tap_io(|_| ());
+    axum::serve(listener, router.into_make_service_with_connect_info::<SocketAddr>()).await
+}
