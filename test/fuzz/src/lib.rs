@@ -4,6 +4,7 @@
 mod allocations;
 mod bucket_objects;
 mod cidr;
+mod console;
 mod consumer_groups;
 mod coordinator_records;
 mod damage;
@@ -44,6 +45,7 @@ impl Tally {
             sasl::run(&mut Rng::new(case));
             scram_users::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
+            console::run(&mut Rng::new(case));
             consumer_groups::run(&mut Rng::new(case));
             coordinator_records::run(&mut Rng::new(case));
             stores::run(case);

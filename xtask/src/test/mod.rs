@@ -10,7 +10,7 @@ const USAGE: &str = "usage: cargo xtask test [--foreign | --only-foreign | --lon
 
   (no option)     the basic tier, which needs only Rust and a C compiler
   --foreign       the basic tier, then third-party clients, Kafka, ZooKeeper,
-                  Kerberos, the quick drills and more simulation seeds
+                  Kerberos, browser tests, the quick drills and more simulation seeds
   --only-foreign  the same without the basic tier
   --long          all drills, comparisons with Kafka and soak tests; takes hours
   --list          print the commands instead of running them
@@ -48,6 +48,7 @@ const FOREIGN: Tier = Tier {
         r#""$BIN"/vltava-compare tiered --seeds 1"#,
         "cargo test --quiet --workspace --lib -- --ignored key_stores",
         "cargo test --workspace --test sasl -- --ignored --skip oracle",
+        r#"test/console/run "$BIN"/vltava"#,
     ],
     background: &[r#""$BIN"/vltava-sim --seeds 0..1000"#],
 };
@@ -75,6 +76,7 @@ const LONG: Tier = Tier {
         r#"[ ! -x "${SHARED_CONFORMANCE:=../shared/conformance/run}" ] || cargo xtask shared "$SHARED_CONFORMANCE" --mixed vltava"#,
         "cargo xtask bench --rounds 1 --size 0.01 --warm-up 0",
         "cargo xtask bench --only tiered --rounds 1 --size 0.2",
+        "test/console/install && node test/console/bench.js target/release/vltava",
     ],
     background: &[
         "cargo test --quiet --workspace --lib -- --ignored simulation::",

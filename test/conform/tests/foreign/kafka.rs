@@ -24,6 +24,15 @@ fn the_clients_suite_passes_against_three_nodes() {
 }
 
 #[test]
+#[ignore = "needs Kafka, Node.js and Chromium"]
+fn the_web_console_works_against_one_node() {
+    let kafka = Kafka::start(1, &[]);
+    let mut smoke_test = std::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../console/run"));
+    let status = smoke_test.arg(conform_suite::broker::binary()).arg(&kafka.bootstrap).status();
+    assert!(status.expect("the test starts").success(), "the console's smoke test fails against Apache Kafka");
+}
+
+#[test]
 #[ignore = "needs third-party clients"]
 fn the_clients_security_tests_pass() {
     foreign::install().expect("the clients can be installed");

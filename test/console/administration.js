@@ -1,0 +1,149 @@
+// Transactions, users, ACLs, quotas, drain and balance.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { it } from "node:test";
+import { directory, stop, until } from "./processes.js";
+
+export function administration(world) {
+  it("serves the manual's example of the API", () => {
+    const [, script] = readFileSync(new URL("../../docs/console.md", import.meta.url), "utf8").match(
+      /```bash\n(.*?)```/s,
+    );
+    const output = execFileSync("bash", ["-ec", script.replace("http://127.0.0.1:19092/", world.cluster.url)], {
+      cwd: directory,
+    });
+    assert.equal(JSON.parse(output).topics[0].records, 120);
+  });
+
+  it("lists and aborts an open transaction", async () => {
+    const { admin, cluster } = world;
+    const options = "--num-records 600 --record-size 10 --throughput 1 --transaction-duration-ms 600000";
+    const producer = cluster.spawn(
+      `kafka-producer-perf-test --topic payments --transactional-id checkout-7 ${options}`,
+    );
+    await until("the transaction", async () => (await cluster.run("transaction list")).includes("checkout-7"));
+    await admin.go("transactions");
+    await admin.row("Open transactions", "checkout-7", "Ongoing", "payments-");
+    await admin.review("transactions");
+    await admin.submit("Abort checkout-7", {}, "Abort");
+    await admin.sees("No open transactions");
+    assert.match(await cluster.run("transaction describe checkout-7"), /CompleteAbort|Empty/);
+    await stop(producer, "SIGKILL");
+  });
+
+  it("adds a user, sets a password and deletes the user", async () => {
+    const { admin, cluster } = world;
+    const password = (text) => ({ Password: text, "Repeat the password": text });
+    await admin.go("users");
+    await admin.submit("Add user", { Name: "alice", ...password("first") }, "Save");
+    await admin.row("Users", "alice", "SCRAM-SHA-256", "SCRAM-SHA-512");
+    await admin.review("users");
+    await admin.submit("Set password of alice", password("second"), "Save");
+    await admin.dialog.waitFor({ state: "detached" });
+    const signIn = async (secret) =>
+      (
+        await fetch(`${cluster.url}api/v1/sign-in`, {
+          method: "POST",
+          headers: { "content-type": "application/json" },
+          body: JSON.stringify({ user: "alice", password: secret }),
+        })
+      ).status;
+    assert.deepEqual([await signIn("first"), await signIn("second")], [401, 200]);
+    await admin.submit("Delete alice", { "Type alice to confirm": "alice" }, "Delete");
+    await admin.rows("Users").filter({ hasText: "alice" }).waitFor({ state: "detached" });
+  });
+
+  it("adds and deletes ACLs, and explains a denial", async () => {
+    const { admin } = world;
+    const access = { Principal: "intern", Operation: "READ", "Resource type": "TOPIC", "Resource name": "orders" };
+    const check = (answer) =>
+      until(answer, async () => {
+        await admin.press("Check");
+        return admin.page.getByText(answer).isVisible();
+      });
+    await admin.go("acls");
+    await admin.fill(access);
+    await check("No ACL matches the resource");
+    await admin.submit("Add ACL", access, "Add");
+    await admin.row("ACLs", "User:intern", "Allow", "orders");
+    await check("An ACL allows User:intern READ on topic orders");
+    await admin.submit(
+      "Add ACL",
+      { ...access, "Resource name": "ord", Pattern: "PREFIXED", Permission: "DENY" },
+      "Add",
+    );
+    await admin.row("ACLs", "Deny", "prefix");
+    await check("An ACL denies User:intern READ on topic ord*");
+    await admin.review("acls");
+    await admin.submit("Delete DENY User:intern READ on TOPIC ord* from *", {}, "Delete");
+    await admin.rows("ACLs").filter({ hasText: "Deny" }).waitFor({ state: "detached" });
+    await check("An ACL allows");
+  });
+
+  it("sets, changes and deletes a quota", async () => {
+    const { admin, cluster } = world;
+    await admin.go("quotas");
+    await admin.submit("Add quota", { User: "*", "Client id": "reports", "Produce (bytes/s)": "1048576" }, "Save");
+    await admin.row("Quotas", "User (default), Client id reports", "1.0 MiB/s");
+    await admin.submit(
+      "Edit User (default), Client id reports",
+      { "Produce (bytes/s)": "", "Request time (% of a core)": "25" },
+      "Save",
+    );
+    await admin.row("Quotas", "25%");
+    await admin.review("quotas");
+    assert.deepEqual(await cluster.json("quota list"), [
+      { entity: { user: null, "client-id": "reports" }, limits: { request_percentage: 25 } },
+    ]);
+    await admin.submit("Delete User (default), Client id reports", {}, "Delete");
+    await admin.sees("No quotas");
+  });
+
+  it("drains a broker and balances the cluster, with a preview, progress and cancellation", async () => {
+    const { admin, cluster } = world;
+    const replicas = async () => (await cluster.json("broker list")).map((broker) => broker.replicas);
+    await cluster.run("topic create archive --partitions 3 --replication-factor 1");
+    await cluster.run(
+      "kafka-producer-perf-test --topic archive --num-records 30000 --record-size 1000 --throughput -1",
+    );
+    const drain = async (throttle) => {
+      await admin.submit("Drain broker 3", { Throttle: throttle }, "Preview");
+      await admin.sees("already have a replica on every live broker");
+      await admin.dialog.getByLabel("Reduce the replication factor").check();
+      await admin.press("Preview");
+      await admin.row("Moves", "archive", "MiB");
+    };
+    await admin.go("balance");
+    await drain("100kB/s");
+    await admin.review("balance-plan");
+    await admin.press("Start");
+    await admin.sees(/MiB, [1-9]\d* of \d+ partitions/);
+    await admin.row("Reassignments", "archive");
+    await admin.review("balance");
+    await admin.submit("Cancel all", {}, "Cancel reassignments");
+    await admin.sees(/^stopped$/, "No partition is moving");
+    await admin.submit("Drain broker 3", { Throttle: "100kB/s" }, "Preview");
+    await admin.press("Start");
+    await admin.row("Reassignments", "archive");
+    await admin.press("Stop");
+    await admin.sees("1 reassignments continue in the background");
+    await admin.submit("Cancel all", {}, "Cancel reassignments");
+    await admin.submit("Remove throttles", {}, "Remove");
+    await admin.sees("Removed the throttles");
+    assert.doesNotMatch(await cluster.run("topic describe archive"), /throttled/);
+    await admin.submit("Drain broker 3", {}, "Preview");
+    await admin.press("Start");
+    await admin.sees(/^Moved \d+ partitions?$/, "is still a voter");
+    assert.equal((await replicas())[2], 0);
+    await admin.submit("Balance cluster", {}, "Preview");
+    await admin.press("Start");
+    await admin.page
+      .locator(".card", { hasText: "Balance the cluster" })
+      .getByText(/^done$/)
+      .waitFor();
+    const counts = await replicas();
+    assert(Math.max(...counts) - Math.min(...counts) <= 1, `${counts}`);
+  });
+}
