@@ -151,7 +151,10 @@ impl Restore {
 
     /// Where the source's brokers were registered.
     pub fn source_addresses(&self) -> impl Iterator<Item = (&Text, u16)> {
-        self.image.brokers().filter_map(|broker| broker.endpoints.first()).map(|endpoint| (&endpoint.host, endpoint.port))
+        self.image
+            .brokers()
+            .filter_map(|broker| broker.endpoints.first())
+            .map(|endpoint| (&endpoint.host, endpoint.port))
     }
 
     /// The numbers of ACLs, SCRAM credentials and quota settings.

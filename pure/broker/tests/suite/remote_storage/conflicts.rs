@@ -58,6 +58,14 @@ fn older_disks_stay_in_conflict_after_they_pass_the_uploaded_offsets() {
     assert!(brokers.warning("remote_conflict").contains("older copy"));
     assert_eq!(headers(&brokers.fetch_at(3))[0].max_timestamp.0, timestamps[0]);
     assert_eq!(brokers.objects(".log"), uploaded);
+
+    // The manual's way to give up the bucket's copy.
+    remove_objects(&mut brokers, "");
+    brokers.reboot();
+    let local_start = brokers.offset(EARLIEST_LOCAL);
+    delete_records(&mut brokers, "t", local_start);
+    assert_eq!(brokers.offload(0).offload(0).consume(), Vec::from_iter(local_start..12));
+    assert_eq!((brokers.offset(LATEST_TIERED), brokers.ailments(1)), (11, Vec::new()));
 }
 
 #[test]
