@@ -139,6 +139,8 @@ impl<D: Disk> Replicas<D> {
     }
 
     pub(crate) fn remote_job_done(&mut self, context: &mut Context<D>, done: remote::Done<D>) {
+        // A deposed leader must drop its writer first. It may have truncated the segment under a scan, which looks like corruption.
+        self.drive_remote(context, done.partition);
         let (Some(remote), partition, now) = (&mut self.remote, done.partition, context.now) else { return };
         match self.partitions.replica(partition).filter(|replica| replica.log().is_some()) {
             // A fatal error has taken the replica offline, and `remote` has reported any other.
