@@ -6,23 +6,29 @@ use crate::error::OperationError;
 use crate::session::AdminSession;
 use std::collections::BTreeMap;
 use std::time::Instant;
-use vltava_client::{ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, Reset, Spot};
+use vltava_client::{ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, Reset, Resource, Spot, Text};
 
 /// The partitions whose last poll is kept. Each holds about one fetch, 1 MiB.
 const CACHED_MAX: usize = 32;
+/// How far a record's timestamp may be ahead of the broker's clock.
+const AHEAD_CONFIG: &str = "message.timestamp.after.max.ms";
+/// Allowed between the brokers that wrote a record and its letter.
+const CLOCK_SKEW_MS: i64 = 300_000;
 
 pub struct Originals<'a> {
     session: &'a dyn AdminSession,
     consumer: Consumer,
     /// Failures tend to come in runs, so the next one is often in the same poll.
     cached: BTreeMap<Spot, Vec<ConsumedRecord>>,
+    /// The `AHEAD_CONFIG` that was read last, and its topic.
+    ahead_ms_max: Option<(Text, i64)>,
 }
 
 impl<'a> Originals<'a> {
     pub fn new(session: &'a dyn AdminSession) -> Originals<'a> {
         // A fetch that waits at the end of one partition would delay the next lookup.
         let options = ConsumerOptions { reset: Reset::None, fetch_wait_ms: 10, ..ConsumerOptions::default() };
-        Originals { session, consumer: session.client().consumer(options), cached: BTreeMap::new() }
+        Originals { session, consumer: session.client().consumer(options), cached: BTreeMap::new(), ahead_ms_max: None }
     }
 
     /// The key, value and headers of the failed record. `None` if retention, compaction or a deletion has removed it.
@@ -34,6 +40,27 @@ impl<'a> Originals<'a> {
         if is_copy(letter) {
             return Ok(Some(letter.clone()));
         }
+        let Some(record) = self.at_source(failure).await? else { return Ok(None) };
+        Ok((!self.is_newer(&record, letter, &failure.source.0).await).then_some(record))
+    }
+
+    /// Whether the record was provably written after the letter. Its topic was then recreated or truncated, and it is not
+    /// the one that failed. A letter has no topic id that would tell.
+    async fn is_newer(&mut self, record: &ConsumedRecord, letter: &ConsumedRecord, topic: &Text) -> bool {
+        let ahead_ms = record.timestamp.0.saturating_sub(letter.timestamp.0).saturating_sub(CLOCK_SKEW_MS);
+        if ahead_ms <= 0 || letter.timestamp.0 < 0 {
+            return false;
+        }
+        if self.ahead_ms_max.as_ref().is_none_or(|(known, _)| known != topic) {
+            // Dead letters do not require the permission to describe the topic's configuration.
+            let configs = self.session.client().configs(Resource::Topic(topic.clone())).await.unwrap_or_default();
+            let value = configs.into_iter().find(|config| config.name == AHEAD_CONFIG).and_then(|config| config.value);
+            self.ahead_ms_max = Some((topic.clone(), value.and_then(|value| value.parse().ok()).unwrap_or(i64::MAX)));
+        }
+        self.ahead_ms_max.as_ref().is_some_and(|(_, ms_max)| ahead_ms > *ms_max)
+    }
+
+    async fn at_source(&mut self, failure: &Failure) -> Result<Option<ConsumedRecord>, OperationError> {
         let Failure { source, offset, .. } = failure;
         let find = |records: &Vec<ConsumedRecord>| records.iter().find(|record| record.offset == *offset).cloned();
         if let Some(record) = self.cached.get(source).and_then(find) {
