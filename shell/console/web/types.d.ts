@@ -58,6 +58,7 @@ interface Config {
   value: string | null;
   source: string;
   read_only: boolean;
+  destructive: boolean;
   documentation: string | null;
 }
 
@@ -93,8 +94,8 @@ interface Overview {
 }
 
 interface Tiering extends Paged {
-  upload_lag: Int64;
-  topics: { topic: string; upload_lag: Int64 }[];
+  upload_lag: Int64 | null;
+  topics: { topic: string; upload_lag: Int64 | null }[];
 }
 
 type Bucket = { below_us: number | null; count: number };

@@ -21,23 +21,24 @@ pub struct Tiered {
     pub upload_lag: i64,
 }
 
-/// The topics that are furthest behind.
+/// The topics whose lag is unknown, and then those that are furthest behind.
 pub async fn list(call: &Call) -> Outcome {
     let metadata = lookup::metadata(call).await?;
     let tiered = among(call, metadata.topics.iter().filter(|topic| !topic.is_internal).collect())
         .await
         .doing("describing topic configurations")?;
-    let mut lags: BTreeMap<&str, i64> = tiered.iter().map(|topic| (topic.name.as_str(), 0)).collect();
-    for ((topic, _), state) in states(call, &tiered).await {
-        lags.get_mut(topic.as_str()).into_iter().for_each(|lag| *lag = lag.saturating_add(state.upload_lag));
-    }
-    let mut lags = Vec::from_iter(lags);
-    lags.sort_by_key(|(_, lag)| std::cmp::Reverse(*lag));
+    let states = states(call, &tiered).await;
+    let mut lags = Vec::from_iter(tiered.iter().map(|topic| (topic.name.as_str(), upload_lag(topic, &states))));
+    lags.sort_by_key(|(topic, lag)| (lag.map(std::cmp::Reverse), *topic));
     let topics: Value =
         lags.iter().take(LISTED_MAX).map(|(topic, lag)| json!({ "topic": topic, "upload_lag": lag })).collect();
-    Ok(Reply::Json(
-        json!({ "total": lags.len(), "upload_lag": lags.iter().map(|(_, lag)| *lag).fold(0, i64::saturating_add), "topics": topics }),
-    ))
+    let total = lags.iter().try_fold(0_i64, |sum, (_, lag)| Some(sum.saturating_add((*lag)?)));
+    Ok(Reply::Json(json!({ "total": lags.len(), "upload_lag": total, "topics": topics })))
+}
+
+/// `None` unless it is known for every partition.
+pub fn upload_lag(topic: &Topic, states: &BTreeMap<Spot, Tiered>) -> Option<i64> {
+    lookup::partitions(topic).try_fold(0_i64, |sum, spot| Some(sum.saturating_add(states.get(&spot)?.upload_lag)))
 }
 
 /// The tiered ones of these topics, among those whose configuration the user may describe.

@@ -1,5 +1,6 @@
 //! Creates, configures, grows and deletes topics.
 
+use super::lookup;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
@@ -7,8 +8,17 @@ use serde_json::json;
 use vltava_client::{ConfigChange, NewTopic, Resource, Text};
 
 /// A change of these can delete records.
-const DESTRUCTIVE_CONFIGS: [&str; 4] =
-    ["retention.ms", "retention.bytes", "cleanup.policy", "remote.log.delete.on.disable"];
+pub const DESTRUCTIVE_CONFIGS: [&str; 9] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "min.compaction.lag.ms",
+    "remote.log.delete.on.disable",
+    "remote.storage.enable",
+    "retention.bytes",
+    "retention.ms",
+    "unclean.leader.election.enable",
+    "vltava.remote.backup.enable",
+];
 
 pub async fn create(call: &Call) -> Outcome {
     let name = call.params.text("topic")?;
@@ -49,6 +59,7 @@ pub async fn configure(call: &Call) -> Outcome {
 pub async fn add_partitions(call: &Call) -> Outcome {
     let (name, total) = (call.params.text("topic")?, call.params.integer("partitions", 1..=i32::MAX.into())?);
     call.params.confirm(name)?;
+    check_not_internal(call, name).await?;
     call.client().create_partitions(name, total, false).await.doing(format!("adding partitions to topic `{name}`"))?;
     Ok(Reply::Json(json!({ "topic": name })))
 }
@@ -56,6 +67,17 @@ pub async fn add_partitions(call: &Call) -> Outcome {
 pub async fn delete(call: &Call) -> Outcome {
     let name = call.params.text("topic")?;
     call.params.confirm(name)?;
+    check_not_internal(call, name).await?;
     call.client().delete_topic(name).await.doing(format!("deleting topic `{name}`"))?;
     Ok(Reply::Json(json!({ "topic": name })))
+}
+
+/// Brokers allow both changes. Coordinators are chosen by the partition count, so adding partitions also loses their state.
+async fn check_not_internal(call: &Call, name: &str) -> Result<(), ApiError> {
+    if lookup::topic(call, name).await?.is_internal {
+        return Err(ApiError::conflict(format!(
+            "topic `{name}` is internal: deleting it or adding partitions would lose the state of groups or transactions"
+        )));
+    }
+    Ok(())
 }

@@ -1,5 +1,6 @@
 //! Lists and describes topics. Sizes and offsets are requested only for the page that is shown.
 
+use super::topic_changes::DESTRUCTIVE_CONFIGS;
 use super::{lookup, tiering};
 use crate::call::Call;
 use crate::error::Doing;
@@ -60,8 +61,7 @@ pub async fn describe(call: &Call) -> Outcome {
     let mut json = logs.summary(&topic);
     json["partitions"] = rows.collect();
     json["tiered"] = json!(!tiered.is_empty());
-    json["upload_lag"] =
-        json!((!tiers.is_empty()).then(|| tiers.values().map(|tier| tier.upload_lag).fold(0, i64::saturating_add)));
+    json["upload_lag"] = json!(tiering::upload_lag(&topic, &tiers));
     Ok(Reply::Json(json))
 }
 
@@ -79,7 +79,10 @@ pub async fn configs(call: &Call) -> Outcome {
             _ => "broker",
         };
         let value = config.value.as_ref().filter(|_| !config.sensitive);
-        json!({ "name": config.name, "value": value, "source": source, "read_only": config.read_only, "documentation": config.documentation })
+        json!({
+            "name": config.name, "value": value, "source": source, "read_only": config.read_only,
+            "destructive": DESTRUCTIVE_CONFIGS.contains(&config.name.as_str()), "documentation": config.documentation,
+        })
     });
     Ok(Reply::Json(json!({ "configs": rows.collect::<Value>() })))
 }

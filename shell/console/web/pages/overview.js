@@ -318,7 +318,10 @@ function tiering({ total, upload_lag: lag, topics }) {
         ["Topic", (row) => topicLink(row.topic)],
         ["Records not uploaded", (row) => number(row.upload_lag), "number"],
       ]),
-      muted(`${count(total, "topic")}, ${count(lag, "record")} not uploaded`),
+      muted(
+        count(total, "topic"),
+        lag === null ? ", with partitions that do not respond" : `, ${count(lag, "record")} not uploaded`,
+      ),
     )
   );
 }

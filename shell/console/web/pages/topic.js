@@ -2,7 +2,7 @@
 
 import { get, post } from "../lib/api.js";
 import { formDialog } from "../lib/dialog.js";
-import { h } from "../lib/dom.js";
+import { fill, h } from "../lib/dom.js";
 import { bytes, number, UNKNOWN } from "../lib/format.js";
 import { list, live, pager } from "../lib/view.js";
 import {
@@ -42,6 +42,7 @@ export function topic(page) {
   );
   // The tab's content has its own state, so it is built once, when the topic is known to exist.
   const below = h("div", { class: "stack" });
+  const actions = h("div", { class: "actions" });
   let partitionCount = 0;
   /** @param {Topic} data */
   const render = (data) => {
@@ -54,6 +55,7 @@ export function topic(page) {
             : records(page, data, view.changed),
       );
     }
+    if (partitionCount === 0 && !data.internal) fill(actions, changes());
     partitionCount = data.partition_count;
     return [
       summary(data),
@@ -65,7 +67,7 @@ export function topic(page) {
   const load = (signal) => get("topic", { topic: name, skip: tab === "partitions" && page.query.get("skip") }, signal);
   /** @type {ReturnType<typeof live>} */
   const view = live(page, load, render, { access: topicAccess(name, "DESCRIBE") });
-  const actions = [
+  const changes = () => [
     action(page, "Add partitions", () => addPartitions(name, partitionCount, view.changed)),
     action(page, "Delete topic", () => remove(name), "danger"),
   ];
@@ -78,7 +80,7 @@ function summary(data) {
   const tiering = data.tiered ? [["Tiered storage", number(data.upload_lag), "records not uploaded"]] : [];
   return stats([
     ["Records", number(data.records)],
-    ["Size", bytes(data.size_bytes)],
+    ["Size", bytes(data.size_bytes), data.tiered && "on local disks"],
     ["Partitions", number(data.partition_count)],
     ["Skew", skew(data)],
     ["Replicas", [number(data.replication_factor), " ", replicationBadge(data)]],
@@ -170,10 +172,12 @@ function configuration(page, name) {
 function edit(topic, config, done) {
   const value = input({ value: config.value });
   const restore = input({ type: "checkbox", onchange: () => Object.assign(value, { disabled: restore.checked }) });
-  const isDestructive = /^retention\.|^cleanup\.policy$|^remote\.log\.delete/.test(config.name);
+  const isDestructive = config.destructive;
   formDialog({
     title: `Edit ${config.name}`,
-    text: isDestructive ? "This setting decides which records are deleted. They cannot be restored." : undefined,
+    text: isDestructive
+      ? "A change of this setting can delete records or their backup. They cannot be restored."
+      : undefined,
     body: [
       field("Value", value, config.documentation ?? undefined),
       config.source === "topic" && checkbox("Restore the default", restore),
