@@ -2,8 +2,10 @@
 
 use crate::error::OperationError;
 use crate::session::AdminSession;
+use crate::text::some;
 pub use metadata::acl::CLUSTER;
 use metadata::acl::{self, Authorizer, Question, Rules, Verdict};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use vltava_client::{
     Acl as Rule, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, Config, ErrorCode, Resource, Text,
@@ -14,7 +16,7 @@ use vltava_client::{
 pub struct Access<'a> {
     /// A user name, or a principal such as `User:alice`.
     pub user: &'a str,
-    /// Without it, host-specific ACLs are ignored.
+    /// Without it, host-specific ACLs do not decide, and the explanation names the hosts for which they would.
     pub host: Option<&'a str>,
     pub operation: AclOperation,
     pub resource: AclResource,
@@ -70,6 +72,19 @@ pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<
     };
     if !is_told && matches!(verdict, Verdict::NotAllowed | Verdict::Unnamed { .. }) {
         why.push_str("; super.users was not checked, because the broker does not report it");
+    }
+    if access.host.is_none() {
+        let hosts = BTreeSet::from_iter(listed.iter().map(|rule| rule.host.as_str()).filter(|host| *host != acl::ANY));
+        let differs = |host: &&str| {
+            // A range is tested at the address that it is written with.
+            let address = host.split('/').next().unwrap_or_default();
+            authorizer.decide(&rules, &Question { host: address, ..question }).is_allowed() != verdict.is_allowed()
+        };
+        let others: Vec<String> = hosts.into_iter().filter(differs).map(ToOwned::to_owned).collect();
+        if !others.is_empty() {
+            let outcome = if verdict.is_allowed() { "denied" } else { "allowed" };
+            why.push_str(&format!("; but it is {outcome} from {}", some(others.into_iter())));
+        }
     }
     let rule = rule_of(verdict).and_then(rule).cloned();
     Ok(Explanation { allowed: verdict.is_allowed(), why, rule, has_authorizer: true })

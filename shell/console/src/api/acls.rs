@@ -43,6 +43,7 @@ pub async fn why(call: &Call) -> Outcome {
 pub async fn create(call: &Call) -> Outcome {
     let host = acl::host_or_range(call.params.optional_text("host")?.unwrap_or("*")).map_err(invalid_host)?;
     let acl = read(&call.params, host)?;
+    check_effective(&acl)?;
     call.client().create_acls(vec![acl.clone()]).await.doing("creating the ACL")?;
     Ok(Reply::Json(to_json(&acl)))
 }
@@ -55,6 +56,22 @@ pub async fn delete(call: &Call) -> Outcome {
         true => Err(ApiError::missing("this ACL does not exist")),
         false => Ok(Reply::Json(to_json(&acl))),
     }
+}
+
+/// The cluster stores these mistakes, and a DENY with one of them protects nothing.
+fn check_effective(acl: &Acl) -> Result<(), ApiError> {
+    let (kind, user) = acl.principal.split_once(':').unwrap_or_default();
+    let is_wildcard = acl.name.as_str() == "*" && acl.pattern == AclPattern::Literal;
+    let problem = if kind != "User" && kind.eq_ignore_ascii_case("User") {
+        "the principal's type is case-sensitive: write `User`"
+    } else if [kind, user, acl.name.as_str()].iter().any(|text| text.trim() != *text) {
+        "the principal or the resource name begins or ends with a space"
+    } else if acl.name.ends_with('*') && !is_wildcard {
+        "`*` is a wildcard only as a whole literal name: for a prefix, leave it out and choose the pattern PREFIXED"
+    } else {
+        return Ok(());
+    };
+    Err(ApiError::invalid(problem))
 }
 
 fn read(params: &Params, host: Text) -> Result<Acl, ApiError> {

@@ -124,11 +124,10 @@ function accessFields(query, user, operations) {
 /** @param {Page} page */
 function check({ query, session }) {
   const isLinked = query.has("operation");
-  const { fields, values } = accessFields(
-    query,
-    isLinked ? (session.access === "anonymous" ? "ANONYMOUS" : session.user) : null,
-    OPERATIONS,
-  );
+  const user = session.access === "anonymous" ? "ANONYMOUS" : session.user;
+  // What precedes a colon would be taken for the principal's type.
+  const principal = user?.includes(":") ? `User:${user}` : user;
+  const { fields, values } = accessFields(query, isLinked ? principal : null, OPERATIONS);
   const result = h("div", { role: "status" });
   const submit = async () => {
     const access = values();
