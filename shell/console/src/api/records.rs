@@ -9,7 +9,7 @@ use crate::error::{ApiError, Doing};
 use crate::records::filter::Filter;
 use crate::records::merge::{self, Merge};
 use crate::records::reader::Reader;
-use crate::records::selection::{self, Ranges};
+use crate::records::selection::{self, Ranges, Selection};
 use crate::records::{cursor, export, view};
 use crate::reply::{self, Outcome, Reply, Sink};
 use axum::http::StatusCode;
@@ -35,7 +35,8 @@ const EXPORT_TIME: Duration = Duration::from_secs(50);
 pub async fn search(call: &Call) -> Outcome {
     let from = call.params.choice("from", &["newest", "oldest", "offset", "time"])?;
     let limit = call.params.optional_integer("limit", 1..=PAGE_RECORDS_MAX)?.unwrap_or(PAGE_RECORDS);
-    let (filter, ranges) = (Filter::read(&call.params)?, selection::ranges(call, from).await?);
+    let filter = Filter::read(&call.params)?;
+    let Selection { ranges, postponed } = selection::select(call, from).await?;
     let mut reader = Reader::new(call, ranges.len(), 10);
     let mut merge = Merge::new(ranges, from == "newest", filter, limit);
     Ok(events(call, async move |sink| {
@@ -43,19 +44,22 @@ pub async fn search(call: &Call) -> Outcome {
             .await
             .map_or(Ok(true), |result| result.map(|()| false))?;
         sink.event(merge.progress(0)).await;
-        sink.event(json!({ "type": "end", "cursor": cursor::format(&merge.cursor()), "timed_out": is_late })).await;
+        let next = cursor::format(&merge.cursor().into_iter().chain(postponed).collect());
+        sink.event(json!({ "type": "end", "cursor": next, "timed_out": is_late })).await;
         Ok(())
     }))
 }
 
 pub async fn tail(call: &Call) -> Outcome {
-    let (filter, ranges) = (Filter::read(&call.params)?, selection::ranges(call, "end").await?);
+    let filter = Filter::read(&call.params)?;
+    let Selection { ranges, postponed } = selection::select(call, "end").await?;
     let mut reader = Reader::new(call, ranges.len(), 500);
     reader.assign(ranges.into_iter().map(|(spot, range)| (spot, range.start..i64::MAX)).collect()).await?;
     Ok(events(call, async move |sink| {
         let (started, mut interval_at, mut matched) = (Instant::now(), Instant::now(), 0);
         let position = |reader: &Reader| {
-            cursor::format(&reader.ranges.iter().map(|(spot, range)| (spot.1.0, range.start)).collect())
+            let positions = reader.ranges.iter().map(|(spot, range)| (spot.1.0, range.start));
+            cursor::format(&positions.chain(postponed.clone()).collect())
         };
         sink.event(json!({ "type": "start", "cursor": position(&reader) })).await;
         loop {

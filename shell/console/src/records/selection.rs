@@ -1,6 +1,6 @@
 //! Turns the parameters of a search, tail or export into a range of offsets in each partition.
 
-use super::cursor;
+use super::cursor::{self, Cursor};
 use crate::api::lookup;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
@@ -11,8 +11,18 @@ use vltava_client::{OffsetAt, PartitionIndex, Spot, Timestamp};
 
 pub type Ranges = BTreeMap<Spot, Range<i64>>;
 
-/// `from` is `newest` (backwards from the end), `oldest`, `offset`, `time` or `end`. A cursor replaces that start.
+pub struct Selection {
+    pub ranges: Ranges,
+    /// The cursor's positions in unavailable partitions. Unless the next cursor keeps them, their records are skipped.
+    pub postponed: Cursor,
+}
+
 pub async fn ranges(call: &Call, from: &str) -> Result<Ranges, ApiError> {
+    Ok(select(call, from).await?.ranges)
+}
+
+/// `from` is `newest` (backwards from the end), `oldest`, `offset`, `time` or `end`. A cursor replaces that start.
+pub async fn select(call: &Call, from: &str) -> Result<Selection, ApiError> {
     let params = &call.params;
     let mut topic = lookup::topic(call, params.text("topic")?).await?;
     if let Some(index) = params.optional_integer("partition", 0..=i32::MAX.into())?.map(PartitionIndex) {
@@ -68,5 +78,6 @@ pub async fn ranges(call: &Call, from: &str) -> Result<Ranges, ApiError> {
         let position = resumed.unwrap_or(first).clamp(start, end);
         (spot, if from == "newest" { start..position } else { position..end })
     };
-    Ok(available.into_iter().map(range).collect())
+    let postponed = offline.iter().filter_map(|(_, index)| Some((index.0, *cursor.as_ref()?.get(&index.0)?))).collect();
+    Ok(Selection { ranges: available.into_iter().map(range).collect(), postponed })
 }

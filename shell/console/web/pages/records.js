@@ -191,7 +191,6 @@ class Results {
       this.rows = [];
       fill(this.body);
     }
-    fill(this.problems);
     fill(this.footer);
     fill(this.status, isTail ? "Connecting" : "Reading");
     fill(this.stop, isTail ? "Stop" : "Cancel");
@@ -239,6 +238,8 @@ class Results {
   /** Reads one page, over as many requests as that takes. @param {Query} query @param {string | null} [cursor] */
   async search(query, cursor = null) {
     const signal = this.begin(false, cursor !== null && this.rows.length < ROWS_MAX);
+    // A later page does not repeat the warning about partitions that the first one left out.
+    if (cursor === null) fill(this.problems);
     const isFiltered = Boolean(query.text || query.key || query.header || query.field);
     const [wanted, direction] = [this.rows.length + PAGE_RECORDS, query.from === "newest" ? 1 : -1];
     let [total, scanned, earlier] = [0, 0, 0];
@@ -285,6 +286,7 @@ class Results {
   /** @param {Query} query */
   async tail(query) {
     const signal = this.begin(true, false);
+    fill(this.problems);
     let skipped = 0;
     /** @param {StreamEvent[]} events */
     const handle = (events) => {
