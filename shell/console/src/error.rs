@@ -7,6 +7,13 @@ use operations::error::{Kind, OperationError, is_denial};
 use serde_json::{Value, json};
 use vltava_client::{Error, ErrorCode};
 
+/// The command-line flags in the messages of shared operations, and the console's words for them.
+const FLAGS: [(&str, &str); 3] = [
+    ("use --allow-fewer-replicas to reduce", "choose to reduce"),
+    ("--shift-by requires", "a shift requires"),
+    ("use --to-earliest or --to-latest", "reset it to the earliest or latest offset"),
+];
+
 #[derive(Clone, Debug)]
 pub struct ApiError {
     pub status: StatusCode,
@@ -88,7 +95,7 @@ impl From<OperationError> for ApiError {
             Kind::Failed | Kind::Unknown => StatusCode::CONFLICT,
             Kind::Unreachable => StatusCode::SERVICE_UNAVAILABLE,
         };
-        ApiError::new(status, error.message)
+        ApiError::new(status, FLAGS.iter().fold(error.message, |message, (flag, words)| message.replace(flag, words)))
     }
 }
 

@@ -48,12 +48,13 @@ pub async fn describe(call: &Call) -> Outcome {
         })
     });
     let lags: Vec<i64> = positions.keys().filter_map(lag).collect();
+    let is_complete = lags.len() == positions.len();
     Ok(Reply::Json(json!({
         "group": group.id, "type": group.group_type.name(), "state": group.state, "assignor": group.assignor, "epoch": group.epoch,
         "time": call.client().wall().0,
         "lag": (!lags.is_empty()).then(|| lags.iter().copied().fold(0, i64::saturating_add)),
-        "lag_complete": lags.len() == positions.len(),
-        "lag_seconds": if lagging.is_empty() { lags.first().copied() } else { ages.values().max().copied() },
+        "lag_complete": is_complete,
+        "lag_seconds": if lagging.is_empty() { lags.first().copied().filter(|_| is_complete) } else { ages.values().max().copied() },
         "topics": names.iter().map(|name| name.as_str()).collect::<Value>(),
         "member_count": group.members.len(),
         "members": group.members.iter().take(MEMBERS_MAX).map(|known| member(known, group.group_type)).collect::<Value>(),

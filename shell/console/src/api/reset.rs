@@ -24,7 +24,11 @@ pub async fn preview(call: &Call) -> Outcome {
     };
     let partition = params.optional_integer("partition", 0..=i32::MAX.into())?.map(PartitionIndex);
     let selected = match (params.optional_text("topic")?, partition) {
-        (Some(topic), Some(index)) => Some(vec![(Text::from(topic), index)]),
+        (Some(topic), Some(index)) => {
+            let missing = || ApiError::missing(format!("topic `{topic}` has no partition {index}"));
+            lookup::topic(call, topic).await?.partition(index).ok_or_else(missing)?;
+            Some(vec![(Text::from(topic), index)])
+        }
         (Some(topic), None) => Some(lookup::partitions(&lookup::topic(call, topic).await?).collect()),
         (None, Some(_)) => return Err(ApiError::invalid("`partition` needs `topic`")),
         (None, None) => None,

@@ -143,9 +143,13 @@ function cancel(done, hasMoves) {
     isDestructive: true,
     access: clusterAccess("ALTER"),
     async submit() {
-      /** @type {{cancelled: number}} */
-      const { cancelled } = await post("reassignment/cancel", { confirm: "cancel" });
+      /** @type {{cancelled: number, warnings?: string[]}} */
+      const { cancelled, warnings } = await post("reassignment/cancel", { confirm: "cancel" });
       done();
+      if (warnings)
+        throw new Error(
+          `${cancelled ? `Cancelled ${count(cancelled, "reassignment")}, but ` : ""}${warnings.join("; ")}`,
+        );
       return cancelled ? `Cancelled ${count(cancelled, "reassignment")}` : "Removed the throttles";
     },
   });

@@ -4,7 +4,7 @@ import { get, post } from "../lib/api.js";
 import { formDialog } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { count, number, time } from "../lib/format.js";
-import { badge, field, input, notice, select, shownIf, table } from "../lib/widgets.js";
+import { badge, field, input, muted, notice, select, shownIf, table } from "../lib/widgets.js";
 import { groupAccess } from "./group.js";
 
 const PREVIEW_ROWS_MAX = 500;
@@ -67,9 +67,17 @@ function confirmReset(group, { offsets, member_count: members }, done) {
       moved.reduce((sum, by) => sum + Math.max(0, sign * by), 0),
       "record",
     );
+  const fresh = offsets.filter((row) => row.from === null);
+  const unread = fresh.reduce((sum, row) => sum + Number(row.lag), 0);
+  const effects = [
+    moved.length > 0 &&
+      `In ${count(moved.length, "partition")}, the group will read ${total(-1)} again and skip ${total(1)}.`,
+    fresh.length > 0 &&
+      `In ${count(fresh.length, "partition")} without an offset so far, it will read the last ${count(unread, "record")} and skip any before them.`,
+  ];
   formDialog({
     title: "Preview of the reset",
-    text: `In ${count(offsets.length, "partition")}, the group will read ${total(-1)} again and skip ${total(1)}.`,
+    text: effects.filter(Boolean).join(" ") || "The group has no offsets to reset.",
     body: [
       members > 0 && notice("warn", null, `The group has ${count(members, "member")}. Stop its consumers first.`),
       table("New offsets", offsets.slice(0, PREVIEW_ROWS_MAX), [
@@ -79,6 +87,7 @@ function confirmReset(group, { offsets, member_count: members }, done) {
         ["New", (row) => [row.clamped && badge("clamped", "warn"), " ", h("b", {}, number(row.to))], "number"],
         ["New lag", (row) => number(row.lag), "number"],
       ]),
+      offsets.length > PREVIEW_ROWS_MAX && muted(`And ${number(offsets.length - PREVIEW_ROWS_MAX)} more.`),
     ],
     label: "Reset offsets",
     isDestructive: true,
