@@ -15,11 +15,15 @@ pub fn csv_line(spot: &Spot, record: &ConsumedRecord, out: &mut Vec<u8>) {
     out.extend(format!("{},{},{},{}\r\n", spot.1.0, record.offset.0, record.timestamp.0, cells.join(",")).bytes());
 }
 
-/// A quoted cell. An apostrophe keeps a spreadsheet from running it as a formula.
+/// A quoted cell. An apostrophe keeps a spreadsheet from running it as a formula. A spreadsheet whose separator is the
+/// semicolon begins a cell after each one, despite the quotes.
 fn cell(text: &str) -> String {
-    let text = escape_controls(text, &[]);
-    let mark = if text.trim_start().starts_with(['=', '+', '-', '@']) { "'" } else { "" };
-    format!("\"{mark}{}\"", text.replace('"', "\"\""))
+    let marked = |part: &str| {
+        let is_formula =
+            part.trim_start_matches(|c: char| c.is_whitespace() || c == '"').starts_with(['=', '+', '-', '@']);
+        format!("{}{}", if is_formula { "'" } else { "" }, part.replace('"', "\"\""))
+    };
+    format!("\"{}\"", Vec::from_iter(escape_controls(text, &[]).split(';').map(marked)).join(";"))
 }
 
 #[cfg(test)]
@@ -32,5 +36,6 @@ mod tests {
             [" =1+1", "@a", "\t=1", "a,\"b\"\n"].map(cell),
             [r#""' =1+1""#, r#""'@a""#, r#""\t=1""#, r#""a,""b""\n""#]
         );
+        assert_eq!(cell("a;=1+1;b"), r#""a;'=1+1;b""#);
     }
 }
