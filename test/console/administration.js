@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { it } from "node:test";
+import { Tab } from "./browser.js";
 import { directory, stop, until } from "./processes.js";
 
 export function administration(world) {
@@ -82,6 +83,37 @@ export function administration(world) {
     await check("An ACL allows");
   });
 
+  it("refuses an ACL that would match nothing, and names the hosts for which a check would differ", async () => {
+    const { admin } = world;
+    const access = { principal: "User:intern", operation: "READ", resource_type: "TOPIC", resource_name: "orders" };
+    for (const mistake of [
+      { resource_name: "orders*" },
+      { resource_name: "*", pattern_type: "PREFIXED" },
+      { principal: "user:intern" },
+      { principal: "intern " },
+    ])
+      assert.equal((await admin.api("acl/create", { ...access, permission: "DENY", ...mistake })).status, 400);
+    const denial = { ...access, permission: "DENY", host: "192.0.2.7" };
+    await admin.api("acl/create", denial);
+    await until("the exception", async () =>
+      (await admin.api(`acl/why?${new URLSearchParams(access)}`)).text.includes("but it is denied from 192.0.2.7"),
+    );
+    assert.equal((await admin.api("acl/delete", { ...denial, confirm: access.principal })).status, 200);
+  });
+
+  it("tells a user who may not remove throttles so, and checks the access of a name with a colon", async () => {
+    const { admin, cluster } = world;
+    await cluster.run("user add ops:1 --password-file -", "ops-secret");
+    await admin.api("acl/create", { principal: "User:ops:1", operation: "ALTER", resource_type: "CLUSTER" });
+    const tab = await (await Tab.open(world.browser, cluster.url)).signIn("ops:1", "ops-secret");
+    await tab.go("balance");
+    await tab.submit("Remove throttles", {}, "Remove");
+    await tab.sees("Failed to remove a throttle");
+    await tab.go("acls?resource_type=CLUSTER&operation=ALTER");
+    await tab.sees("An ACL allows User:ops:1 ALTER");
+    await tab.close();
+  });
+
   it("sets, changes and deletes a quota", async () => {
     const { admin, cluster } = world;
     await admin.go("quotas");
@@ -110,7 +142,7 @@ export function administration(world) {
     );
     const drain = async (throttle) => {
       await admin.submit("Drain broker 3", { Throttle: throttle }, "Preview");
-      await admin.sees("already have a replica on every live broker");
+      await admin.sees("already have a replica on every live broker", "or choose to reduce");
       await admin.dialog.getByLabel("Reduce the replication factor").check();
       await admin.press("Preview");
       await admin.row("Moves", "archive", "MiB");

@@ -1,6 +1,6 @@
-// A three-node cluster with SCRAM and ACLs. The tests' own commands use its internal listener as a super user.
+// A three-node cluster with SCRAM, ACLs and a bucket. The tests' own commands use its internal listener as a super user.
 
-import { writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { consoleUrl, directory, freePorts, run, start } from "./processes.js";
 
@@ -14,6 +14,8 @@ export class Cluster {
       internal: [1, 2, 3].map((id) => address(id, 1)),
       client: address(1, 0),
     });
+    const bucket = join(directory, "bucket");
+    mkdirSync(bucket);
     cluster.nodes = [1, 2, 3].map((id) => {
       const settings = {
         "node.id": id,
@@ -27,6 +29,8 @@ export class Cluster {
         "super.users": "User:ANONYMOUS;User:admin",
         "log.dirs": join(directory, `data-${id}`),
         "vltava.http.listen": address(id, 3),
+        "vltava.remote.storage.url": `file://${bucket}`,
+        "log.retention.check.interval.ms": 1000,
         "default.replication.factor": 3,
         "offsets.topic.num.partitions": 3,
         "transaction.state.log.num.partitions": 3,

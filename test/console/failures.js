@@ -12,6 +12,12 @@ export function failures(world) {
       "single",
       [0, 1, 2].map((partition) => ({ partition, value: `in ${partition}` })),
     );
+    await cluster.run("topic create spread --partitions 3 --replication-factor 1 --config remote.storage.enable=true");
+    await cluster.produce(
+      "spread",
+      Array.from({ length: 90 }, (_, index) => ({ partition: index % 3, value: `${index}` })),
+    );
+    await cluster.run("group reset-offsets current spread --to-latest --execute");
     await cluster.run("topic create strict --partitions 1 --config min.insync.replicas=3");
     await cluster.run("topic set-replication-factor __consumer_offsets 3");
     await admin.go("overview");
@@ -62,6 +68,22 @@ export function failures(world) {
     }
     await admin.submit("Balance cluster", {}, "Preview");
     await admin.sees("Skipping offline brokers 3");
+  });
+
+  it("neither hides nor skips an offline partition", async () => {
+    const { admin } = world;
+    const get = async (path) => JSON.parse((await admin.api(path)).text.trimEnd().split("\n").at(-1));
+    await admin.go("topic?topic=spread");
+    await admin.press("Load more");
+    await admin.sees("60 records. There are no more.", "These partitions are unavailable");
+    assert.match((await get("records?topic=spread&cursor=0:7,1:7,2:7")).cursor, /^\d:7$/);
+    assert.equal((await get("topic?topic=spread")).upload_lag, null);
+    assert.deepEqual(await get("tiering"), {
+      total: 1,
+      upload_lag: null,
+      topics: [{ topic: "spread", upload_lag: null }],
+    });
+    assert.equal((await get("group?group=current")).lag_seconds, null);
   });
 
   it("keeps the last data on the page when its own broker stops", async () => {

@@ -70,6 +70,28 @@ export function groups(world) {
     await admin.review("topic-groups");
   });
 
+  it("says what a reset does in partitions without an offset, and why one is impossible", async () => {
+    const { admin, cluster } = world;
+    await cluster.run("group reset-offsets partial --to orders:0=40 --execute");
+    await admin.go("group?group=partial");
+    await admin.row("Partitions", "orders");
+    await admin.submit("Reset offsets", { Topic: "orders" }, "Preview");
+    await admin.sees("In 2 partitions without an offset so far, it will read the last 80 records");
+    const preview = (query) => admin.api(`group/reset-preview?group=billing&${query}`);
+    assert.equal((await preview("topic=orders&partition=3")).status, 404);
+    assert.match((await preview("topic=greetings&to=shift&value=1")).text, /a shift requires: reset it to/);
+  });
+
+  it("neither grows nor deletes an internal topic", async () => {
+    const { admin } = world;
+    const topic = "__consumer_offsets";
+    assert.equal((await admin.api("topic/add-partitions", { topic, partitions: 7, confirm: topic })).status, 409);
+    assert.equal((await admin.api("topic/delete", { topic, confirm: topic })).status, 409);
+    await admin.go(`topic?topic=${topic}&tab=partitions`);
+    await admin.row("Partitions", "Broker");
+    assert.equal(await admin.page.getByRole("button", { name: /Add partitions|Delete topic/ }).count(), 0);
+  });
+
   it("shows a queue's backlog and dead letters, and sends them back", async () => {
     const { admin, cluster } = world;
     await cluster.run("topic create jobs --partitions 1");
@@ -88,6 +110,22 @@ export function groups(world) {
     await admin.submit("Send back", {}, "Send back");
     await admin.sees("Sent back 2 dead letters", "No pending dead letters", /^Backlog3records$/);
     assert.equal(await cluster.run("consume jobs --offset 3 -e"), "resize cat.png\nresize dog.png\n");
+  });
+
+  it("does not take a record that is newer than its dead letter for the one that failed", async () => {
+    const { admin, cluster } = world;
+    const source = { topic: "jobs", partition: "0", offset: "2", group: "workers" };
+    const headers = Object.entries(source).map(([name, value]) => ({ name: `__dlq.errors.${name}`, value }));
+    // As if `jobs` had been recreated since the first letter. A producer's clock may be an hour ahead.
+    await cluster.produce(
+      "dlq.jobs",
+      [120, 30].map((minutes) => ({ headers, timestamp: Date.now() - minutes * 60_000 })),
+    );
+    const { letters } = JSON.parse((await admin.api("group/dead-letters?group=workers")).text);
+    assert.deepEqual(
+      letters.map((letter) => letter.status),
+      ["gone", "pending"],
+    );
   });
 
   it("keeps a hostile group id as text, and deletes the group", async () => {

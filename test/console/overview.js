@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { PASSWORDS } from "./cluster.js";
-import { run, stop } from "./processes.js";
+import { run, stop, until } from "./processes.js";
 
 export function start(world) {
   it("requires a sign-in, which works with the keyboard alone", async () => {
@@ -75,23 +75,40 @@ export function overview(world) {
     await stop(load, "SIGKILL");
   });
 
-  it("shows an upgrade, a migration and tiering when the API reports them", async () => {
+  it("shows an upgrade and a migration when the API reports them", async () => {
     const { admin } = world;
-    const changes = {
-      overview: {
-        upgrade: { level: 2, target: 3, blocker: "broker 2 is not upgraded" },
-        migration: { vltava: 1, kafka: 2 },
-      },
-      tiering: { total: 1, upload_lag: 1200, topics: [{ topic: "orders", upload_lag: 1200 }] },
+    const json = {
+      ...JSON.parse((await admin.api("overview")).text),
+      upgrade: { level: 2, target: 3, blocker: "broker 2 is not upgraded" },
+      migration: { vltava: 1, kafka: 2 },
     };
-    for (const [path, change] of Object.entries(changes)) {
-      const json = { ...JSON.parse((await admin.api(path)).text), ...change };
-      await admin.page.route(`**/api/v1/${path}`, (route) => route.fulfill({ json }));
-    }
+    await admin.page.route("**/api/v1/overview", (route) => route.fulfill({ json }));
     await admin.go("overview");
-    await admin.sees("Rolling upgrade in progress", "1 of 3 running brokers run Vltava", "1,200 records not uploaded");
+    await admin.sees("Rolling upgrade in progress", "1 of 3 running brokers run Vltava");
     await admin.review("overview-transitions");
     await admin.page.unrouteAll();
+  });
+
+  it("shows how far the uploads of a tiered topic are behind, and reads its remote records", async () => {
+    const { admin, cluster } = world;
+    const configs = ["remote.storage.enable=true", "segment.bytes=1048576", "local.retention.bytes=1"];
+    await cluster.run(`topic create tiered --partitions 1 --config ${configs.join(" --config ")}`);
+    // Each record gets its own segment, and the active one is not uploaded yet.
+    for (const key of ["first", "second", "third"])
+      await cluster.produce("tiered", [{ key, value: "x".repeat(700_000) }]);
+    await until("the uploads", async () => {
+      const { tiering } = JSON.parse((await admin.api("topic?topic=tiered")).text).partitions[0];
+      return tiering?.last_tiered_offset === 1 && tiering.local_start_offset === 2;
+    });
+    await admin.go("overview");
+    await admin.sees("1 topic, 1 record not uploaded");
+    await admin.go("topic?topic=tiered");
+    await admin.sees(/^Tiered storage1records not uploaded$/, "on local disks");
+    await admin.row("Records", "first");
+    await admin.follow("Partitions");
+    await admin.sees("Last tiered");
+    await admin.review("topic-tiered");
+    await cluster.run("topic delete tiered");
   });
 
   it("remembers the theme, and is usable with the keyboard", async () => {

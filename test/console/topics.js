@@ -47,6 +47,17 @@ export function topics(world) {
     await admin.review("topic-partitions");
   });
 
+  it("treats every setting that can delete records or their backup as destructive", async () => {
+    const { admin } = world;
+    for (const name of ["vltava.remote.backup.enable", "remote.storage.enable", "unclean.leader.election.enable"]) {
+      const { status, text } = await admin.api("topic/configure", { topic: "payments", configs: { [name]: "false" } });
+      assert.equal(status, 400, text);
+    }
+    await admin.go("topic?topic=payments&tab=configuration");
+    await admin.press("Edit remote.storage.enable");
+    await admin.sees("They cannot be restored");
+  });
+
   it("searches topics, and deletes one only after its name is typed", async () => {
     const { admin, cluster } = world;
     for (const topic of ["page-views --partitions 12", "scratch --partitions 52 --replication-factor 1"])
