@@ -238,8 +238,8 @@ impl TieredClient {
 
     /// Starts the scans that the audit lacks. One that fails begins again.
     fn audit(&mut self, history: &mut History, places: &[Place]) {
-        if history.is_tiered.is_none() {
-            let is_tiered = self.rng.one_in(3);
+        if std::mem::take(&mut history.repeats_change) || history.is_tiered.is_none() {
+            let is_tiered = history.is_tiered.unwrap_or_else(|| self.rng.one_in(3));
             self.set_tiered(history, is_tiered);
         }
         let Some(audit) = history.audit.as_ref().filter(|_| self.pending.is_empty()) else { return };

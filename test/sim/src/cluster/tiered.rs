@@ -272,6 +272,8 @@ impl Cluster {
         let target = (&world.processes[first].program.disks[0], node(first));
         restore.apply(target, &reports, Mode::Replace, now, &mut self.scenario.rng).expect("the disk is empty");
         bucket.state().paths.restores += 1;
+        // The objects of a topic that the backup lacks are kept only until the next restore.
+        bucket.state().partitions.retain(|partition, _| reports.iter().any(|it| it.partition == *partition));
         self.scenario.oracle.borrow_mut().forget_cluster();
         // The nodes that join become voters only after a while.
         self.weather.wipe = None;
@@ -296,7 +298,7 @@ impl Cluster {
             world.run(world.now().at.plus_ms(1000));
             self.wait_until_well(world);
             let audit = audit(world, history);
-            let history = history.borrow();
+            let mut history = history.borrow_mut();
             let mut problems = history.bucket_problems(&audit);
             problems.extend(history.is_tiered.is_none().then(|| "the topic cannot be changed".to_owned()));
             for process in world.processes.iter().filter(|_| problems.is_empty()).collect::<Vec<_>>() {
@@ -306,6 +308,8 @@ impl Cluster {
                 return check_audit(&history, &audit);
             }
             world.trace.say(world.now().at, format_args!("not converged: {problems:?}"));
+            // A change that timed out may have overtaken the confirmed one.
+            history.repeats_change = history.plan.recalls && world.now().at.plus_ms(WELL_MS / 2) >= deadline;
             problems.truncate(3);
             assert!(world.now().at < deadline, "not converged {WELL_MS} ms after the last fault: {problems:?}");
         }

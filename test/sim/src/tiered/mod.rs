@@ -89,6 +89,8 @@ pub struct History {
     pub has_lost_tail: bool,
     /// The last confirmed value of `remote.storage.enable`, unless a later change has no response.
     pub is_tiered: Option<bool>,
+    /// The client is to send that value again.
+    pub repeats_change: bool,
     /// Of the first tiered partition, the leader first.
     pub replicas: Vec<NodeId>,
     /// The partitions in the client's metadata.
@@ -141,6 +143,7 @@ impl History {
             is_healing: false,
             has_lost_tail: false,
             is_tiered: Some(true),
+            repeats_change: false,
             replicas: Vec::new(),
             live: BTreeMap::new(),
             partitions: BTreeMap::new(),
