@@ -44,7 +44,7 @@ fn enable_and_recall(cluster: &mut Cluster) -> Outcome {
     // Nothing depends on the bucket any more.
     cluster.stop_all()?;
     cluster.run("rm -r bucket")?;
-    serve_all(cluster, "")
+    serve_all(cluster, " --set vltava.log.remote.backup.enable=false")
 }
 
 fn enable(cluster: &mut Cluster) -> Outcome {
