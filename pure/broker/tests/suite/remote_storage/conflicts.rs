@@ -4,7 +4,7 @@ use super::fixture::*;
 use super::restore::{FREQUENT_UPLOADS, plan, restore};
 use crate::brokers::{Brokers, ROOTS};
 use crate::directories::delete_records;
-use crate::share_partitions::queue::create_topic;
+use crate::share_partitions::queue::{cluster, create_topic};
 use broker::restore::{Mode, Selection};
 use log::{Disk, MemoryDisk};
 use metadata::config::ResourceKind::Topic;
@@ -14,9 +14,9 @@ fn copy(disk: &MemoryDisk) -> MemoryDisk {
     let copy = MemoryDisk::new(7).named(ROOTS[0]);
     for (path, bytes) in disk.files() {
         if let Some((folder, _)) = path.rsplit_once('/').filter(|(folder, _)| !copy.exists(folder)) {
-            copy.create_folder(folder).unwrap();
+            copy.create_folder(folder).expect("the disk has room");
         }
-        copy.write_small(&path, &bytes, true).unwrap();
+        copy.write_small(&path, &bytes, true).expect("the disk has room");
     }
     copy
 }
@@ -32,9 +32,12 @@ fn an_empty_cluster_with_the_same_id_leaves_the_backup_alone() {
     let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
     brokers.offload(7).kill(1);
     let before = brokers.bucket.memory.objects().clone();
-    brokers.disks[0] = vec![MemoryDisk::new(7).named(ROOTS[0])];
+    // The same seed gives it the same id.
+    let mut empty = cluster(1, &[]);
+    empty.stop(1);
+    brokers.disks[0] = empty.disks[0].clone();
     brokers.restart(1, &[0]);
-    brokers.sleep_ms(1000);
+    brokers.sleep_ms(3000);
     // Its metadata offset passes that of the backup.
     (0..40).for_each(|number| create_topic(&mut brokers, &format!("new-{number}"), &[&[1]], &[]));
     create_topic(&mut brokers, "t", &[&[1]], &[SMALL_SEGMENTS, TIERED, KEEPS_ACTIVE]);

@@ -12,8 +12,12 @@ use types::{ErrorCode, NodeId, Offset, Rng};
 pub const FREQUENT_UPLOADS: &[(&str, &str)] = &[("vltava.remote.upload.interval.ms", "2000")];
 
 pub fn plan(brokers: &Brokers, selection: Selection) -> (Restore, Vec<PartitionReport>) {
-    let restore = Restore::plan(brokers.bucket.clone(), selection).unwrap();
-    let reports = restore.partitions().into_iter().map(|partition| restore.inspect(partition).unwrap()).collect();
+    let restore = Restore::plan(brokers.bucket.clone(), selection).expect("the bucket is up");
+    let reports = restore
+        .partitions()
+        .into_iter()
+        .map(|partition| restore.inspect(partition).expect("the bucket is up"))
+        .collect();
     (restore, reports)
 }
 
@@ -21,7 +25,9 @@ pub fn plan(brokers: &Brokers, selection: Selection) -> (Restore, Vec<PartitionR
 pub fn restore(brokers: &mut Brokers, selection: Selection, mode: Mode) {
     brokers.kill(1);
     let ((restore, reports), disk) = (plan(brokers, selection), MemoryDisk::new(99).named(ROOTS[0]));
-    restore.apply((&disk, NodeId(1)), &reports, mode, brokers.now, &mut Rng::new(brokers.now.at.0)).unwrap();
+    restore
+        .apply((&disk, NodeId(1)), &reports, mode, brokers.now, &mut Rng::new(brokers.now.at.0))
+        .expect("the disk is empty");
     brokers.disks[0] = vec![disk];
     brokers.reboot();
 }

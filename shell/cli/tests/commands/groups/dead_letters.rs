@@ -36,7 +36,7 @@ fn add(world: &World, letters: impl IntoIterator<Item = String>) {
 #[test]
 fn copies_and_originals_are_listed_and_sent_back_once() {
     let world = world();
-    world.run(r#"produce jobs -p 1 --from-json < {"value":"expired"}|{"key":"k","value":"kept","headers":[{"name":"h","value":"2"}]}"#);
+    world.run(r#"produce jobs -p 1 --from-json < {"value":"expired"}|{"key":"k","value":"kept","timestamp":500,"headers":[{"name":"h","value":"2"}]}"#);
     world.run("topic delete-records jobs:1 --before 1");
     let letters = [
         letter(0, "workers jobs 0 7", Some("a copy\u{1b}[2J with a value that is too long for a table")),

@@ -41,11 +41,12 @@ fn acls_and_the_audit_log_apply_to_the_signed_in_user() {
         assert_eq!(alice.get(path).status, 403, "{path}");
     }
     assert_eq!(alice.post("topic/delete", json!({ "topic": "secret", "confirm": "secret" })).status, 403);
+    assert_eq!(alice.post("topic/create", json!({ "topic": "own" })).status, 403);
     let overview = alice.get("overview").json();
     assert_eq!((&overview["quorum"], &overview["brokers"][0]["disks"]), (&json!(null), &json!([])));
     assert_eq!(alice.get("charts").json()["local"], json!(null));
     wait("the audit log", || {
-        node.read("audit.jsonl").lines().any(|line| line.contains("User:alice") && line.contains("DeleteTopics"))
+        node.read("audit.jsonl").lines().any(|line| line.contains("User:alice") && line.contains("CreateTopics"))
     });
     node.run(&format!("vltava acl allow alice --consume secret {AS_ROOT}"));
     wait("the ACL", || alice.get("records?topic=secret").body.contains("classified"));

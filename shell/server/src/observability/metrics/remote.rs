@@ -35,7 +35,7 @@ pub const METRICS: &[Metric] = &[
     Metric::gauge("vltava_remote_cache_bytes", |scrape| {
         scrape.process.bucket.iter().flat_map(|_| scrape.sum(|shard| shard.remote_cache_bytes)).collect()
     })
-    .help("Disk space of downloaded records. See vltava.remote.cache.bytes."),
+    .help("Disk space reserved for downloaded records, at least 1 MiB per chunk. See vltava.remote.cache.bytes."),
 ];
 
 fn per_leader(scrape: &Scrape, value: fn(RemoteMetrics) -> Option<u64>) -> Vec<Sample> {

@@ -3,9 +3,11 @@
 use super::scrape::{OTHERS, TOPICS_MAX};
 use super::*;
 use crate::platform::Usage;
+use crate::remote::{Location, ObjectBucket};
 use crate::security::tls;
 use crate::storage::disk_latency::{Call, DiskLatency};
 use crate::storage::write_back::Limit;
+use broker::Settings;
 use broker::types::{ErrorCode, Offset, PartitionIndex, Text, Timestamp};
 use broker::{ApiMetrics, DirectoryMetrics, GroupMetrics, LeaderMetrics, TopicMetrics};
 use std::collections::BTreeSet;
@@ -53,7 +55,16 @@ fn fixture() -> (Vec<MetricsSnapshot>, Process) {
     one.directories.push(DirectoryMetrics::default());
     let usage = Some(Usage { cpu_seconds: 1.5, memory_bytes: 2, open_files: 3, max_files: 4 });
     let tls = vec![tls::TlsMetrics { listener: "SSL".to_owned(), ends: 1234, made: 2, failed: 1 }];
-    (vec![one, other], Process { request_memory_bytes: 7, now: Timestamp(66_000), disks, usage, tls, bucket: None })
+    one.partitions[0].remote = Some(broker::RemoteMetrics { size_bytes: Some(9), ..Default::default() });
+    let bucket = Some(unused_bucket());
+    (vec![one, other], Process { request_memory_bytes: 7, now: Timestamp(66_000), disks, usage, tls, bucket })
+}
+
+/// No request is made to it.
+fn unused_bucket() -> std::sync::Arc<ObjectBucket> {
+    let url = format!("file://{}", std::env::temp_dir().display());
+    let settings = Settings::read([("vltava.remote.storage.url", url.as_str())]).expect("it is valid");
+    ObjectBucket::open(Location::of(&settings).expect("it is valid").expect("it is valid")).expect("it is valid").into()
 }
 
 #[track_caller]

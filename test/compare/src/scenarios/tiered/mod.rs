@@ -37,7 +37,13 @@ const CHOICES: [(&str, &[&str]); 8] = [
 /// Which combinations are accepted for a new topic, and as changes.
 fn configs(side: &mut Side, dice: &mut Dice) {
     let some = |dice: &mut Dice| -> Vec<(&str, &str)> {
-        CHOICES.iter().filter_map(|(name, values)| dice.one_in(3).then(|| (*name, dice.pick(values)))).collect()
+        let mut chosen = Vec::new();
+        for (name, values) in CHOICES {
+            if dice.one_in(3) {
+                chosen.push((name, dice.pick(values)));
+            }
+        }
+        chosen
     };
     let mut accepted = 0;
     for _ in 0..60 {
