@@ -6,6 +6,10 @@ use client::admin::*;
 use client::{ErrorCode, NodeId, Offset, Target, Text, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// How long a leader waits for its followers to delete records before the request is repeated. Kafka misses a follower's report
+/// that arrives just as it begins to wait, and then waits for the whole timeout.
+const DELETE_WAIT_MS: i32 = 5000;
+
 impl Client {
     /// Looks up an offset in each partition. The offset is `None` if no record matches.
     ///
@@ -40,13 +44,15 @@ impl Client {
         &self,
         before: BTreeMap<TopicPartition, Option<Offset>>,
     ) -> Result<PartitionResults<Offset>, Error> {
-        let timeout_ms = self.timeout_ms();
+        // A repeated request for the high watermark would also delete the records that have arrived since.
+        let may_repeat = before.values().all(Option::is_some);
+        let timeout_ms = if may_repeat { self.timeout_ms().min(DELETE_WAIT_MS) } else { self.timeout_ms() };
         let request = |partitions: Vec<TopicPartition>| {
             let before =
                 partitions.into_iter().map(|spot| (spot.clone(), before.get(&spot).copied().flatten())).collect();
             DeleteRecords { before, timeout_ms }
         };
-        self.call_leaders(before.keys().cloned(), request).await
+        self.call_leaders_with(before.keys().cloned(), request, may_repeat).await
     }
 
     /// Describes the active idempotent and transactional producers of each partition.
@@ -62,6 +68,19 @@ impl Client {
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
         request: impl Fn(Vec<TopicPartition>) -> Q,
+    ) -> Result<PartitionResults<T>, Error>
+    where
+        Q: AdminRequest<Answer = PartitionResults<T>>,
+    {
+        self.call_leaders_with(partitions, request, false).await
+    }
+
+    /// `repeats_timeouts` also retries the partitions for which a leader reports a timeout.
+    async fn call_leaders_with<T, Q>(
+        &self,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+        request: impl Fn(Vec<TopicPartition>) -> Q,
+        repeats_timeouts: bool,
     ) -> Result<PartitionResults<T>, Error>
     where
         Q: AdminRequest<Answer = PartitionResults<T>>,
@@ -89,7 +108,10 @@ impl Client {
                     }
                 };
                 for (spot, result) in each {
-                    let may_retry = |refused: &Refused| self.may_retry(refused.clone().into(), deadline).is_ok();
+                    let may_retry = |refused: &Refused| match refused.code {
+                        ErrorCode::REQUEST_TIMED_OUT => repeats_timeouts && tokio::time::Instant::now() < deadline,
+                        _ => self.may_retry(refused.clone().into(), deadline).is_ok(),
+                    };
                     if !result.as_ref().is_err_and(may_retry) && left.remove(&spot) {
                         done.insert(spot, result);
                     }

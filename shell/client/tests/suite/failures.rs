@@ -116,6 +116,39 @@ fn an_administrator_asks_again_while_that_may_help() {
 }
 
 #[test]
+fn a_deletion_that_times_out_is_repeated_only_with_explicit_offsets() {
+    use wire::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
+    for (before, expected) in [(Some(Offset(7)), Ok(Offset(7))), (None, Err(ErrorCode::REQUEST_TIMED_OUT))] {
+        run(async {
+            let mut codes = [Code::REQUEST_TIMED_OUT, Code::NONE].into_iter();
+            let bootstrap = fake::broker(move |address, request| match request {
+                Request::Metadata(_) => Some(fake::metadata(address, &[("rivers", Code::NONE)])),
+                Request::DeleteRecords(request) => {
+                    assert_eq!(request.timeout_ms, if before.is_some() { 5000 } else { 30_000 });
+                    let result = DeleteRecordsPartitionResult {
+                        error_code: codes.next()?,
+                        low_watermark: 7,
+                        ..Default::default()
+                    };
+                    let topic = DeleteRecordsTopicResult {
+                        name: "rivers".into(),
+                        partitions: vec![result],
+                        ..Default::default()
+                    };
+                    Some(wire::DeleteRecordsResponse { topics: vec![topic], ..Default::default() }.into())
+                }
+                other => panic!("unexpected request: {other:?}"),
+            })
+            .await;
+            let client = Client::connect(&bootstrap).await?;
+            let mut results = client.delete_records([(("rivers".into(), PartitionIndex(0)), before)].into()).await?;
+            assert_eq!(results.remove(0).1.map_err(|refused| refused.code), expected);
+            Ok(())
+        });
+    }
+}
+
+#[test]
 fn topics_that_brokers_refuse_are_told_of_by_polls() {
     for (code, expected) in [
         (Code::TOPIC_AUTHORIZATION_FAILED, ErrorCode::TOPIC_AUTHORIZATION_FAILED),

@@ -88,6 +88,7 @@ fn versions() -> Response {
         Fetch,
         FindCoordinator,
         DeleteGroups,
+        DeleteRecords,
         SaslHandshake,
         SaslAuthenticate,
     ];

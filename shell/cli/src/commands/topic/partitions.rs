@@ -80,7 +80,7 @@ impl DeleteRecords {
         let spots = spots(session, &self.scopes).await?;
         let doing = || session.context("deleting records");
         let starts = session.client.list_offsets(spots.clone(), OffsetAt::Earliest).await.map_err(doing())?;
-        let mut after = session.client.list_offsets(spots.clone(), OffsetAt::Latest).await.map_err(doing())?;
+        let mut after = session.client.list_offsets(spots, OffsetAt::Latest).await.map_err(doing())?;
         if let Some(before) = self.before.map(Offset) {
             let short = after.iter().find_map(|(spot, end)| Some((spot, end.filter(|end| *end < before)?)));
             if let Some((spot, end)) = short {
@@ -93,7 +93,8 @@ impl DeleteRecords {
             after = starts.iter().map(left).collect();
         }
         if !self.mode.dry_run {
-            let before = spots.into_iter().map(|spot| (spot, self.before.map(Offset))).collect();
+            // Explicit offsets make the request safe to repeat.
+            let before = after.iter().map(|(spot, end)| (spot.clone(), self.before.map(Offset).or(*end))).collect();
             let each = session.client.delete_records(before).await.map_err(doing())?;
             let done = crate::error::all_done("failed to delete records", each)?;
             after = done.into_iter().map(|(spot, start)| (spot, Some(start))).collect();
