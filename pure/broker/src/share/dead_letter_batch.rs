@@ -1,4 +1,4 @@
-//! Builds a batch of dead letters in Kafka's format (KIP-1191).
+//! Builds a batch of dead letters in Kafka's format (KIP-1191), with one more header for the source topic's id.
 
 use super::partition::Cause;
 use bytes::Bytes;
@@ -15,6 +15,8 @@ const HEADER_OVERHEAD_BYTES: usize = 10;
 pub(super) struct Source {
     pub group: Text,
     pub topic: Text,
+    /// Tells the source from a later topic of the same name.
+    pub topic_id: String,
     pub partition: String,
 }
 
@@ -54,6 +56,7 @@ impl DeadLetterBatch {
             ("__dlq.errors.group", &source.group),
             ("__dlq.errors.delivery.count", &count_text),
             ("__dlq.errors.message", if letter.cause == Cause::Exhausted { EXHAUSTED } else { REJECTED }),
+            ("__vltava.dlq.topic.id", &source.topic_id),
         ];
         let context_bytes: usize = context.iter().map(|(name, value)| name.len() + value.len()).sum();
         let content_bytes = record.map_or(0, |record| content_bytes(record, HEADER_OVERHEAD_BYTES));

@@ -121,6 +121,7 @@ impl Hosted {
         let source = Source {
             group: self.key.group.clone(),
             topic: context.image.topic(self.key.partition.topic).map(|topic| topic.name.clone()).unwrap_or_default(),
+            topic_id: self.key.partition.topic.to_string(),
             partition: self.key.partition.partition.to_string(),
         };
         let bytes_max = bytes_max.min(self.dead_letters.bytes_max.unwrap_or(BATCH_BYTES_MAX));

@@ -1,8 +1,10 @@
 //! Reads the error headers of a dead letter (KIP-1191), and restores the record that failed.
 
-use vltava_client::{Bytes, ConsumedRecord, Offset, PartitionIndex, Spot, Text};
+use vltava_client::{Bytes, ConsumedRecord, Offset, PartitionIndex, Spot, Text, TopicId};
 
 const PREFIX: &str = "__dlq.errors.";
+/// Kafka does not write this header, nor did earlier releases of Vltava.
+const TOPIC_ID: &str = "__vltava.dlq.topic.id";
 
 /// What the broker recorded about a failed record.
 #[derive(Debug, PartialEq, Eq)]
@@ -37,13 +39,20 @@ fn header<'a>(letter: &'a ConsumedRecord, name: &str) -> Option<&'a str> {
     std::str::from_utf8(value.as_deref()?).ok()
 }
 
+/// Whether the letter names another source than the topic with this id. Without both ids, that is not known.
+pub fn is_of_other_topic(letter: &ConsumedRecord, id: TopicId) -> bool {
+    let named =
+        letter.headers.iter().rfind(|(key, _)| key.as_str() == TOPIC_ID).and_then(|(_, value)| value.as_deref());
+    !id.is_zero() && named.is_some_and(|named| named != id.to_string().as_bytes())
+}
+
 /// Whether the letter was written with `errors.deadletterqueue.copy.record.enable`.
 pub fn is_copy(letter: &ConsumedRecord) -> bool {
     letter.key.is_some() || letter.value.is_some()
 }
 
 pub fn without_error_headers(record: &ConsumedRecord) -> Vec<(Text, Option<Bytes>)> {
-    record.headers.iter().filter(|(key, _)| !key.starts_with(PREFIX)).cloned().collect()
+    record.headers.iter().filter(|(key, _)| !key.starts_with(PREFIX) && key.as_str() != TOPIC_ID).cloned().collect()
 }
 
 #[cfg(test)]
@@ -86,6 +95,15 @@ mod tests {
             let unprefixed = own.iter().filter(|header| !header.starts_with('.')).count();
             assert_eq!(without_error_headers(&letter).len(), unprefixed, "seed {seed}");
         }
+    }
+
+    #[test]
+    fn only_a_different_id_shows_another_topic() {
+        let (old, new) = (types::Uuid([1; 16]), types::Uuid([2; 16]));
+        let with_id = letter(&format!("{TOPIC_ID}={new} .topic=jobs {TOPIC_ID}={old}"));
+        assert_eq!([old, new, TopicId::ZERO].map(|id| is_of_other_topic(&with_id, id)), [false, true, false]);
+        assert!(!is_of_other_topic(&letter(".topic=jobs"), new));
+        assert_eq!(without_error_headers(&with_id), []);
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! Reads failed records from their source partitions, for dead letters that are not copies.
 
 use super::POLL_WAIT;
-use super::letter::{Failure, is_copy};
+use super::letter::{Failure, is_copy, is_of_other_topic};
 use crate::error::OperationError;
 use crate::session::AdminSession;
 use std::collections::BTreeMap;
 use std::time::Instant;
-use vltava_client::{ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, Reset, Resource, Spot, Text};
+use vltava_client::{
+    ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, Reset, Resource, Spot, Text, TopicId,
+};
 
 /// The partitions whose last poll is kept. Each holds about one fetch, 1 MiB.
 const CACHED_MAX: usize = 32;
@@ -19,9 +21,15 @@ pub struct Originals<'a> {
     session: &'a dyn AdminSession,
     consumer: Consumer,
     /// Failures tend to come in runs, so the next one is often in the same poll.
-    cached: BTreeMap<Spot, Vec<ConsumedRecord>>,
+    cached: BTreeMap<Spot, Polled>,
     /// The `AHEAD_CONFIG` that was read last, and its topic.
     ahead_ms_max: Option<(Text, i64)>,
+}
+
+#[derive(Default)]
+struct Polled {
+    topic_id: TopicId,
+    records: Vec<ConsumedRecord>,
 }
 
 impl<'a> Originals<'a> {
@@ -40,12 +48,13 @@ impl<'a> Originals<'a> {
         if is_copy(letter) {
             return Ok(Some(letter.clone()));
         }
-        let Some(record) = self.at_source(failure).await? else { return Ok(None) };
-        Ok((!self.is_newer(&record, letter, &failure.source.0).await).then_some(record))
+        let Some((topic_id, record)) = self.at_source(failure).await? else { return Ok(None) };
+        let is_other = is_of_other_topic(letter, topic_id) || self.is_newer(&record, letter, &failure.source.0).await;
+        Ok((!is_other).then_some(record))
     }
 
     /// Whether the record was provably written after the letter. Its topic was then recreated or truncated, and it is not
-    /// the one that failed. A letter has no topic id that would tell.
+    /// the one that failed. This is the only evidence for a letter without a topic id.
     async fn is_newer(&mut self, record: &ConsumedRecord, letter: &ConsumedRecord, topic: &Text) -> bool {
         let ahead_ms = record.timestamp.0.saturating_sub(letter.timestamp.0).saturating_sub(CLOCK_SKEW_MS);
         if ahead_ms <= 0 || letter.timestamp.0 < 0 {
@@ -60,23 +69,34 @@ impl<'a> Originals<'a> {
         self.ahead_ms_max.as_ref().is_some_and(|(_, ms_max)| ahead_ms > *ms_max)
     }
 
-    async fn at_source(&mut self, failure: &Failure) -> Result<Option<ConsumedRecord>, OperationError> {
+    async fn at_source(&mut self, failure: &Failure) -> Result<Option<(TopicId, ConsumedRecord)>, OperationError> {
         let Failure { source, offset, .. } = failure;
-        let find = |records: &Vec<ConsumedRecord>| records.iter().find(|record| record.offset == *offset).cloned();
-        if let Some(record) = self.cached.get(source).and_then(find) {
-            return Ok(Some(record));
+        let find = |polled: &Polled| {
+            Some((polled.topic_id, polled.records.iter().find(|record| record.offset == *offset)?.clone()))
+        };
+        if let Some(found) = self.cached.get(source).and_then(find) {
+            return Ok(Some(found));
         }
-        let records = match self.fetch(source, *offset).await {
-            Err(Error::OutOfRange { .. }) => Vec::new(),
-            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Vec::new(),
+        let polled = match self.fetch_with_id(source, *offset).await {
+            Err(Error::OutOfRange { .. }) => Polled::default(),
+            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Polled::default(),
             result => result.map_err(self.session.context(format!("reading {}", super::location(source, *offset))))?,
         };
-        let found = find(&records);
+        let found = find(&polled);
         if self.cached.len() >= CACHED_MAX {
             self.cached.clear();
         }
-        self.cached.insert(source.clone(), records);
+        self.cached.insert(source.clone(), polled);
         Ok(found)
+    }
+
+    /// The id is read last, so that the records of a recreated topic never get the id of its predecessor.
+    async fn fetch_with_id(&self, source: &Spot, offset: Offset) -> Result<Polled, Error> {
+        let records = self.fetch(source, offset).await?;
+        if records.is_empty() {
+            return Ok(Polled::default());
+        }
+        Ok(Polled { topic_id: self.session.client().topic(source.0.clone()).await?.id, records })
     }
 
     /// The first records at or after an offset.

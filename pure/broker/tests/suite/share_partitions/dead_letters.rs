@@ -8,9 +8,10 @@ const TOPIC_NAME: &str = "errors.deadletterqueue.topic.name";
 const COPY: (&str, &str) = ("errors.deadletterqueue.copy.record.enable", "true");
 const OPT_IN: (&str, &str) = ("errors.deadletterqueue.group.enable", "true");
 
-fn context(offset: i64, deliveries: i16, message: &str) -> Vec<String> {
+fn context(queue: &Queue<'_>, offset: i64, deliveries: i16, message: &str) -> Vec<String> {
     let headers = format!("topic=t,partition=0,offset={offset},group=g,delivery.count={deliveries},message={message}");
-    headers.split(',').map(|header| format!("__dlq.errors.{header}")).collect()
+    let of_kafka = headers.split(',').map(|header| format!("__dlq.errors.{header}"));
+    of_kafka.chain([format!("__vltava.dlq.topic.id={}", queue.topic_id)]).collect()
 }
 
 fn values(letters: Vec<Letter>) -> Vec<Option<String>> {
@@ -34,8 +35,8 @@ fn rejected_and_exhausted_records_keep_their_content() {
     let letter = |value: &str, context: Vec<String>| {
         (Some("k".to_owned()), Some(value.to_owned()), [vec!["trace=7".to_owned()], context].concat())
     };
-    let rejected = letter("1", context(1, 2, "Offset rejected by client."));
-    let exhausted = letter("3", context(3, 2, "Offset delivery count exceeded the threshold."));
+    let rejected = letter("1", context(&queue, 1, 2, "Offset rejected by client."));
+    let exhausted = letter("3", context(&queue, 3, 2, "Offset delivery count exceeded the threshold."));
     assert_eq!(queue.letters(2, "dlq.t"), [rejected, exhausted]);
     assert_eq!(queue.stored(), (4, 0));
 }
@@ -58,7 +59,7 @@ fn records_wait_for_a_valid_target() {
     assert!(queue.health_issue("dead_letters").unwrap().contains(OPT_IN.0));
     assert_eq!(queue.stored(), (0, 1));
     queue.configure(Topic, "dlq.t", &[OPT_IN]);
-    assert_eq!(queue.letters(1, "dlq.t"), [(None, None, context(0, 1, "Offset rejected by client."))]);
+    assert_eq!(queue.letters(1, "dlq.t"), [(None, None, context(&queue, 0, 1, "Offset rejected by client."))]);
     assert_eq!((queue.stored(), queue.health_issue("dead_letters")), ((2, 0), None));
 }
 

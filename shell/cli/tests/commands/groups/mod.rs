@@ -280,6 +280,23 @@ fn doctor_checks_share_state_and_streams_groups() {
 }
 
 #[test]
+fn a_letter_does_not_stand_for_a_record_of_a_recreated_topic() {
+    let world = world();
+    world.run("topic create dlq.jobs --partitions 1 --config errors.deadletterqueue.group.enable=true");
+    world.run("config alter --group workers errors.deadletterqueue.topic.name=dlq.jobs");
+    world.run("group reset-offsets workers jobs --type share --to-latest --execute");
+    world.run("produce jobs -p 1 < failed");
+    world.run("kafka-console-share-consumer --topic jobs --group workers --max-messages 1 --reject");
+    await_match(&world, "group dead-letters workers", r"jobs-1@0 +1 +pending +- +failed ");
+    world.run("topic delete jobs");
+    world.run("topic create jobs --partitions 2");
+    world.run("produce jobs -p 1 < unrelated");
+    await_match(&world, "group dead-letters workers", r"jobs-1@0 +1 +gone +- +- ");
+    await_match(&world, "group dead-letters workers --redrive --execute", "jobs-1@0 is gone");
+    assert_eq!(world.run("consume jobs --from-beginning --exit-at-end").matches("unrelated").count(), 1);
+}
+
+#[test]
 fn a_rejected_record_is_delivered_again_after_a_redrive() {
     for is_copy in [true, false] {
         let world = world();
