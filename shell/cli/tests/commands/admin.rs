@@ -349,3 +349,31 @@ fn records_and_directories() {
     let script = world.run("completion bash");
     assert!(script.contains("reset-offsets"), "{script}");
 }
+
+#[test]
+fn growing_or_deleting_an_internal_topic_warns() {
+    let world = World::with(&["--set", "offsets.topic.num.partitions=1"]);
+    world.run("topic create __own --partitions 1");
+    world.run("group reset-offsets readers __own --to-earliest --execute");
+    check(
+        &world,
+        "topic alter __consumer_offsets --config cleanup.policy=compact
+        topic alter __consumer_offsets --partitions 2
+        topic delete __consumer_offsets --dry-run
+        topic delete __own __consumer_offsets",
+        expect![[r#"
+            $ topic alter __consumer_offsets --config cleanup.policy=compact
+            altered topic __consumer_offsets
+            $ topic alter __consumer_offsets --partitions 2
+            altered topic __consumer_offsets
+            warning: topic `__consumer_offsets` is internal: adding partitions changes the coordinators, which loses the groups and their committed offsets
+            $ topic delete __consumer_offsets --dry-run
+            would delete topic __consumer_offsets
+            warning: topic `__consumer_offsets` is internal: deleting it loses the groups and their committed offsets
+            $ topic delete __own __consumer_offsets
+            deleted topic __own
+            deleted topic __consumer_offsets
+            warning: topic `__consumer_offsets` is internal: deleting it loses the groups and their committed offsets
+        "#]],
+    );
+}

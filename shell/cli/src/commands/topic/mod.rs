@@ -202,6 +202,13 @@ impl Alter {
             alter_settings(session, &resource, changes, is_dry_run).await?;
         }
         if let Some(total) = self.partitions {
+            if topic.is_internal && usize::try_from(total).is_ok_and(|total| total > topic.partitions.len()) {
+                session.warn(&format!(
+                    "topic `{}` is internal: adding partitions changes the coordinators, which loses {}",
+                    topic.name,
+                    internal_state(&topic.name)
+                ));
+            }
             session.client.create_partitions(topic.name.clone(), total, is_dry_run).await.map_err(doing())?;
         }
         session.report_change(
@@ -216,6 +223,10 @@ impl Alter {
 impl Delete {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         for name in &self.topics {
+            if name.starts_with("__") && session.client.topic(name.as_str()).await.is_ok_and(|topic| topic.is_internal)
+            {
+                session.warn(&format!("topic `{name}` is internal: deleting it loses {}", internal_state(name)));
+            }
             let done = match self.mode.dry_run {
                 true => session.client.topic(name.as_str()).await.map(drop),
                 false => session.client.delete_topic(name.as_str()).await,
@@ -242,6 +253,16 @@ impl Delete {
             }
         }
         Ok(())
+    }
+}
+
+/// What an internal topic stores.
+fn internal_state(topic: &str) -> &'static str {
+    match topic {
+        "__consumer_offsets" => "the groups and their committed offsets",
+        "__transaction_state" => "the state of transactions",
+        "__share_group_state" => "the progress of share groups",
+        _ => "the state that the brokers store in it",
     }
 }
 
