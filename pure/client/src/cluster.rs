@@ -6,7 +6,7 @@ use crate::admin::Refused;
 use crate::connection::{ANY_VERSION, Answer, Broken, Connection, Range, Waiting};
 use crate::discovery::{self, Discovery};
 use crate::metadata::{Broker, Metadata, Topic};
-use crate::protocol::versions_of;
+use crate::protocol::{last_with_names, versions_of};
 use crate::{Event, LinkId, Transmit};
 use sasl::SaslMechanism;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -50,6 +50,16 @@ with_defaults! {
         pub version_caps: BTreeMap<ApiKey, i16> = BTreeMap::new(),
         /// The seed for jitter and other random choices. `vltava-client` overwrites it.
         pub seed: u64 = 0,
+    }
+}
+
+impl Options {
+    /// Makes OffsetFetch responses name their topics. Resolving ids would take the metadata of all topics.
+    #[doc(hidden)]
+    pub fn fetch_offsets_with_names(&mut self) {
+        let last = last_with_names(ApiKey::OffsetFetch);
+        let cap = self.version_caps.entry(ApiKey::OffsetFetch).or_insert(last);
+        *cap = last.min(*cap);
     }
 }
 

@@ -118,11 +118,18 @@ impl AdminRequest for CommittedOffsets {
 }
 
 /// The committed offsets of several groups with the same coordinator. Brokers before Kafka 3.0 answer only for the first.
+/// Needs `Options::fetch_offsets_with_names`.
 #[derive(Clone, Debug)]
 pub struct CommittedOffsetsOfGroups<'a> {
     pub groups: &'a [Text],
-    /// Newer responses identify topics by id.
-    pub topics: &'a BTreeMap<TopicId, Text>,
+    /// Leaves out the offsets in other topics.
+    pub topic: Option<&'a Text>,
+}
+
+impl CommittedOffsetsOfGroups<'_> {
+    fn is_wanted(&self, topic: &Text) -> bool {
+        self.topic.is_none_or(|wanted| wanted == topic)
+    }
 }
 
 impl AdminRequest for CommittedOffsetsOfGroups<'_> {
@@ -145,12 +152,9 @@ impl AdminRequest for CommittedOffsetsOfGroups<'_> {
         let Response::OffsetFetch(response) = response else { return Err(Refused::foreign()) };
         let offsets = |code, response: &OffsetFetchResponse| {
             Refused::check(code, None)?;
-            let (found, _) = consumer::committed(response, |id| self.topics.get(&id).cloned());
-            Ok(found
-                .into_iter()
-                .filter(|(_, at)| at.offset.0 >= 0)
-                .map(|(partition, at)| (partition, at.offset))
-                .collect())
+            let (found, _) = consumer::committed(response, |_| None);
+            let found = found.into_iter().filter(|(partition, at)| at.offset.0 >= 0 && self.is_wanted(&partition.0));
+            Ok(found.map(|(partition, at)| (partition, at.offset)).collect())
         };
         if response.groups.is_empty() {
             return Ok(self
@@ -162,6 +166,9 @@ impl AdminRequest for CommittedOffsetsOfGroups<'_> {
         }
         let each = response.groups.into_iter().map(|group| {
             let (id, code) = (group.group_id.clone(), group.error_code);
+            if code.is_ok() && !group.topics.iter().any(|topic| self.is_wanted(&topic.name)) {
+                return (id, Ok(BTreeMap::new()));
+            }
             (id, offsets(code, &OffsetFetchResponse { groups: vec![group], ..Default::default() }))
         });
         Ok(each.collect())

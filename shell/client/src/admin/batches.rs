@@ -3,7 +3,7 @@
 use super::Client;
 use crate::error::Error;
 use client::admin::*;
-use client::{NodeId, Offset, Target, Text, TopicId, TopicPartition};
+use client::{NodeId, Offset, Target, Text, TopicPartition};
 use std::collections::BTreeMap;
 
 /// The groups in one OffsetFetch request.
@@ -37,19 +37,21 @@ impl Client {
         self.call_once(self.deadline(), Target::Node(node), &request).await
     }
 
-    /// The committed offsets of groups that a broker coordinates, without the groups for which it returns an error.
+    /// The committed offsets of groups that a broker coordinates, in one topic or all. Groups without any, or with an
+    /// error, are left out. Needs `Options::fetch_offsets_with_names`.
     pub async fn committed_offsets_on(
         &self,
         node: NodeId,
         mut groups: &[Text],
-        topics: &BTreeMap<TopicId, Text>,
+        topic: Option<&Text>,
     ) -> Result<BTreeMap<Text, BTreeMap<TopicPartition, Offset>>, Error> {
         let mut all = BTreeMap::new();
         while !groups.is_empty() {
             let page = &groups[..groups.len().min(PAGE_GROUPS)];
-            let results = self.call(Target::Node(node), CommittedOffsetsOfGroups { groups: page, topics }).await?;
+            let results = self.call(Target::Node(node), CommittedOffsetsOfGroups { groups: page, topic }).await?;
             groups = &groups[results.len().clamp(1, page.len())..];
-            all.extend(results.into_iter().filter_map(|(group, offsets)| Some((group, offsets.ok()?))));
+            let found = results.into_iter().filter_map(|(group, offsets)| Some((group, offsets.ok()?)));
+            all.extend(found.filter(|(_, offsets)| !offsets.is_empty()));
         }
         Ok(all)
     }

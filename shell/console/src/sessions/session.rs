@@ -52,6 +52,7 @@ impl Session {
             "vltava-console".clone_into(&mut options.client_id);
         }
         options.allow_auto_create_topics = false;
+        options.fetch_offsets_with_names();
         let (user, owner) = identity.unzip();
         Rc::new(Session {
             config,
