@@ -160,7 +160,7 @@ export function administration(world) {
     await admin.press("Start");
     await admin.row("Reassignments", "archive");
     await admin.press("Stop");
-    await admin.sees("1 reassignments continue in the background");
+    await admin.sees("reassignments continue in the background. Start it again to resume, or choose Cancel all");
     await admin.submit("Cancel all", {}, "Cancel reassignments");
     await admin.submit("Remove throttles", {}, "Remove");
     await admin.sees("Removed the throttles");

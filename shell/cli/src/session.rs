@@ -7,7 +7,7 @@ use crate::table::{Table, printable};
 use clap::Args;
 use indicatif::ProgressBar;
 pub use operations::session::all;
-use operations::session::{AdminSession, Progress, SHORT_TIMEOUT, STALL_LIMIT};
+use operations::session::{AdminSession, Frontend, Progress, SHORT_TIMEOUT, STALL_LIMIT};
 use serde_json::Value;
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -184,6 +184,10 @@ impl AdminSession for Session {
 
     fn stall_limit(&self) -> Duration {
         self.connection.timeout.map_or(STALL_LIMIT, Duration::from_secs)
+    }
+
+    fn frontend(&self) -> Frontend {
+        Frontend::CommandLine
     }
 
     fn warn(&self, warning: &str) {

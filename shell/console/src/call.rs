@@ -5,7 +5,7 @@ use crate::report::Report;
 use crate::sessions::{Connection, Session};
 use crate::slots::Slot;
 use crate::worker::Console;
-use operations::session::{AdminSession, Progress, STALL_LIMIT, Unit};
+use operations::session::{AdminSession, Frontend, Progress, STALL_LIMIT, Unit};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -25,6 +25,10 @@ pub struct Call {
 impl AdminSession for Call {
     fn client(&self) -> &Client {
         &self.connection.client
+    }
+
+    fn frontend(&self) -> Frontend {
+        Frontend::Console
     }
 
     fn bootstrap(&self) -> &str {

@@ -3,7 +3,7 @@
 
 use crate::error::OperationError;
 use crate::plan::Move;
-use crate::session::{self, AdminSession, Unit};
+use crate::session::{self, AdminSession, Frontend, Unit};
 use crate::text::{name, some};
 use crate::throttle::{self, Rate};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -137,12 +137,17 @@ impl Executor<'_> {
 
     fn stopped(&self, moved: usize, in_flight: usize) -> Stopped {
         let throttle = if self.throttle.is_some() { " and remove the throttle" } else { "" };
+        let remedy = match self.session.frontend() {
+            Frontend::CommandLine => format!(
+                "Run `{}` to resume, `vltava cluster moves` to list them, or `vltava cluster moves --cancel`",
+                self.resume_command
+            ),
+            Frontend::Console => "Start it again to resume, or choose Cancel all".to_owned(),
+        };
         let problem = OperationError::failed(format!(
             "interrupted: {moved} of {} partitions were moved, and {in_flight} reassignments continue in the \
-             background. Run `{}` to resume, `vltava cluster moves` to list them, or `vltava cluster moves \
-             --cancel` to cancel them{throttle}",
+             background. {remedy} to cancel them{throttle}",
             self.moves.len(),
-            self.resume_command
         ));
         Stopped { is_stopped: true, problem }
     }
@@ -157,11 +162,11 @@ impl Executor<'_> {
             return Ok(());
         }
         let (count, names) = (wrong.len(), some(wrong.into_iter()));
-        Err(OperationError::failed(format!(
-            "{count} partitions were not moved: {names}; run `{}` to retry",
-            self.resume_command
-        ))
-        .into())
+        let remedy = match self.session.frontend() {
+            Frontend::CommandLine => format!("run `{}`", self.resume_command),
+            Frontend::Console => "start it again".to_owned(),
+        };
+        Err(OperationError::failed(format!("{count} partitions were not moved: {names}; {remedy} to retry")).into())
     }
 
     /// Partitions that do not lie as planned, once brokers have had the time to learn of it.

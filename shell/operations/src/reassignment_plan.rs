@@ -4,7 +4,7 @@ use crate::cluster_snapshot::ClusterSnapshot;
 use crate::error::OperationError;
 use crate::plan::{Cluster as PlannerInput, Move, Unplaceable, balance, busiest_bytes, drain};
 use crate::reassign::{Executor, Outcome};
-use crate::session::AdminSession;
+use crate::session::{AdminSession, Frontend};
 use crate::text::{name, some};
 use crate::throttle::{self, Rate};
 use std::collections::{BTreeMap, BTreeSet};
@@ -180,10 +180,14 @@ pub async fn check_drained(session: &dyn AdminSession, leaving: NodeId) -> Resul
             )
         }));
     }
+    let retry = match session.frontend() {
+        Frontend::CommandLine => "run the command again",
+        Frontend::Console => "drain it again",
+    };
     let why = if snapshot.leaderless().iter().any(|spot| here.contains(&name(spot))) {
-        format!("offline partitions cannot be copied: start broker {leaving} and run the command again")
+        format!("offline partitions cannot be copied: start broker {leaving} and {retry}")
     } else {
-        "run the command again".to_owned()
+        retry.to_owned()
     };
     let (count, names) = (here.len(), some(here.into_iter()));
     Err(OperationError::failed(format!("broker {leaving} still has {count} replicas: {names}; {why}")))

@@ -12,9 +12,17 @@ pub const SHORT_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The default of [`AdminSession::stall_limit`].
 pub const STALL_LIMIT: Duration = Duration::from_secs(30);
 
+/// Where a message is shown, which decides the remedy that it can name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Frontend {
+    CommandLine,
+    Console,
+}
+
 /// A connected user of the CLI or the console.
 pub trait AdminSession {
     fn client(&self) -> &Client;
+    fn frontend(&self) -> Frontend;
     /// The bootstrap servers, for error messages.
     fn bootstrap(&self) -> &str;
     /// How long reading or sending records may make no progress.

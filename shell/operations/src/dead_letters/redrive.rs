@@ -9,7 +9,7 @@ use super::originals::Originals;
 use super::scan::{Entry, Scan};
 use super::{POLL_WAIT, Queue, location};
 use crate::error::OperationError;
-use crate::session::{AdminSession, Progress, Unit};
+use crate::session::{AdminSession, Frontend, Progress, Unit};
 use crate::text::{count, printable};
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -133,9 +133,10 @@ impl<'a, 'b> Redrive<'a, 'b> {
         let (session, queue) = (self.tally.session, self.tally.queue);
         let failed = session.context(format!("reading topic `{}` as group `{}`", queue.topic, queue.position_group));
         let mut stop = pin!(session.stopped());
+        let retry = retry_advice(session.frontend());
         // A signal takes effect between letters, never between sending one and committing it.
         let mut check_signal = async || match std::future::poll_fn(|cx| Poll::Ready(stop.as_mut().poll(cx))).await {
-            Poll::Ready(()) => Err(OperationError::failed("interrupted: run the command again to continue")),
+            Poll::Ready(()) => Err(OperationError::failed(format!("interrupted: {retry} to continue"))),
             Poll::Pending => Ok(()),
         };
         self.consumer.subscribe([queue.topic.clone()]).await.map_err(&failed)?;
@@ -258,12 +259,17 @@ impl Tally<'_> {
     /// A letter that may succeed later stops the run, since the position cannot pass it without losing it.
     fn with_skip_hint(&self, entry: &Entry, error: OperationError) -> OperationError {
         let ((topic, partition), offset) = (&entry.spot, entry.letter.offset);
+        let (frontend, group, next) = (self.session.frontend(), &self.queue.position_group, offset.next());
+        let skip = match frontend {
+            Frontend::CommandLine => {
+                format!("with `vltava group reset-offsets {group} --to {topic}:{partition}={next} --execute`")
+            }
+            Frontend::Console => format!("by resetting group `{group}` to offset {next} in that partition"),
+        };
         let hint = format!(
-            "fix that and run the command again, or skip {} with `vltava group reset-offsets {} --to \
-             {topic}:{partition}={} --execute`, which also skips the pending letters before it",
+            "fix that and {}, or skip {} {skip}, which also skips the pending letters before it",
+            retry_advice(frontend),
             location(&entry.spot, offset),
-            self.queue.position_group,
-            offset.next()
         );
         OperationError { message: format!("{}; {}", error.message, printable(&hint)), ..error }
     }
@@ -282,5 +288,12 @@ impl Tally<'_> {
 
     fn is_full(&self) -> bool {
         self.processed() as u64 >= self.limit
+    }
+}
+
+fn retry_advice(frontend: Frontend) -> &'static str {
+    match frontend {
+        Frontend::CommandLine => "run the command again",
+        Frontend::Console => "send the letters back again",
     }
 }
