@@ -58,6 +58,21 @@ export function topics(world) {
     await admin.sees("They cannot be restored");
   });
 
+  it("edits and restores a setting that brokers do not list", async () => {
+    const { admin } = world;
+    const name = "vltava.remote.backup.enable";
+    await admin.go("topic?topic=payments&tab=configuration");
+    await admin.press(`Edit ${name}`);
+    await admin.sees("They cannot be restored");
+    await admin.fill({ Value: "false" });
+    await admin.press("Save");
+    await admin.row("Configuration", name, "false", "topic");
+    await admin.press(`Edit ${name}`);
+    await admin.dialog.getByLabel("Restore the default").check();
+    await admin.press("Save");
+    await admin.row("Configuration", name, "true", "default");
+  });
+
   it("searches topics, and deletes one only after its name is typed", async () => {
     const { admin, cluster } = world;
     for (const topic of ["page-views --partitions 12", "scratch --partitions 52 --replication-factor 1"])

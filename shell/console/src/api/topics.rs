@@ -9,6 +9,9 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use vltava_client::{Broker, ConfigSource, OffsetAt, Partition, Resource, Spot, Topic};
 
+/// Vltava describes these only when a request names them, even if they are set. Kafka ignores the names.
+const UNLISTED_CONFIGS: [&str; 1] = ["vltava.remote.backup.enable"];
+
 /// What the leaders report about partitions.
 struct Logs {
     starts: BTreeMap<Spot, i64>,
@@ -67,11 +70,15 @@ pub async fn describe(call: &Call) -> Outcome {
 
 pub async fn configs(call: &Call) -> Outcome {
     let name = call.params.text("topic")?;
-    let configs = call
-        .client()
-        .configs(Resource::Topic(name.into()))
-        .await
-        .doing(format!("describing the configuration of topic `{name}`"))?;
+    let (topics, names) = ([name.into()], UNLISTED_CONFIGS.map(Into::into));
+    let (mut configs, unlisted) = tokio::try_join!(
+        call.client().configs(Resource::Topic(name.into())),
+        call.client().topic_configs(&topics, &names)
+    )
+    .doing(format!("describing the configuration of topic `{name}`"))?;
+    configs.extend(unlisted.into_iter().flat_map(|(_, configs)| configs.unwrap_or_default()));
+    configs.sort_by(|one, other| one.name.cmp(&other.name));
+    configs.dedup_by(|one, other| one.name == other.name);
     let rows = configs.iter().map(|config| {
         let source = match config.source {
             ConfigSource::Topic => "topic",
