@@ -110,6 +110,16 @@ export function records(world) {
     );
   });
 
+  it("ends the tail of a topic that is deleted", async () => {
+    const { admin, cluster } = world;
+    await cluster.run("topic create brief --partitions 1");
+    await admin.go("topic?topic=brief");
+    await admin.press("Live tail");
+    await admin.sees("Waiting for records");
+    await cluster.run("topic delete brief");
+    await admin.sees("Topic brief was deleted", "Reading failed.");
+  });
+
   it("displays markup, control characters, invalid UTF-8 and a 10 MB value safely", async () => {
     const { admin, cluster } = world;
     await cluster.run("topic create hostile --partitions 1 --replication-factor 1 --config max.message.bytes=12000000");

@@ -1,6 +1,7 @@
 //! The parameters of an API call, from its query string or its JSON body.
 
 use crate::error::ApiError;
+use axum::body::Bytes;
 use serde_json::{Map, Value};
 use std::ops::RangeInclusive;
 
@@ -9,23 +10,28 @@ const TEXT_BYTES_MAX: usize = 32_767;
 const PAGE_ROWS: i64 = 50;
 const PAGE_ROWS_MAX: i64 = 500;
 
-pub struct Params(Map<String, Value>);
+pub struct Params {
+    values: Map<String, Value>,
+    /// Empty for a query string.
+    body: Bytes,
+}
 
 impl Params {
     pub fn from_query(query: &str) -> Params {
         let pairs = form_urlencoded::parse(query.as_bytes());
-        Params(pairs.map(|(name, value)| (name.into_owned(), Value::from(value))).collect())
+        let values = pairs.map(|(name, value)| (name.into_owned(), Value::from(value))).collect();
+        Params { values, body: Bytes::new() }
     }
 
-    pub fn from_json(body: &[u8]) -> Result<Params, ApiError> {
-        serde_json::from_slice(body)
-            .map(Params)
+    pub fn from_json(body: Bytes) -> Result<Params, ApiError> {
+        serde_json::from_slice(&body)
+            .map(|values| Params { values, body })
             .map_err(|error| ApiError::invalid(format!("the body must be a JSON object: {error}")))
     }
 
     /// Fails if there is a parameter that is not in this space-separated list.
     pub fn only(self, known: &str) -> Result<Params, ApiError> {
-        match self.0.keys().find(|name| !known.split_whitespace().any(|known| known == *name)) {
+        match self.values.keys().find(|name| !known.split_whitespace().any(|known| known == *name)) {
             Some(name) => Err(ApiError::invalid(format!(
                 "unknown parameter `{name}`: expected {}",
                 if known.is_empty() { "none" } else { known }
@@ -35,7 +41,12 @@ impl Params {
     }
 
     pub fn value(&self, name: &str) -> Option<&Value> {
-        self.0.get(name).filter(|value| !value.is_null())
+        self.values.get(name).filter(|value| !value.is_null())
+    }
+
+    /// The JSON text that was sent.
+    pub fn body(&self) -> &str {
+        std::str::from_utf8(&self.body).unwrap_or_default()
     }
 
     /// An empty string counts as absent.

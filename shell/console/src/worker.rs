@@ -24,7 +24,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::timeout;
 
 const BODY_BYTES_MAX: usize = 64 << 10;
-/// For a record that is produced.
+/// For a record that is produced, or the cursor of a topic with many partitions.
 const RECORD_BODY_BYTES_MAX: usize = 2 << 20;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Below the age at which the HTTP server closes a connection.
@@ -125,7 +125,7 @@ async fn params(head: &Parts, body: Body, bytes_max: usize) -> Result<Params, Ap
         return Err(ApiError::invalid("a POST request takes its parameters in the body, not in the query string"));
     }
     match timeout(BODY_TIMEOUT, axum::body::to_bytes(body, bytes_max)).await {
-        Ok(Ok(bytes)) => Params::from_json(&bytes),
+        Ok(Ok(bytes)) => Params::from_json(bytes),
         Ok(Err(error)) => Err(ApiError::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             format!("cannot read the body, which may have {bytes_max} bytes: {error}"),

@@ -105,12 +105,17 @@ impl Route {
     fn method(&self) -> Method {
         if self.effect == Effect::Read { Method::GET } else { Method::POST }
     }
+
+    /// A cursor of thousands of partitions is too long for a URL, so it can also be sent in a body.
+    fn accepts(&self, method: &Method) -> bool {
+        self.method() == method || method == Method::POST && self.parameters.split(' ').any(|name| name == "cursor")
+    }
 }
 
 pub fn route(method: &Method, path: &str) -> Result<&'static Route, ApiError> {
     let route =
         ROUTES.iter().find(|route| route.path == path).ok_or_else(|| ApiError::missing("the API has no such path"))?;
-    match route.method() == method {
+    match route.accepts(method) {
         true => Ok(route),
         false => Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, format!("this path takes {}", route.method()))),
     }

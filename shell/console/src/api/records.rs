@@ -10,14 +10,15 @@ use crate::records::filter::Filter;
 use crate::records::merge::{self, Merge};
 use crate::records::reader::Reader;
 use crate::records::selection::{self, Ranges, Selection};
-use crate::records::{cursor, export, view};
+use crate::records::{cursor, export, json_text, view};
 use crate::reply::{self, Outcome, Reply, Sink};
 use axum::http::StatusCode;
+use operations::error::OperationError;
 use operations::record_json;
 use serde_json::json;
 use std::time::{Duration, Instant};
-use tokio::time::timeout;
-use vltava_client::{ConsumedRecord, PartitionIndex, ProducerOptions, ProducerRecord, Spot};
+use tokio::time::{sleep, timeout};
+use vltava_client::{ConsumedRecord, PartitionIndex, ProducerOptions, ProducerRecord, Spot, TopicId};
 
 const JSON_LINES: &str = "application/x-ndjson";
 const STREAM_TIME: Duration = Duration::from_secs(25);
@@ -26,6 +27,7 @@ const PAGE_RECORDS_MAX: i64 = 500;
 /// A tail shows this many records in each interval, and counts the others.
 const TAIL_RECORDS_MAX: usize = 50;
 const TAIL_INTERVAL: Duration = Duration::from_millis(250);
+const DELETION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const EXPORT_RECORDS: usize = 10_000;
 const EXPORT_RECORDS_MAX: i64 = 100_000;
 const EXPORT_BYTES_MAX: usize = 256 << 20;
@@ -36,7 +38,7 @@ pub async fn search(call: &Call) -> Outcome {
     let from = call.params.choice("from", &["newest", "oldest", "offset", "time"])?;
     let limit = call.params.optional_integer("limit", 1..=PAGE_RECORDS_MAX)?.unwrap_or(PAGE_RECORDS);
     let filter = Filter::read(&call.params)?;
-    let Selection { ranges, postponed } = selection::select(call, from).await?;
+    let Selection { ranges, postponed, .. } = selection::select(call, from).await?;
     let mut reader = Reader::new(call, ranges.len(), 10);
     let mut merge = Merge::new(ranges, from == "newest", filter, limit);
     Ok(events(call, async move |sink| {
@@ -52,10 +54,11 @@ pub async fn search(call: &Call) -> Outcome {
 
 pub async fn tail(call: &Call) -> Outcome {
     let filter = Filter::read(&call.params)?;
-    let Selection { ranges, postponed } = selection::select(call, "end").await?;
+    let Selection { topic_id, ranges, postponed } = selection::select(call, "end").await?;
+    let deleted = deletion(call.clone(), call.params.text("topic")?.to_owned(), topic_id);
     let mut reader = Reader::new(call, ranges.len(), 500);
-    reader.assign(ranges.into_iter().map(|(spot, range)| (spot, range.start..i64::MAX)).collect()).await?;
-    Ok(events(call, async move |sink| {
+    reader.follow(ranges).await?;
+    let mut follow = async move |sink: &Sink| {
         let (started, mut interval_at, mut matched) = (Instant::now(), Instant::now(), 0);
         let position = |reader: &Reader| {
             let positions = reader.ranges.iter().map(|(spot, range)| (spot.1.0, range.start));
@@ -83,7 +86,24 @@ pub async fn tail(call: &Call) -> Outcome {
                 return Ok(());
             }
         }
+    };
+    Ok(events(call, async move |sink| {
+        tokio::select! {
+            result = follow(sink) => result,
+            error = deleted => Err(error),
+        }
     }))
+}
+
+/// Completes when the topic is deleted, even if it is created again. A consumer would just wait for it.
+async fn deletion(call: Call, name: String, id: TopicId) -> ApiError {
+    loop {
+        sleep(DELETION_CHECK_INTERVAL).await;
+        let topic = lookup::topic(&call, &name).await;
+        if topic.map_or_else(|error| error.status == StatusCode::NOT_FOUND, |topic| topic.id != id) {
+            return ApiError::missing(format!("topic `{name}` was deleted"));
+        }
+    }
 }
 
 /// Streams the events of `work`, after the call's warnings. A failure is the last event.
@@ -189,10 +209,11 @@ async fn find(call: &Call) -> Result<(Spot, ConsumedRecord), ApiError> {
 /// `record` has the format of `vltava produce --from-json`.
 pub async fn produce(call: &Call) -> Outcome {
     let topic = lookup::topic(call, call.params.text("topic")?).await?;
-    let given = call.params.value("record").ok_or_else(|| ApiError::invalid("`record` is required"))?;
+    let mut given = call.params.value("record").cloned().ok_or_else(|| ApiError::invalid("`record` is required"))?;
+    json_text::keep_as_sent(&mut given, call.params.body());
     let record = ProducerRecord { topic: topic.name.clone(), ..ProducerRecord::default() };
     let record = record_json::from_json(given.to_string().as_bytes(), record)
-        .map_err(|why| ApiError::invalid(format!("record: {why}")))?;
+        .map_err(|why| OperationError::usage(format!("record: {why}")))?;
     if let Some(index) = record.partition.filter(|index| topic.partition(*index).is_none()) {
         return Err(ApiError::missing(format!("topic `{}` has no partition {index}", topic.name)));
     }

@@ -1,8 +1,8 @@
 //! Finds a page of matching records across partitions, newest or oldest first.
 //!
 //! A log can be read only forwards, so each partition is read in windows that grow away from the start. Matches are
-//! merged by timestamp, in offset order within a partition. Without a filter, nothing is returned while a partition
-//! could still have an earlier entry. With one, matches are returned after each round of windows, so that they appear at once.
+//! merged by timestamp, in offset order within a partition. Nothing is returned while a partition could still have an
+//! earlier entry. A filter may match nothing in a partition, so a match waits only until the others are read up to its time.
 
 use super::cursor::Cursor;
 use super::filter::Filter;
@@ -43,6 +43,8 @@ struct Partition {
     /// Matches in the order of the page.
     candidates: VecDeque<Candidate>,
     window: i64,
+    /// The timestamp of the record that was read last, in the order of the page.
+    reached: Option<i64>,
 }
 
 struct Candidate {
@@ -56,7 +58,7 @@ impl Merge {
         let window = i64::try_from((2 * limit / ranges.len().max(1)).max(4).min(limit)).unwrap_or(1);
         let partitions = ranges
             .into_iter()
-            .map(|(spot, unread)| (spot, Partition { unread, candidates: VecDeque::new(), window }))
+            .map(|(spot, unread)| (spot, Partition { unread, candidates: VecDeque::new(), window, reached: None }))
             .collect();
         Merge { partitions, is_backward, filter, room: limit, scanned: Scanned::default() }
     }
@@ -95,28 +97,27 @@ impl Merge {
 
     /// The partition of the page's next record, if that is known.
     fn next_partition(&self) -> Option<Spot> {
-        let is_drained = |partition: &Partition| partition.candidates.is_empty() && !partition.unread.is_empty();
-        if self.room == 0 || self.filter.is_empty() && self.partitions.values().any(is_drained) {
+        if self.room == 0 {
             return None;
         }
         let heads = self
             .partitions
             .iter()
             .filter_map(|(spot, partition)| Some((partition.candidates.front()?.timestamp, spot)));
-        let (_, spot) = if self.is_backward { heads.max() } else { heads.min() }?;
-        Some(spot.clone())
+        let (timestamp, spot) = if self.is_backward { heads.max() } else { heads.min() }?;
+        let is_past = |reached| if self.is_backward { reached <= timestamp } else { reached >= timestamp };
+        let mut drained = self.partitions.values().filter(|partition| partition.is_drained());
+        drained.all(|partition| !self.filter.is_empty() && partition.reached.is_some_and(is_past)).then(|| spot.clone())
     }
 
     /// Reads the next window of each partition that has no candidates.
     async fn read_round(&mut self, reader: &mut Reader, sink: &Sink) -> Result<(), ApiError> {
-        let drained = self
-            .partitions
-            .iter()
-            .filter(|(_, partition)| partition.candidates.is_empty() && !partition.unread.is_empty());
+        let drained = self.partitions.iter().filter(|(_, partition)| partition.is_drained());
         let windows: Ranges =
             drained.map(|(spot, partition)| (spot.clone(), partition.next_window(self.is_backward))).collect();
         let keep = self.room.min(CANDIDATES_MAX / self.partitions.len()).max(1);
         let mut found: BTreeMap<Spot, VecDeque<Candidate>> = BTreeMap::new();
+        let mut reached: BTreeMap<Spot, i64> = BTreeMap::new();
         let mut reported_at = Instant::now();
         reader.assign(windows.clone()).await?;
         while let Some(polled) = reader.next().await? {
@@ -124,6 +125,12 @@ impl Merge {
                 let matches: Vec<&ConsumedRecord> =
                     consumed.records.iter().filter(|record| self.filter.matches(record)).collect();
                 self.scanned.add(&consumed.records);
+                if let (Some(first), Some(last)) = (consumed.records.first(), consumed.records.last()) {
+                    let timestamp = reached.entry(consumed.spot.clone()).or_insert(first.timestamp.0);
+                    if !self.is_backward {
+                        *timestamp = last.timestamp.0;
+                    }
+                }
                 let found = found.entry(consumed.spot.clone()).or_default();
                 let kept = match self.is_backward {
                     true => &matches[matches.len().saturating_sub(keep)..],
@@ -145,6 +152,7 @@ impl Merge {
             if found.len() < keep {
                 partition.window = partition.window.saturating_mul(4).min(window_max);
             }
+            partition.reached = reached.remove(&spot).or(partition.reached);
             partition.take(window, found, keep, self.is_backward);
         }
         Ok(())
@@ -152,6 +160,10 @@ impl Merge {
 }
 
 impl Partition {
+    fn is_drained(&self) -> bool {
+        self.candidates.is_empty() && !self.unread.is_empty()
+    }
+
     fn next_window(&self, is_backward: bool) -> Range<i64> {
         let Range { start, end } = self.unread;
         if is_backward { start.max(end - self.window)..end } else { start..end.min(start.saturating_add(self.window)) }
@@ -166,6 +178,9 @@ impl Partition {
         } else {
             self.unread.start = found.back().filter(|_| is_full).map_or(window.end, |newest| newest.offset + 1);
             self.candidates = found;
+        }
+        if is_full {
+            self.reached = self.candidates.back().map(|last| last.timestamp);
         }
     }
 }

@@ -8,6 +8,9 @@ use vltava_client::{Consumed, ConsumedRecord, Consumer, ConsumerOptions, Error, 
 
 /// Shared among the partitions. A broker still returns one whole batch, however large.
 const FETCH_BYTES_MAX: usize = 16 << 20;
+/// The ranges that are read at once. Each call to a consumer takes time in proportion to its partitions, so pausing
+/// thousands one by one would block the thread for many seconds.
+const ASSIGNED_MAX: usize = 256;
 const POLL_WAIT: Duration = Duration::from_millis(100);
 const STALL_LIMIT: Duration = Duration::from_secs(10);
 
@@ -15,6 +18,8 @@ pub struct Reader {
     pub consumer: Consumer,
     /// What is left to read.
     pub ranges: Ranges,
+    /// How many of the first `ranges` the consumer is reading.
+    assigned: usize,
     progress_at: Instant,
 }
 
@@ -35,14 +40,25 @@ impl Reader {
     }
 
     pub fn of(consumer: Consumer) -> Reader {
-        Reader { consumer, ranges: Ranges::new(), progress_at: Instant::now() }
+        Reader { consumer, ranges: Ranges::new(), assigned: 0, progress_at: Instant::now() }
     }
 
     pub async fn assign(&mut self, mut ranges: Ranges) -> Result<(), ApiError> {
         ranges.retain(|_, range| !range.is_empty());
-        let starts = ranges.iter().map(|(spot, range)| (spot.clone(), Some(Offset(range.start))));
+        self.ranges = ranges;
+        self.assign_first(ASSIGNED_MAX).await
+    }
+
+    /// Reads all partitions at once from the start of their ranges, without an end.
+    pub async fn follow(&mut self, ranges: Ranges) -> Result<(), ApiError> {
+        self.ranges = ranges.into_iter().map(|(spot, range)| (spot, range.start..i64::MAX)).collect();
+        self.assign_first(usize::MAX).await
+    }
+
+    async fn assign_first(&mut self, count: usize) -> Result<(), ApiError> {
+        let starts = self.ranges.iter().take(count).map(|(spot, range)| (spot.clone(), Some(Offset(range.start))));
         self.consumer.assign(starts).await.doing("reading records")?;
-        (self.ranges, self.progress_at) = (ranges, Instant::now());
+        (self.assigned, self.progress_at) = (self.ranges.len().min(count), Instant::now());
         Ok(())
     }
 
@@ -50,6 +66,9 @@ impl Reader {
     pub async fn next(&mut self) -> Result<Option<Vec<Consumed>>, ApiError> {
         if self.ranges.is_empty() {
             return Ok(None);
+        }
+        if self.assigned == 0 {
+            self.assign_first(ASSIGNED_MAX).await?;
         }
         let (polled, wait) = (self.poll().await?, self.progress_at.elapsed());
         if wait > STALL_LIMIT {
@@ -72,24 +91,26 @@ impl Reader {
             consumed.records.drain(..first);
         }
         // The position also moves past transaction markers and compacted gaps, without any record.
-        let moved: Vec<Spot> = match polled.is_empty() {
-            true => self.ranges.keys().cloned().collect(),
-            false => polled.iter().map(|consumed| consumed.spot.clone()).collect(),
+        let positions = match polled.is_empty() {
+            true => self.consumer.positions().await.doing("reading records")?,
+            false => polled.iter().map(|consumed| (consumed.spot.clone(), consumed.position)).collect(),
         };
-        moved.into_iter().try_for_each(|spot| self.advance(spot)).doing("reading records")?;
+        positions.into_iter().try_for_each(|(spot, position)| self.advance(spot, position))?;
         Ok(polled)
     }
 
-    fn advance(&mut self, spot: Spot) -> Result<(), Error> {
-        let (Some(position), Some(range)) = (self.consumer.position(&spot)?, self.ranges.get_mut(&spot)) else {
-            return Ok(());
-        };
+    fn advance(&mut self, spot: Spot, position: Offset) -> Result<(), ApiError> {
+        let Some(range) = self.ranges.get_mut(&spot) else { return Ok(()) };
         if position.0 > range.start {
             (range.start, self.progress_at) = (position.0, Instant::now());
         }
-        if range.is_empty() {
-            self.ranges.remove(&spot);
-            self.consumer.pause([spot])?;
+        if range.is_empty() { self.finish(spot) } else { Ok(()) }
+    }
+
+    fn finish(&mut self, spot: Spot) -> Result<(), ApiError> {
+        if self.ranges.remove(&spot).is_some() {
+            self.assigned -= 1;
+            self.consumer.pause([spot]).doing("reading records")?;
         }
         Ok(())
     }
@@ -105,8 +126,7 @@ impl Reader {
         while let Some(polled) = self.next().await? {
             for Consumed { spot, records, .. } in polled {
                 let Some(record) = records.into_iter().next().filter(|_| seen.insert(spot.clone())) else { continue };
-                self.ranges.remove(&spot);
-                self.consumer.pause([spot.clone()]).doing("reading records")?;
+                self.finish(spot.clone())?;
                 found(spot, record);
             }
         }

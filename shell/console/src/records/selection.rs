@@ -7,11 +7,12 @@ use crate::error::{ApiError, Doing};
 use operations::text::{name, some};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use vltava_client::{OffsetAt, PartitionIndex, Spot, Timestamp};
+use vltava_client::{OffsetAt, PartitionIndex, Spot, Timestamp, TopicId};
 
 pub type Ranges = BTreeMap<Spot, Range<i64>>;
 
 pub struct Selection {
+    pub topic_id: TopicId,
     pub ranges: Ranges,
     /// The cursor's positions in unavailable partitions. Unless the next cursor keeps them, their records are skipped.
     pub postponed: Cursor,
@@ -38,9 +39,11 @@ pub async fn select(call: &Call, from: &str) -> Result<Selection, ApiError> {
             "from=offset needs `offset`, from=time needs `timestamp`, and neither applies otherwise",
         ));
     }
+    // Only the size of the request limits a cursor.
     let cursor = params
-        .optional_text("cursor")?
-        .map(|text| cursor::parse(text).ok_or_else(|| ApiError::invalid("`cursor` is malformed")))
+        .value("cursor")
+        .filter(|value| *value != "")
+        .map(|value| value.as_str().and_then(cursor::parse).ok_or_else(|| ApiError::invalid("`cursor` is malformed")))
         .transpose()?;
     // A tail also takes up partitions that were added, or offline, when it began.
     if let Some(cursor) = cursor.as_ref().filter(|_| from != "end") {
@@ -79,5 +82,5 @@ pub async fn select(call: &Call, from: &str) -> Result<Selection, ApiError> {
         (spot, if from == "newest" { start..position } else { position..end })
     };
     let postponed = offline.iter().filter_map(|(_, index)| Some((index.0, *cursor.as_ref()?.get(&index.0)?))).collect();
-    Ok(Selection { ranges: available.into_iter().map(range).collect(), postponed })
+    Ok(Selection { topic_id: topic.id, ranges: available.into_iter().map(range).collect(), postponed })
 }

@@ -15,11 +15,16 @@ export function setToken(token) {
 }
 
 /** Leaves out what is empty. @param {Query} query */
-export function encode(query) {
+function parameters(query) {
   const given = Object.entries(query).filter(
     ([, value]) => value !== null && value !== undefined && value !== "" && value !== false,
   );
-  const text = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
+  return Object.fromEntries(given.map(([name, value]) => [name, String(value)]));
+}
+
+/** @param {Query} query */
+export function encode(query) {
+  const text = new URLSearchParams(parameters(query)).toString();
   return text && `?${text}`;
 }
 
@@ -68,7 +73,10 @@ export async function post(path, body) {
  * @param {string} path @param {Query} query @param {AbortSignal} signal @param {(events: StreamEvent[]) => void} handle
  */
 export async function stream(path, query, signal, handle) {
-  const response = await send(path + encode(query), { signal });
+  // A cursor can be too long for a URL.
+  const response = await (query.cursor
+    ? send(path, { method: "POST", body: JSON.stringify(parameters(query)), signal })
+    : send(path + encode(query), { signal }));
   const reader = /** @type {ReadableStream} */ (response.body).pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (;;) {

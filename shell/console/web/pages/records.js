@@ -214,17 +214,16 @@ class Results {
     fill(this.placeholder, this.table.hidden && content);
   }
 
-  /** Adds the records among the events at their place. @param {StreamEvent[]} events @param {(one: KafkaRecord, other: KafkaRecord) => boolean} precedes @param {number} rowsMax */
-  add(events, precedes, rowsMax) {
+  /** Adds the records among the events: those of a tail at the top, others at the bottom. @param {StreamEvent[]} events */
+  add(events) {
     for (const event of events) {
       if (event.type === "warning") fill(this.problems, notice("warn", null, sentence(event.warning)));
       if (event.type !== "record") continue;
-      const found = this.rows.findIndex((row) => precedes(event, row));
-      const index = found < 0 ? this.rows.length : found;
+      const index = this.isTailing ? 0 : this.rows.length;
       this.rows.splice(index, 0, event);
       this.body.insertBefore(tableRow(event, this.columns), this.body.children[index] ?? null);
     }
-    for (; this.rows.length > rowsMax; this.rows.pop()) this.body.lastChild?.remove();
+    for (; this.isTailing && this.rows.length > TAIL_ROWS_MAX; this.rows.pop()) this.body.lastChild?.remove();
     if (this.rows.length) this.showIfEmpty(null);
   }
 
@@ -241,16 +240,11 @@ class Results {
     // A later page does not repeat the warning about partitions that the first one left out.
     if (cursor === null) fill(this.problems);
     const isFiltered = Boolean(query.text || query.key || query.header || query.field);
-    const [wanted, direction] = [this.rows.length + PAGE_RECORDS, query.from === "newest" ? 1 : -1];
+    const wanted = this.rows.length + PAGE_RECORDS;
     let [total, scanned, earlier] = [0, 0, 0];
     /** @param {StreamEvent[]} events */
     const handle = (events) => {
-      // Only the matches of a search arrive out of order.
-      this.add(
-        events,
-        (one, other) => isFiltered && direction * (Number(one.timestamp) - Number(other.timestamp)) > 0,
-        Infinity,
-      );
+      this.add(events);
       for (const event of events.filter((each) => each.type === "progress")) {
         total ||= Number(event.remaining);
         scanned = earlier + event.records;
@@ -290,7 +284,7 @@ class Results {
     let skipped = 0;
     /** @param {StreamEvent[]} events */
     const handle = (events) => {
-      this.add(events, () => true, TAIL_ROWS_MAX);
+      this.add(events);
       this.showIfEmpty(empty("Waiting for records", "New records appear here as they arrive."));
       for (const event of events) skipped += event.type === "skipped" ? event.records : 0;
       const text = `Live. The latest ${TAIL_ROWS_MAX} records are kept${skipped ? `; ${number(skipped)} arrived too fast to show` : ""}.`;

@@ -37,6 +37,27 @@ fn invalid_requests_name_their_cause() {
 }
 
 #[test]
+fn errors_name_no_command_line_flags() {
+    let (node, browser) = start(&[PLAINTEXT, "group.initial.rebalance.delay.ms=0\n"]);
+    node.run(
+        "vltava topic create dlq.jobs --partitions 1 --config errors.deadletterqueue.group.enable=true
+         vltava config alter --group workers errors.deadletterqueue.topic.name=dlq.jobs",
+    );
+    let produce = |record| browser.post("record/produce", json!({ "topic": "dlq.jobs", "record": record }));
+    produce(json!([1])).is(400, "found an array: put it in the field `value`\"");
+    produce(json!({ "vaule": 1 })).is(400, "partition or timestamp.\"");
+    let source = [("group", "workers"), ("topic", "deleted"), ("partition", "0"), ("offset", "0")];
+    let headers = source.map(|(name, value)| json!({ "name": format!("__dlq.errors.{name}"), "value": value }));
+    produce(json!({ "value": "a copy", "headers": headers })).is(200, "offset");
+    browser.post("group/redrive", json!({ "group": "workers", "confirm": "workers" })).is(200, "running");
+    wait("the job's end", || browser.get("jobs").json()["jobs"][0]["state"] == "failed");
+    browser.get("jobs").is(
+        200,
+        "send the letters back again, or skip dlq.jobs-0@0 by resetting group `vltava-redrive.workers` to offset 1 in",
+    );
+}
+
+#[test]
 fn destructive_calls_need_confirmation() {
     let (node, browser) = start(&[PLAINTEXT]);
     node.run(
@@ -90,6 +111,9 @@ fn lists_are_paged_and_a_topic_knows_its_groups() {
     };
     assert_eq!(lags("groups?skip=1"), ["of-b 2", "of-c 5"]);
     assert_eq!(lags("topic/groups?topic=a"), ["of-a 2", "of-c 3"]);
+    assert_eq!(lags("topic/groups?topic=a&skip=1"), ["of-c 3"]);
+    node.run("vltava topic delete a");
+    assert_eq!(lags("groups"), ["of-a null", "of-b 2", "of-c 2"]);
 }
 
 #[test]

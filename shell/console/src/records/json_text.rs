@@ -1,0 +1,80 @@
+//! Keeps the text of a key, value or header that is given as JSON. Parsing and printing it would sort its keys and round
+//! its numbers.
+
+use serde::de::IgnoredAny;
+use serde_json::{Deserializer, Value};
+
+/// Replaces such parts of `record` with strings of their text. `body` is the request in which it is the member `record`.
+pub fn keep_as_sent(record: &mut Value, body: &str) {
+    let Some(text) = member(body, "record") else { return };
+    quote(record, text, "key");
+    quote(record, text, "value");
+    if let (Some(Value::Array(headers)), Some(text)) = (record.get_mut("headers"), member(text, "headers")) {
+        for (header, text) in headers.iter_mut().zip(tokens(text)) {
+            quote(header, text, "value");
+        }
+    }
+}
+
+fn quote(object: &mut Value, text: &str, name: &str) {
+    if let Some(value) = object.get_mut(name).filter(|value| !value.is_string() && !value.is_null())
+        && let Some(text) = member(text, name)
+    {
+        *value = text.into();
+    }
+}
+
+/// Of duplicates the last one counts, as in the parsed object.
+fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
+    let (mut tokens, mut found) = (tokens(object), None);
+    while let (Some(key), Some(value)) = (tokens.next(), tokens.next()) {
+        if serde_json::from_str::<String>(key).is_ok_and(|key| key == name) {
+            found = Some(value);
+        }
+    }
+    found
+}
+
+/// The elements of a valid array, or the alternating keys and values of a valid object.
+fn tokens(container: &str) -> impl Iterator<Item = &str> {
+    let mut rest = container;
+    std::iter::from_fn(move || {
+        let text = rest.trim_start().strip_prefix(['{', '[', ':', ','])?.trim_start();
+        let mut values = Deserializer::from_str(text).into_iter::<IgnoredAny>();
+        values.next()?.ok()?;
+        let (token, after) = text.split_at_checked(values.byte_offset())?;
+        rest = after;
+        Some(token)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn check(record: &str, expected: &Value) {
+        let body = format!(r#" {{ "topic": "record", "record" : {record} }} "#);
+        let mut record: Value = serde_json::from_str(record).expect("valid JSON");
+        keep_as_sent(&mut record, &body);
+        assert_eq!(&record, expected);
+    }
+
+    #[test]
+    fn json_parts_keep_their_text() {
+        for text in [r#"{"z": 1.10, "value":"}\",ž", "a":[]}"#, "123456789012345678901234567890", "1E2", "[ ]", "true"]
+        {
+            check(
+                &format!(r#"{{"value":0,"key":{text},"headers":[{{}}, {{"value":{text}}}],"v\u0061lue":{text} }}"#),
+                &json!({ "key": text, "headers": [{}, { "value": text }], "value": text }),
+            );
+        }
+    }
+
+    #[test]
+    fn everything_else_is_unchanged() {
+        for text in [r#"{"key":null,"value":"\n","partition":1,"headers":{"value":1}}"#, r#"["value",1]"#, "{}", "7"] {
+            check(text, &serde_json::from_str(text).expect("valid JSON"));
+        }
+    }
+}
