@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { stop } from "./processes.js";
+import { stop, until } from "./processes.js";
 
 export function failures(world) {
   it("names a broker that is down, its effects and the remedies", async () => {
@@ -19,7 +19,9 @@ export function failures(world) {
     );
     await cluster.run("group reset-offsets current spread --to-latest --execute");
     await cluster.run("topic create strict --partitions 1 --config min.insync.replicas=3");
-    await cluster.run("topic set-replication-factor __consumer_offsets 3");
+    // The drain has reduced their replication factor.
+    for (const topic of ["__consumer_offsets", "__transaction_state"])
+      await cluster.run(`topic set-replication-factor ${topic} 3`);
     await admin.go("overview");
     await admin.sees("The cluster is healthy");
     await stop(cluster.nodes[2], "SIGKILL");
@@ -70,6 +72,50 @@ export function failures(world) {
     await admin.sees("Skipping offline brokers 3");
   });
 
+  it("changes topics, users, ACLs and quotas with a broker down", async () => {
+    const { admin, cluster } = world;
+    const gone = (table, hasText) => admin.rows(table).filter({ hasText }).waitFor({ state: "detached" });
+    await admin.go("topic?topic=degraded&tab=configuration");
+    await admin.submit("Edit max.message.bytes", { Value: "3000000" }, "Save");
+    await admin.row("Configuration", "max.message.bytes", "3000000");
+    await admin.submit("Add partitions", { "Total partitions": "2" }, "Add partitions");
+    await admin.sees("degraded has 2 partitions");
+    await admin.submit("Delete topic", { "Type degraded to confirm": "degraded" }, "Delete");
+    await admin.sees("Deleted topic degraded");
+    await admin.go("users");
+    await admin.submit("Add user", { Name: "oncall", Password: "secret", "Repeat the password": "secret" }, "Save");
+    await admin.row("Users", "oncall");
+    await admin.go("acls");
+    const access = { Principal: "oncall", Operation: "READ", "Resource type": "TOPIC", "Resource name": "orders" };
+    await admin.submit("Add ACL", access, "Add");
+    await admin.submit("Delete ALLOW User:oncall READ on TOPIC orders from *", {}, "Delete");
+    await gone("ACLs", "oncall");
+    await admin.go("quotas");
+    await admin.submit("Add quota", { User: "oncall", "Produce (bytes/s)": "1048576" }, "Save");
+    await admin.submit("Delete User oncall", {}, "Delete");
+    await admin.sees("No quotas");
+    await admin.go("users");
+    await admin.submit("Delete oncall", { "Type oncall to confirm": "oncall" }, "Delete");
+    await gone("Users", "oncall");
+    assert.doesNotMatch(await cluster.run("user list"), /oncall/);
+  });
+
+  it("aborts a transaction and deletes a group with a broker down", async () => {
+    const { admin, cluster } = world;
+    await cluster.run("topic create refunds --partitions 1 --replication-factor 2");
+    const options = "--num-records 600 --record-size 10 --throughput 1 --transaction-duration-ms 600000";
+    const producer = cluster.spawn(`kafka-producer-perf-test --topic refunds --transactional-id refund-1 ${options}`);
+    await until("the transaction", async () => (await admin.api("transactions")).text.includes("refund-1"));
+    await admin.go("transactions");
+    await admin.submit("Abort refund-1", {}, "Abort");
+    await admin.sees("No open transactions");
+    await stop(producer, "SIGKILL");
+    await cluster.run("group reset-offsets retired refunds --to-earliest --execute");
+    await admin.go("group?group=retired");
+    await admin.submit("Delete group", { "Type retired to confirm": "retired" }, "Delete");
+    await admin.sees("Deleted group retired");
+  });
+
   it("neither hides nor skips an offline partition", async () => {
     const { admin } = world;
     const get = async (path) => JSON.parse((await admin.api(path)).text.trimEnd().split("\n").at(-1));
@@ -84,6 +130,18 @@ export function failures(world) {
       topics: [{ topic: "spread", upload_lag: null }],
     });
     assert.equal((await get("group?group=current")).lag_seconds, null);
+  });
+
+  it("drains a broker that is down, and names the partitions that cannot be copied", async () => {
+    const { admin, cluster } = world;
+    await admin.go("balance");
+    await admin.press("Drain broker 3");
+    await admin.dialog.getByLabel("Reduce the replication factor").check();
+    await admin.press("Preview");
+    await admin.press("Start");
+    await admin.sees(/still has \d+ replicas: .*start broker 3 and drain it again/);
+    const [{ replicas }] = (await cluster.json("topic describe strict")).partitions;
+    assert.deepEqual(replicas.toSorted(), [1, 2]);
   });
 
   it("keeps the last data on the page when its own broker stops", async () => {

@@ -1,9 +1,10 @@
-// `vltava console` against an empty cluster of any Kafka implementation.
+// `vltava console` against an empty Apache Kafka cluster, which a Vltava broker then joins.
 
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { it } from "node:test";
 import { launch, Tab } from "./browser.js";
-import { consoleUrl, killAll, run, start } from "./processes.js";
+import { consoleUrl, directory, freePorts, killAll, run, start } from "./processes.js";
 
 it("manages topics, records and groups of another cluster", { timeout: 180_000 }, async (test) => {
   const bootstrap = ["--bootstrap", process.env.CONSOLE_BOOTSTRAP, "--timeout", "30"];
@@ -59,5 +60,30 @@ it("manages topics, records and groups of another cluster", { timeout: 180_000 }
   await tab.go("overview");
   await tab.sees("Round trip", "Leaders and replicas");
   await tab.review("kafka-overview");
+  await tab.close();
+});
+
+it("shows the migration once a Vltava broker has joined", { timeout: 180_000 }, async (test) => {
+  const browser = await launch();
+  test.after(killAll);
+  test.after(() => browser.close());
+  const bootstrap = ["--bootstrap-server", process.env.CONSOLE_BOOTSTRAP];
+  const quorum = await run(["kafka-metadata-quorum", ...bootstrap, "describe", "--status"]);
+  const [, voter, listener, address] = quorum.match(/"id": (\d+).*?"endpoints": \["(\w+):\/\/(.*?)"/);
+  const [client, http] = await freePorts(2);
+  const settings = [
+    "node.id=100",
+    "process.roles=broker",
+    `listeners=PLAINTEXT://127.0.0.1:${client}`,
+    `controller.listener.names=${listener}`,
+    `controller.quorum.voters=${voter}@${address}`,
+    `log.dirs=${join(directory, "joined")}`,
+    `vltava.http.listen=127.0.0.1:${http}`,
+  ];
+  const broker = start(["serve", ...settings.flatMap((setting) => ["--set", setting])]);
+  const tab = await Tab.open(browser, await consoleUrl(broker));
+  await tab.sees("Migration from Kafka in progress", "1 of 2 running brokers run Vltava");
+  await tab.row("Brokers", "alive", "Kafka");
+  await tab.row("Brokers", "100", "alive", "Vltava");
   await tab.close();
 });
