@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 import socket
 import subprocess
@@ -25,6 +26,11 @@ CURL = [
 ]
 
 
+def yield_processor() -> None:
+    """For a thread, and all that it starts, that stands for another machine and so must not delay the brokers."""
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+
+
 class Proxy:
     """Clients do not pipeline, so a request starts with the first bytes after a response."""
 
@@ -41,6 +47,7 @@ class Proxy:
         self.listener.close()
 
     def accept(self) -> None:
+        yield_processor()
         with contextlib.suppress(OSError):
             while True:
                 threading.Thread(target=self.serve, args=[self.listener.accept()[0]], daemon=True).start()
@@ -104,7 +111,7 @@ def running(directory: Path, first_port: int) -> Iterator[Bucket]:
     port = machine.free_port(first_port)
     environment = {"HOME": str(directory), "MINIO_ROOT_USER": ACCESS_KEY, "MINIO_ROOT_PASSWORD": SECRET_KEY}
     environment |= dict.fromkeys(["MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"], "off")
-    command = [build.minio(), "server", "--address", f"127.0.0.1:{port}", str(directory / "minio")]
+    command = ["chrt", "--idle", "0", build.minio(), "server", "--address", f"127.0.0.1:{port}", str(directory / "minio")]
     with (
         (directory / "minio.log").open("wb") as log,
         subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log) as server,

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from harness import BenchError, machine
+from harness.bucket import yield_processor
 from harness.load import CONSUMER, Load, Topic
 from harness.trial import Group, Trial
 from scenarios import latency, throughput
@@ -47,7 +48,7 @@ def history(trial: Trial, megabytes: int) -> None:
     trial.record("bucket requests per GB read", (len(trial.bucket.proxy.methods) - before) / cold["bytes"] * 1e9)
     record_memory(trial, "reading")
 
-    live_latency(trial, consume(seconds=LIVE_SECONDS))
+    live_latency(trial, consume(seconds=LIVE_SECONDS), keys)
     replace_broker(trial, topic)
 
 
@@ -75,16 +76,20 @@ def record_memory(trial: Trial, activity: str) -> None:
     trial.record(f"peak RSS of a broker {activity}, MiB", max(peaks))
 
 
-def live_latency(trial: Trial, consume: Load) -> None:
-    """Every broker leads a live partition, and so does the one that serves the cold consumer."""
+def live_latency(trial: Trial, consume: Load, keys: list[str]) -> None:
+    """Every broker leads a live partition. The plain download shows the delay that the busy machine causes by itself."""
     live = latency.fixed_rate(trial, trial.topic(3, "live"), rate=1000, seconds=LIVE_SECONDS)
-    alone = trial.measure(live)["p99"]
-    with ThreadPoolExecutor(1) as pool:
-        measured = pool.submit(trial.run, live)
-        while not measured.done():
-            trial.run(consume)
-    trial.record("live p99 alone, ms", alone)
-    trial.record("live p99 beside a cold consumer, ms", measured.result()["p99"])
+    trial.record("live p99 alone, ms", trial.measure(live)["p99"])
+    loads: dict[str, Callable[[], object]] = {
+        "a plain download": partial(trial.bucket.download, keys, PARALLEL_DOWNLOADS),
+        "a cold consumer": partial(trial.run, consume),
+    }
+    for name, load in loads.items():
+        with ThreadPoolExecutor(1) as pool, ThreadPoolExecutor(1, initializer=yield_processor) as background:
+            measured = pool.submit(trial.run, live)
+            while not measured.done():
+                background.submit(load).result()
+        trial.record(f"live p99 beside {name}, ms", measured.result()["p99"])
 
 
 def replace_broker(trial: Trial, topic: Topic) -> None:
