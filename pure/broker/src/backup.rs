@@ -19,6 +19,8 @@ const DELETION_PASSES: u8 = 2;
 pub(crate) struct Backups {
     storage: Option<Arc<remote::Storage>>,
     is_active: bool,
+    /// The time of the activation, because two clusters with one id do not activate a controller in the same millisecond.
+    writer: i64,
     /// Whether the running job deletes topics.
     running: Option<bool>,
     started_at: Option<Instant>,
@@ -49,6 +51,9 @@ impl Backups {
             self.failure = None;
             return;
         }
+        if is_new {
+            self.writer = now.wall.0.max(0);
+        }
         if is_new || now.at.ms_since(self.deleted_at) >= tuning.sweep_interval_ms {
             self.deletion_passes = self.deletion_passes.max(1);
         }
@@ -57,7 +62,7 @@ impl Backups {
         if is_due && (deletes_topics || self.offset != Some(context.image.offset)) {
             (self.running, self.started_at) = (Some(deletes_topics), Some(now.at));
             let (cluster_id, image) = (context.node.cluster_id.clone(), context.image.clone());
-            let job = BackupJob { storage, cluster_id, image, now: now.wall, deletes_topics };
+            let job = BackupJob { storage, cluster_id, image, writer: self.writer, now: now.wall, deletes_topics };
             context.start_job(JobFor::Backup, Job::Backup(Box::new(job)));
         }
     }
@@ -66,11 +71,11 @@ impl Backups {
         let has_deleted = self.running.take() == Some(true);
         self.failure = match result {
             Err(error) => Some(error.message),
-            Ok(BackedUp::BucketIsUnused) => {
+            Ok(BackedUp::Unclaimed { newest, .. }) if newest.is_none_or(|it| context.image.owns_backup(it)) => {
                 self.started_at = None;
                 None
             }
-            Ok(BackedUp::BucketIsForeign) => Some(format!(
+            Ok(BackedUp::Unclaimed { .. }) => Some(format!(
                 "the bucket has the backup of another cluster with the id {}. To get its data back, stop this cluster and run \
                  `vltava restore` on empty directories; otherwise use another prefix",
                 context.node.cluster_id
@@ -97,15 +102,13 @@ impl Backups {
             (None, _) if context.image.owns_tiered_topics() => {
                 note("remote_storage_off", format!("the cluster has tiered topics, but this node has no {url}"))
             }
-            (None, _) if context.image.bucket_lineage().is_some() && context.settings.values.boolean(BACKUP_ENABLE) => {
-                note(
-                    "remote_storage_off",
-                    format!(
-                        "the cluster has a bucket, but this node has no {url} and uploads nothing. If that is intended, set \
+            (None, _) if context.image.has_used_bucket() && context.settings.values.boolean(BACKUP_ENABLE) => note(
+                "remote_storage_off",
+                format!(
+                    "the cluster has a bucket, but this node has no {url} and uploads nothing. If that is intended, set \
                          {BACKUP_ENABLE}=false"
-                    ),
-                )
-            }
+                ),
+            ),
             (None, _) => None,
             (Some(_), _) if context.image.brokers().next().is_none() => None,
             (Some(_), _) if !context.image.allows_remote_storage() => note(
@@ -119,8 +122,9 @@ impl Backups {
             (Some(_), _) if context.settings.values.boolean(READ_ONLY) => note(
                 "remote_read_only",
                 format!(
-                    "nothing is uploaded, because {READ_ONLY}=true. It is set when a cluster starts at new addresses. Remove it \
-                     only if no other copy of this cluster uses the bucket"
+                    "nothing is uploaded, because {READ_ONLY}=true. It is set when a cluster starts at new addresses, or when the \
+                     bucket has a metadata backup that the cluster has not written: its disks are older than the bucket, or a \
+                     copy uses it. `vltava restore` shows what the bucket holds"
                 ),
             ),
             (Some(_), failure) => {

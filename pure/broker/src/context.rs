@@ -202,7 +202,8 @@ impl<D: Disk> Context<D> {
             upload_bytes_per_second: settings.unsigned("remote.log.manager.copy.max.bytes.per.second"),
             download_bytes_per_second: settings.unsigned("remote.log.manager.fetch.max.bytes.per.second"),
             cache_bytes: settings.unsigned("vltava.remote.cache.bytes"),
-            is_read_only: self.is_bucket_read_only() || self.image.bucket_lineage().is_none(),
+            is_read_only: self.is_bucket_read_only() || !self.image.has_used_bucket(),
+            expects_backup: self.image.has_used_bucket(),
             skips_uploaded: settings.values.boolean("follower.fetch.last.tiered.offset.enable"),
         }
     }

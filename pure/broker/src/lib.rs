@@ -56,7 +56,7 @@ pub use interface::{
 pub use metadata::acl;
 pub use metadata::config;
 pub use metadata::config::Settings;
-pub use metadata::zookeeper;
+pub use metadata::{remote_storage, zookeeper};
 pub use probe::{api_versions_request, cluster_id_request, read_cluster_id, refuse_outdated_controller};
 pub use recovery::{PartitionFate, Recovery};
 pub use replicas::Missing;

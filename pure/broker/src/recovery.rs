@@ -5,7 +5,7 @@
 use crate::replicas::{has_metadata_log, read_properties};
 use log::Disk;
 use metadata::{
-    FeatureLevelRecord, Image, PartitionRecord, ProducerIdsRecord, Record, remote_storage, upgrade, wire_version,
+    FeatureLevelRecord, Image, PartitionRecord, ProducerIdsRecord, Record, backup_history, upgrade, wire_version,
 };
 use quorum::{Endpoint, SnapshotId, Stored, Voter};
 use std::collections::BTreeSet;
@@ -42,6 +42,7 @@ pub struct Recovery<D: Disk> {
     pub is_needed: bool,
     /// If not, the other nodes do not know where to find it.
     pub was_voter: bool,
+    has_used_bucket: bool,
     disk: D,
     stored: Stored,
     voter: Voter,
@@ -82,7 +83,7 @@ impl<D: Disk> Recovery<D> {
         };
         let (mut records, partitions) = recovered(&image, node, &lost);
         if image.require(upgrade::REMOTE_STORAGE).is_ok() {
-            records.push(remote_storage::fork_record(stored.end.end_offset.0));
+            records.push(backup_history::fork_record(&image, stored.end.end_offset.0));
         }
         Ok(Recovery {
             cluster_id,
@@ -94,11 +95,17 @@ impl<D: Disk> Recovery<D> {
             partitions,
             is_needed: voters != [node] || stored.voters.as_ref().is_some_and(|voters| !voters.contains(voter.key())),
             was_voter: voters.contains(&node),
+            has_used_bucket: image.has_used_bucket(),
             disk: disk.clone(),
             stored,
             voter,
             records,
         })
+    }
+
+    /// If so, the bucket may have newer metadata than this node.
+    pub fn has_used_bucket(&self) -> bool {
+        self.has_used_bucket
     }
 
     /// Returns the directory that keeps the previous metadata log.
@@ -141,7 +148,7 @@ fn recovered(image: &Image, node: NodeId, lost: &BTreeSet<NodeId>) -> (Vec<Recor
         {
             let fate = recover_partition(partition, node, lost);
             // The survivor's metadata may be outdated, so only the bucket can show whether it has every uploaded record.
-            if image.bucket_lineage().is_some() && partition.isr.len() == 1 && partition.replicas.len() > 1 {
+            if image.has_used_bucket() && partition.isr.len() == 1 && partition.replicas.len() > 1 {
                 partition.leader_recovery_state = 1;
             }
             partitions.push((format!("{}-{}", topic.name, partition.partition_id), fate));

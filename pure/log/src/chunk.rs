@@ -3,11 +3,12 @@
 use crate::scan::{Found, Scan};
 use crate::timestamps::read_batch;
 use crate::{AbortedRange, Dated, DiskFile, DiskResult, Error, FileRange, Range};
-use record::Batches;
 use types::{Offset, ProducerId, Timestamp};
 
 /// The distance between the entries of a chunk's index.
 const INDEX_INTERVAL_BYTES: u32 = 16 << 10;
+/// A batch begins with its base offset and its length.
+const PREFIX_BYTES: usize = 12;
 
 #[derive(Debug)]
 pub struct Chunk<F> {
@@ -20,25 +21,52 @@ pub struct Chunk<F> {
     aborted: Vec<AbortedRange>,
 }
 
-impl<F: DiskFile> Chunk<F> {
-    /// Writes `batches`, whose checksum the caller has verified, to an empty file.
-    pub fn write(
-        file: F,
-        batches: &[u8],
-        offsets: std::ops::Range<Offset>,
-        aborted: Vec<AbortedRange>,
-    ) -> DiskResult<Chunk<F>> {
-        file.write_at(0, &[batches])?;
-        let (mut index, mut bytes) = (Vec::<(Offset, u32)>::new(), 0);
-        for (header, batch) in Batches::new(batches).map_while(Result::ok) {
-            if index.last().is_none_or(|(_, position)| bytes - position >= INDEX_INTERVAL_BYTES) {
-                index.push((header.base_offset, bytes));
-            }
-            bytes += u32::try_from(batch.len()).expect("a batch is below 2 GiB");
-        }
-        Ok(Chunk { file, bytes, offsets, index, aborted })
+/// Writes a chunk to an empty file as its bytes arrive, so that a download needs no buffer of its size.
+pub struct ChunkWriter<F> {
+    file: F,
+    bytes: u32,
+    index: Vec<(Offset, u32)>,
+    /// The position of the next batch, and as much of its base offset and length as has arrived.
+    batch: u32,
+    prefix: Vec<u8>,
+}
+
+impl<F: DiskFile> ChunkWriter<F> {
+    pub fn new(file: F) -> ChunkWriter<F> {
+        ChunkWriter { file, bytes: 0, index: Vec::new(), batch: 0, prefix: Vec::new() }
     }
 
+    /// The bytes may be garbage, because their checksum is known only at the end.
+    pub fn append(&mut self, piece: &[u8]) -> DiskResult<()> {
+        self.file.write_at(self.bytes.into(), &[piece])?;
+        let start = self.bytes as usize;
+        self.bytes = u32::try_from(start + piece.len()).expect("a chunk is below 4 GiB");
+        while let Some(rest) = piece.get(self.batch as usize + self.prefix.len() - start..) {
+            self.prefix.extend(rest.iter().take(PREFIX_BYTES - self.prefix.len()));
+            let Some((base, length)) = parse_prefix(&self.prefix) else { break };
+            if self.index.last().is_none_or(|(_, position)| self.batch - position >= INDEX_INTERVAL_BYTES) {
+                self.index.push((base, self.batch));
+            }
+            self.batch = self.batch.saturating_add(length);
+            self.prefix.clear();
+        }
+        Ok(())
+    }
+
+    /// The caller has verified the checksum of all bytes.
+    pub fn finish(self, offsets: std::ops::Range<Offset>, aborted: Vec<AbortedRange>) -> Chunk<F> {
+        Chunk { file: self.file, bytes: self.bytes, offsets, index: self.index, aborted }
+    }
+}
+
+/// The base offset and the whole length of a batch.
+fn parse_prefix(prefix: &[u8]) -> Option<(Offset, u32)> {
+    let (base, length) = prefix.split_first_chunk()?;
+    let length = u32::from_be_bytes(length.try_into().ok()?);
+    Some((Offset(i64::from_be_bytes(*base)), length.saturating_add(u32::try_from(PREFIX_BYTES).ok()?)))
+}
+
+impl<F: DiskFile> Chunk<F> {
     #[must_use]
     pub fn offsets(&self) -> std::ops::Range<Offset> {
         self.offsets.clone()
@@ -123,5 +151,42 @@ impl<F: DiskFile> Chunk<F> {
             }
         }
         Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ChunkWriter;
+    use crate::{Disk, MemoryDisk};
+    use record::{Builder, Template};
+    use types::{Offset, Rng, Timestamp};
+
+    fn index_of(bytes: &[u8], piece_bytes: usize) -> Vec<(Offset, u32)> {
+        let mut writer = ChunkWriter::new(MemoryDisk::new(1).temporary_file("chunk").expect("the disk has room"));
+        bytes.chunks(piece_bytes).for_each(|piece| writer.append(piece).expect("the disk has room"));
+        writer.index
+    }
+
+    #[test]
+    fn the_index_does_not_depend_on_the_size_of_the_pieces() {
+        let batch = |base: i64| {
+            let mut builder = Builder::new(Template::default());
+            builder.append(Timestamp(0), None, Some(&[0; 9000]), &[]);
+            [&base.to_be_bytes(), &builder.finish()[8..]].concat()
+        };
+        let (bytes, length) = (Vec::from_iter((0..5).flat_map(batch)), u32::try_from(batch(0).len()).unwrap());
+        for piece_bytes in [1, 5, 12, 13, length as usize, length as usize + 7, bytes.len()] {
+            let expected = [(Offset(0), 0), (Offset(2), 2 * length), (Offset(4), 4 * length)];
+            assert_eq!(index_of(&bytes, piece_bytes), expected, "{piece_bytes}");
+        }
+    }
+
+    #[test]
+    fn garbage_gives_a_bounded_index() {
+        for seed in 0..200 {
+            let mut rng = Rng::new(seed);
+            let bytes = Vec::from_iter((0..400).map(|_| if rng.one_in(40) { 0xff } else { 0 }));
+            assert_eq!(index_of(&bytes, 7).len(), 1, "seed {seed}");
+        }
     }
 }

@@ -49,6 +49,8 @@ pub struct CleanJob<D: Disk> {
     pub(crate) producers: BTreeMap<ProducerId, (Vec<Offset>, ProducerEpoch)>,
     /// The segments that have a transaction index, those from `end` on too: what they abort may have begun below.
     pub(crate) aborted: Vec<Offset>,
+    /// Tombstones and markers from here on stay, because they are not uploaded yet.
+    pub(crate) tombstones_from: Option<Offset>,
     pub(crate) truncations: u32,
 }
 
@@ -322,11 +324,12 @@ impl<D: Disk> CleanJob<D> {
         output: &mut Output<'_, D>,
     ) -> Result<Option<Header>, Error> {
         let control = header.attributes.is_control();
+        let awaits_upload = self.tombstones_from.is_some_and(|from| header.last_offset() >= from);
         let discard = match control {
             true => {
                 let (discard, kept) = transactions.marker(header, batch);
                 output.aborted.extend(kept);
-                discard
+                discard && !awaits_upload
             }
             false => transactions.data(header),
         };
@@ -339,7 +342,7 @@ impl<D: Disk> CleanJob<D> {
             now: self.now,
             delete_retention_ms: i64::try_from(self.config.delete_retention_ms).unwrap_or(i64::MAX),
             discard,
-            keep_tombstones: transactions.passed_over,
+            keep_tombstones: transactions.passed_over || awaits_upload,
             retain_empty: self.is_remembered(header),
             limit_bytes: DECOMPRESSED_BATCH_BYTES_MAX,
         };

@@ -41,6 +41,7 @@ impl<D: Disk> Log<D> {
             end,
             producers: self.producers.remembered(),
             aborted: with_aborted.collect(),
+            tombstones_from: self.remote.as_ref().and_then(|remote| remote.tombstones_from),
             truncations: self.truncations,
         })
     }

@@ -44,7 +44,7 @@ mod txn_index;
 mod verify;
 
 pub use append::{Appended, Origin};
-pub use chunk::Chunk;
+pub use chunk::{Chunk, ChunkWriter};
 pub use cleaner::{CleanJob, Cleaned};
 pub use config::{Cleanup, Config, RemoteConfig};
 pub use disk::{Disk, DiskError, DiskFile, DiskResult, ErrorKind, Open, Space};

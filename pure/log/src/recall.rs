@@ -60,7 +60,8 @@ impl<D: Disk> Recall<D> {
 }
 
 impl<D: Disk> Log<D> {
-    pub fn begin_recall(&self, now: Now) -> Recall<D> {
+    pub fn begin_recall(&mut self, now: Now) -> Recall<D> {
+        self.remote_state().has_begun_recall = true;
         let folder = self.recall_folder().into();
         let log =
             Log::create(self.disk.clone(), Identity { folder, topic: self.identity.topic }, self.config.clone(), now);
@@ -70,7 +71,9 @@ impl<D: Disk> Log<D> {
     /// Whether a recall can still restore all remote records of this log.
     #[must_use]
     pub fn fits(&self, recall: &Recall<D>) -> bool {
-        recall.target == self.segments[0].base && recall.start <= self.start
+        // A move to another directory opens the log anew, and leaves the recall's files behind.
+        let is_own = self.remote.as_ref().is_some_and(|remote| remote.has_begun_recall);
+        is_own && recall.target == self.segments[0].base && recall.start <= self.start
     }
 
     /// Moves one segment of a sealed recall in front of the first local one.

@@ -13,6 +13,9 @@ pub(crate) struct RemoteState<F> {
     pub marker: Option<Offset>,
     /// Everything below is durably recorded in remote storage.
     uploaded: Offset,
+    /// Compaction keeps the tombstones and transaction markers from here on.
+    pub tombstones_from: Option<Offset>,
+    pub has_begun_recall: bool,
     /// By base offset.
     chunks: BTreeMap<Offset, Chunk<F>>,
 }
@@ -81,14 +84,27 @@ impl<D: Disk> Log<D> {
         }
     }
 
+    /// Makes compaction keep the tombstones and transaction markers that an upload still has to copy.
+    pub fn keep_tombstones_from(&mut self, offset: Option<Offset>) {
+        if offset.is_some() || self.remote.is_some() {
+            self.remote_state().tombstones_from = offset;
+        }
+    }
+
     /// After a truncation, the same offsets may get other records.
     pub(crate) fn forget_uploads(&mut self) {
         self.set_uploaded_offset(Offset::ZERO);
     }
 
-    /// Returns the chunk that it replaces.
-    pub fn cache_chunk(&mut self, chunk: Chunk<D::File>) -> Option<Chunk<D::File>> {
-        self.remote_state().chunks.insert(chunk.offsets().start, chunk)
+    /// Replaces the chunks that begin within it. They are from an earlier upload of these offsets, and would hide it from lookups.
+    pub fn cache_chunk(&mut self, chunk: Chunk<D::File>) {
+        let chunks = &mut self.remote_state().chunks;
+        chunks.extract_if(chunk.offsets(), |_, _| true).for_each(drop);
+        chunks.insert(chunk.offsets().start, chunk);
+    }
+
+    pub fn evict_all_chunks(&mut self) {
+        self.remote.iter_mut().for_each(|remote| remote.chunks.clear());
     }
 
     pub fn evict_chunk(&mut self, base: Offset) -> Option<Chunk<D::File>> {
@@ -111,7 +127,15 @@ impl<D: Disk> Log<D> {
     }
 
     pub(crate) fn remote_state(&mut self) -> &mut RemoteState<D::File> {
-        let empty = || Box::new(RemoteState { marker: None, uploaded: Offset::ZERO, chunks: BTreeMap::new() });
+        let empty = || {
+            Box::new(RemoteState {
+                marker: None,
+                uploaded: Offset::ZERO,
+                tombstones_from: None,
+                has_begun_recall: false,
+                chunks: BTreeMap::new(),
+            })
+        };
         self.remote.get_or_insert_with(empty)
     }
 

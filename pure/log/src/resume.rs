@@ -21,6 +21,7 @@ impl<D: Disk> Log<D> {
     /// Discards all local records. A failure or crash leaves an empty log at `start`, never one that starts at `end`.
     pub fn resume(&mut self, now: Now, resume: &Resume<'_>) -> Result<(), Error> {
         let Resume { start, end, .. } = *resume;
+        self.evict_all_chunks();
         self.truncate_fully_and_start_at(now, start)?;
         if end <= start {
             return Ok(());

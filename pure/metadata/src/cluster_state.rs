@@ -17,8 +17,12 @@ pub(crate) fn get(image: &Image, key: &str) -> Option<i16> {
 }
 
 pub(crate) fn get_long(image: &Image, key: &str) -> Option<i64> {
+    get_text(image, key)?.parse().ok()
+}
+
+pub(crate) fn get_text<'a>(image: &'a Image, key: &str) -> Option<&'a Text> {
     let resource = Resource { kind: ResourceKind::Broker, name: Text::from_static(BROKER_ID) };
-    image.overrides(&resource)?.get(key)?.parse().ok()
+    image.overrides(&resource)?.get(key)
 }
 
 /// The record that sets a key, or removes it.
@@ -27,7 +31,10 @@ pub(crate) fn record(key: &str, value: Option<i16>) -> Record {
 }
 
 pub(crate) fn long_record(key: &str, value: Option<i64>) -> Record {
-    let value = value.map(|value| Text::from(value.to_string()));
+    text_record(key, value.map(|value| Text::from(value.to_string())))
+}
+
+pub(crate) fn text_record(key: &str, value: Option<Text>) -> Record {
     config_record(ResourceKind::Broker, &Text::from_static(BROKER_ID), &Text::from(key), value.as_ref())
 }
 

@@ -5,6 +5,7 @@
 
 pub mod acl;
 mod api_error;
+pub mod backup_history;
 mod cluster_state;
 pub mod config;
 pub mod controller;

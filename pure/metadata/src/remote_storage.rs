@@ -4,6 +4,7 @@ use crate::api_error::refuse;
 use crate::config::{Overrides, Resource, ResourceKind, Settings, TopicConfig};
 use crate::snapshot::config_record;
 use crate::{Image, KafkaRelease, Record, Refused, cluster_state, upgrade};
+use bytes::Bytes;
 use types::Text;
 
 pub const URL: &str = "vltava.remote.storage.url";
@@ -14,12 +15,6 @@ pub const ENABLE: &str = "remote.storage.enable";
 const TIERED: &str = "vltava.remote.tiered";
 /// Set for good in a cluster that was restored beside its source.
 const BORROWED: &str = "vltava.remote.borrowed";
-/// Tells apart clusters with the same id. It is set before the first upload, and a restore keeps it.
-pub const LINEAGE: &str = "vltava.remote.lineage";
-/// The last metadata offset that a recovered or restored cluster knows of its predecessor.
-const FORKED_AT: &str = "vltava.remote.forked.at";
-/// How far the metadata offsets skip ahead at such a fork.
-pub const FORK_OFFSETS: i64 = 1_000_000_000;
 
 #[must_use]
 pub fn is_configured(settings: &Settings) -> bool {
@@ -59,34 +54,22 @@ impl Image {
     pub fn borrows_bucket(&self) -> bool {
         cluster_state::get(self, BORROWED).is_some()
     }
-
-    /// `None` until the controller has found no other cluster with this id in the bucket. Nothing is written before that.
-    #[must_use]
-    pub fn bucket_lineage(&self) -> Option<i64> {
-        cluster_state::get_long(self, LINEAGE)
-    }
-
-    /// Whether this image descends from the one at `offset`. A topic that existed then and is absent now was deleted.
-    #[must_use]
-    pub fn descends_from(&self, offset: i64) -> bool {
-        let is_lost = |fork: i64| (fork + 1..fork.saturating_add(FORK_OFFSETS)).contains(&offset);
-        offset <= self.offset && !cluster_state::get_long(self, FORKED_AT).is_some_and(is_lost)
-    }
 }
 
-/// Records that the metadata after `offset` is lost, so that the objects of topics created then are never deleted.
+/// Whether an encoded record may set or remove `remote.storage.enable`.
 #[must_use]
-pub fn fork_record(offset: i64) -> Record {
-    cluster_state::long_record(FORKED_AT, Some(offset))
+pub fn may_set_tiering(record: &Bytes) -> bool {
+    mentions(record, ENABLE)
+}
+
+/// Cheaper than decoding the record.
+pub(crate) fn mentions(record: &Bytes, name: &str) -> bool {
+    record.windows(name.len()).any(|bytes| bytes == name.as_bytes())
 }
 
 #[must_use]
 pub fn borrowed_record() -> Record {
     cluster_state::record(BORROWED, Some(1))
-}
-
-pub(crate) fn start_lineage(image: &Image, lineage: i64) -> Option<Record> {
-    image.bucket_lineage().is_none().then(|| cluster_state::long_record(LINEAGE, Some(lineage)))
 }
 
 /// Keeps `owns_tiered_topics` in step with the records that led from `before` to `after`.
@@ -101,7 +84,9 @@ pub(crate) fn ownership(before: &Image, after: &Image, records: &[Record]) -> Op
 
 /// Makes the bucket read-only for a cluster that may be a copy of a running one.
 pub(crate) fn protect(image: &Image, settings: &Settings) -> Option<Record> {
-    let is_needed = is_configured(settings) && image.allows_remote_storage() && !settings.boolean(READ_ONLY);
+    // The URL may be added later.
+    let has_bucket = is_configured(settings) || image.has_used_bucket();
+    let is_needed = has_bucket && image.allows_remote_storage() && !settings.boolean(READ_ONLY);
     let (name, value) = (Text::from_static(READ_ONLY), Text::from_static("true"));
     is_needed.then(|| config_record(ResourceKind::Broker, &Text::default(), &name, Some(&value)))
 }

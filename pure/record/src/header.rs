@@ -318,12 +318,32 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
 }
 
+/// CRC-32C of bytes that arrive in pieces.
+pub struct Crc32c(crc_fast::Digest);
+
+impl Default for Crc32c {
+    fn default() -> Crc32c {
+        Crc32c(crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi))
+    }
+}
+
+impl Crc32c {
+    pub fn update(&mut self, piece: &[u8]) {
+        self.0.update(piece);
+    }
+
+    #[must_use]
+    pub fn finish(&self) -> u32 {
+        u32::try_from(self.0.finalize()).expect("a CRC-32 has 32 bits")
+    }
+}
+
 /// CRC-32C of two pieces that follow each other, without joining them.
 pub(crate) fn crc32c_of_two(first: &[u8], second: &[u8]) -> u32 {
-    let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
-    digest.update(first);
-    digest.update(second);
-    u32::try_from(digest.finalize()).expect("a CRC-32 has 32 bits")
+    let mut crc = Crc32c::default();
+    crc.update(first);
+    crc.update(second);
+    crc.finish()
 }
 
 /// Whether the checksum of one whole batch is right. Anything shorter than a header is not a batch.

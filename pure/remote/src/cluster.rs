@@ -4,7 +4,7 @@
 
 use crate::bucket::delete_where;
 use crate::document::{self, Writer};
-use crate::{Bucket, Result, keys};
+use crate::{Bucket, Error, ErrorKind, Result, keys};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 use types::{Timestamp, TopicId};
@@ -49,14 +49,20 @@ impl Backup {
         document::read(bucket, key, BYTES_MAX, Backup::decode)
     }
 
-    /// Uploads it, and deletes older ones. Returns the offset of the newest backup, which is higher if another controller is ahead.
-    pub fn write(&self, bucket: &dyn Bucket, cluster_id: &str, lineage: i64) -> Result<i64> {
-        let key = format!("{}/{:020}-{}-{lineage}.metadata", directory(cluster_id), self.offset, self.created_at.0);
+    /// Uploads it, and deletes the older ones whose offsets it `supersedes`. Returns the offset of the newest backup, which is
+    /// higher if another controller is ahead.
+    pub fn write(
+        &self,
+        bucket: &dyn Bucket,
+        cluster_id: &str,
+        writer: i64,
+        supersedes: &dyn Fn(i64) -> bool,
+    ) -> Result<i64> {
+        let key = format!("{}/{:020}-{}-{writer}.metadata", directory(cluster_id), self.offset, self.created_at.0);
         bucket.put(&key, self.encode())?;
         let all = backups(bucket, cluster_id)?;
-        let own =
-            all.iter().map(|(_, key)| key).filter(|other| **other <= key && self::lineage(other) == Some(lineage));
-        let older: Vec<String> = own.skip(BACKUPS_KEPT).cloned().collect();
+        let own = all.iter().filter(|(offset, other)| *other <= key && supersedes(*offset));
+        let older: Vec<String> = own.skip(BACKUPS_KEPT).map(|(_, key)| key.clone()).collect();
         if !older.is_empty() {
             bucket.delete(&older)?;
         }
@@ -80,9 +86,21 @@ pub fn backups(bucket: &dyn Bucket, cluster_id: &str) -> Result<Vec<(i64, String
     Ok(found)
 }
 
-/// The lineage in the key of a backup.
+/// Fails with `NotFound` if the cluster has no backup in this bucket.
+pub fn require_backup(bucket: &dyn Bucket, cluster_id: &str) -> Result<()> {
+    if !backups(bucket, cluster_id)?.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "{} has no metadata backup of this cluster; vltava.remote.storage.url must name the same bucket and prefix on every node",
+        bucket.describe(&directory(cluster_id))
+    );
+    Err(Error { kind: ErrorKind::NotFound, message })
+}
+
+/// The writer id in the key of a backup.
 #[must_use]
-pub fn lineage(key: &str) -> Option<i64> {
+pub fn writer(key: &str) -> Option<i64> {
     key.strip_suffix(".metadata")?.rsplit_once('-')?.1.parse().ok()
 }
 

@@ -42,6 +42,7 @@ pub(crate) struct Shared<D: Disk> {
     pub storage: Arc<Storage>,
     pub tuning: Tuning,
     pub now: Now,
+    pub started_at: Instant,
     pub metadata_offset: u64,
     /// Begins the names of this shard's temporary files.
     pub file_prefix: String,

@@ -122,17 +122,21 @@ impl Index {
 }
 
 impl ChunkLocation {
-    /// Downloads and verifies the chunk from its part.
-    pub(crate) fn read(&self, bucket: &dyn Bucket, key: &str) -> Result<Bytes> {
-        let range = u64::from(self.position)..u64::from(self.position) + u64::from(self.summary.bytes);
-        let bytes = bucket.get_range(key, range.clone())?;
-        if bytes.len() != self.summary.bytes as usize || record::crc32c(&bytes) != self.summary.crc {
-            return Err(Error::corrupt(
-                bucket,
-                key,
-                format_args!("checksum mismatch in bytes {} to {}", range.start, range.end),
-            ));
-        }
-        Ok(bytes)
+    /// Downloads the chunk from its part. What `visit` has seen is valid only if this succeeds.
+    pub(crate) fn read(
+        &self,
+        bucket: &dyn Bucket,
+        key: &str,
+        visit: &mut dyn FnMut(&[u8]) -> Result<()>,
+    ) -> Result<()> {
+        let (start, end) = (u64::from(self.position), u64::from(self.position) + u64::from(self.summary.bytes));
+        let mismatch = || Error::corrupt(bucket, key, format_args!("checksum mismatch in bytes {start} to {end}"));
+        let (mut left, mut crc) = (self.summary.bytes as usize, record::Crc32c::default());
+        bucket.get_range(key, start..end, &mut |piece| {
+            left = left.checked_sub(piece.len()).ok_or_else(mismatch)?;
+            crc.update(piece);
+            visit(piece)
+        })?;
+        if left == 0 && crc.finish() == self.summary.crc { Ok(()) } else { Err(mismatch()) }
     }
 }

@@ -11,7 +11,7 @@ use types::TopicPartition;
 pub enum JobClass {
     /// Small requests: manifests, indexes and deletions.
     Control,
-    /// Each holds one chunk in memory.
+    /// Each writes one chunk to a file.
     Download,
     /// Each holds one part in memory.
     Upload,

@@ -77,6 +77,10 @@ impl PartitionKeys {
         PartitionKeys(format!("{}/{}/{}", topics(cluster_id), partition.topic, partition.partition).into())
     }
 
+    pub(crate) fn cluster_id(&self) -> String {
+        self.0.split('/').next().and_then(unescape).expect("the keys begin with the escaped id")
+    }
+
     #[must_use]
     pub fn manifests(&self) -> String {
         format!("{}/manifests", self.0)

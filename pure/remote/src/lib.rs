@@ -33,7 +33,7 @@ pub use index::Index;
 pub use job::{Done, Job, JobClass};
 pub use keys::{ManifestId, ObjectId, PartitionKeys, Term};
 pub use manager::{Manager, PartitionStatus};
-pub use manifest::{Extent, Manifest};
+pub use manifest::{Extent, Manifest, Retention};
 pub use memory::MemoryBucket;
 pub use partition::{Needs, Role};
 pub use reader::Wait;

@@ -34,6 +34,7 @@ impl<D: Disk> Manager<D> {
             storage,
             tuning: Tuning::default(),
             now,
+            started_at: now.at,
             metadata_offset: 0,
             file_prefix: format!(".vltava_download_{shard}_"),
             documents: Default::default(),
@@ -71,7 +72,8 @@ impl<D: Disk> Manager<D> {
         let has_work = match role {
             Role::Follower { .. } => log.awaits_upload(now.wall) || log.has_remote_records(),
             Role::Elected { .. } => true,
-            Role::Leader { .. } => log.end_offset() > Offset::ZERO,
+            // Even an empty partition may have objects of an earlier leader to delete.
+            Role::Leader { epoch, .. } => log.end_offset() > Offset::ZERO || epoch > LeaderEpoch(0),
         };
         if !has_work && !self.partitions.contains_key(&partition) {
             return Ok(Needs::default());

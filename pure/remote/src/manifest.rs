@@ -5,6 +5,7 @@
 use crate::document::{self, Decoded, Fields, Writer, ensure};
 use crate::{Bucket, ObjectId, PartitionKeys, Result};
 use bytes::Bytes;
+use log::Cleanup;
 use types::{LeaderEpoch, Offset, Text, Timestamp};
 
 pub(crate) const BYTES_MAX: u64 = 64 << 20;
@@ -38,10 +39,38 @@ pub struct Manifest {
     pub uploaded_at: Timestamp,
     /// The `log::fingerprint` of the batch before `end`.
     pub fingerprint: Option<u32>,
+    /// What the leader applied. A restore needs it, because the brokers' configuration files are not in the bucket.
+    pub retention: Option<Retention>,
+    /// It may have records that compaction has removed from the replicas, so it cannot serve as their remote tier.
+    pub is_compacted: bool,
     /// Each leader epoch with its first offset.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
     /// Contiguous, and up to `end`.
     pub extents: Vec<Extent>,
+}
+
+/// `None` is no limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Retention {
+    pub ms: Option<u64>,
+    pub bytes: Option<u64>,
+    pub cleanup: Cleanup,
+}
+
+impl Retention {
+    pub(crate) fn of(config: &log::Config) -> Retention {
+        Retention { ms: config.retention_ms, bytes: config.retention_bytes, cleanup: config.cleanup }
+    }
+
+    fn encode(&self, out: &mut Writer) {
+        let [ms, bytes] = [self.ms, self.bytes].map(|limit| limit.map_or(-1, i128::from));
+        out.line(format_args!("retention {ms} {bytes} {} {}", self.cleanup.delete, self.cleanup.compact));
+    }
+
+    fn decode(fields: &mut Fields<'_>) -> Decoded<Retention> {
+        let (ms, bytes) = (fields.next::<i128>()?.try_into().ok(), fields.next::<i128>()?.try_into().ok());
+        Ok(Retention { ms, bytes, cleanup: Cleanup { delete: fields.next()?, compact: fields.next()? } })
+    }
 }
 
 impl Extent {
@@ -84,6 +113,11 @@ impl Manifest {
     #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.start.max(self.end)
+    }
+
+    /// The offset below which replicas may delete their local segments.
+    pub(crate) fn tiered_end(&self) -> Offset {
+        if self.is_compacted { Offset::ZERO } else { self.end }
     }
 
     #[must_use]
@@ -146,6 +180,10 @@ impl Manifest {
         out.line(format_args!("offsets {} {} {}", self.start, self.end, self.high_watermark));
         out.line(format_args!("uploaded {}", self.uploaded_at.0));
         self.fingerprint.iter().for_each(|crc| out.line(format_args!("last {crc}")));
+        self.retention.iter().for_each(|retention| retention.encode(&mut out));
+        if self.is_compacted {
+            out.line(format_args!("compacted true"));
+        }
         self.epochs.iter().for_each(|(epoch, first)| out.line(format_args!("epoch {epoch} {first}")));
         self.extents.iter().for_each(|extent| extent.encode(&mut out));
         out.finish("manifest")
@@ -163,6 +201,8 @@ impl Manifest {
                 }
                 "uploaded" => manifest.uploaded_at = Timestamp(fields.next()?),
                 "last" => manifest.fingerprint = Some(fields.next()?),
+                "retention" => manifest.retention = Some(Retention::decode(fields)?),
+                "compacted" => manifest.is_compacted = fields.next()?,
                 "epoch" => manifest.epochs.push((LeaderEpoch(fields.next()?), Offset(fields.next()?))),
                 _ => Extent::decode(name, fields, &mut manifest.extents)?,
             }

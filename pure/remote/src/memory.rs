@@ -26,6 +26,9 @@ impl MemoryBucket {
     }
 }
 
+/// Small and odd, so that the pieces of a download end within batch headers.
+const PIECE_BYTES: usize = 211;
+
 impl Bucket for MemoryBucket {
     fn put(&self, key: &str, bytes: Bytes) -> Result<()> {
         let before = self.objects().insert(key.to_owned(), bytes.clone());
@@ -39,10 +42,10 @@ impl Bucket for MemoryBucket {
         if bytes.len() as u64 > bytes_max { Err(Error::corrupt(self, key, "it is too large")) } else { Ok(bytes) }
     }
 
-    fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes> {
+    fn get_range(&self, key: &str, range: Range<u64>, visit: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
         let bytes = self.get(key, u64::MAX)?;
         let within = |position: u64| usize::try_from(position).unwrap_or(usize::MAX).min(bytes.len());
-        Ok(bytes.slice(within(range.start)..within(range.end)))
+        bytes[within(range.start)..within(range.end)].chunks(PIECE_BYTES).try_for_each(visit)
     }
 
     fn list(&self, directory: &str, visit: &mut dyn FnMut(&str, u64) -> ControlFlow<()>) -> Result<()> {

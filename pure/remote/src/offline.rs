@@ -63,7 +63,11 @@ pub fn read_committed(
         for segment in read_segments(bucket, keys, extent)?.iter().filter(|segment| segment.end > manifest.start) {
             let index = Index::read(bucket, keys, segment)?;
             for chunk in &index.chunks {
-                let batches = chunk.read(bucket, &keys.part(segment, chunk.part))?;
+                let mut batches = Vec::new();
+                chunk.read(bucket, &keys.part(segment, chunk.part), &mut |piece| {
+                    batches.extend_from_slice(piece);
+                    Ok(())
+                })?;
                 for (header, batch) in Batches::new(&batches).map_while(std::result::Result::ok) {
                     let aborts = |range: &AbortedRange| {
                         range.producer_id == header.producer_id

@@ -70,6 +70,8 @@ pub(crate) struct Partition<D: Disk> {
     pub writer: Option<Box<Writer<D::File>>>,
     pub restart: Option<Restart>,
     recalling: Recalling<D>,
+    /// The running recall has read from a manifest that was replaced, and must begin again.
+    is_recall_outdated: bool,
     /// The epoch in which it has caught up as the elected replica.
     caught_up: Option<LeaderEpoch>,
 }
@@ -83,6 +85,7 @@ impl<D: Disk> Partition<D> {
             writer: None,
             restart: None,
             recalling: Recalling::Idle,
+            is_recall_outdated: false,
             caught_up: None,
         }
     }
@@ -120,8 +123,10 @@ impl<D: Disk> Partition<D> {
                 needs.sync = writer.drive(context, &mut self.reader, log, Some(leader))?;
             }
         }
+        log.keep_tombstones_from(self.writer.as_ref().and_then(|writer| writer.tombstones_needed_from(&self.reader)));
         let was_recalling = !self.recalling.is_idle();
-        self.recalling.drive(context, &mut self.reader, log, recalls)?;
+        self.is_recall_outdated &= was_recalling;
+        self.recalling.drive(context, &mut self.reader, log, recalls && !self.is_recall_outdated)?;
         if was_recalling && self.recalling.is_idle() {
             let now = context.now.at;
             context.wake_at(now);
@@ -153,13 +158,20 @@ impl<D: Disk> Partition<D> {
         if let Some(restart) = self.restart {
             return self.restart_follower(context, log, restart);
         }
+        // The bucket may have lost the objects since, and the local segments be the last copy.
+        let trusted_until = self.reader.loader.loaded_at.plus_ms(context.tuning.backoff_max_ms.saturating_mul(2));
+        let is_trusted = context.now.at < trusted_until;
+        if log.uploaded_offset() > Offset::ZERO && context.is_due(trusted_until) {
+            log.set_uploaded_offset(Offset::ZERO);
+        }
         if context.tuning.is_read_only || !log.awaits_upload(context.now.wall) {
             return Ok(false);
         }
-        if let Some(view) = self.reader.loader.view.as_ref().filter(|view| view.is_confirmed())
+        if let Some(view) = self.reader.loader.view.as_ref().filter(|view| is_trusted && view.is_confirmed())
             && compare(log, &view.manifest)? == Agreement::Agrees
         {
-            log.set_uploaded_offset(view.manifest.end);
+            log.set_uploaded_offset(view.manifest.tiered_end());
+            context.wake_at(trusted_until);
         }
         if log.awaits_upload(context.now.wall) {
             self.reader.loader.request(context);
@@ -177,7 +189,7 @@ impl<D: Disk> Partition<D> {
         let is_empty = log.local_start_offset() == log.end_offset();
         let skips = context.tuning.skips_uploaded && is_empty && view.is_confirmed() && !context.tuning.is_read_only;
         let first_needed =
-            if skips { view.manifest.end.max(restart.leader_local_start) } else { restart.leader_local_start };
+            if skips { view.manifest.tiered_end().max(restart.leader_local_start) } else { restart.leader_local_start };
         let Ok((end, index)) = self.state_at(context, first_needed) else { return Ok(false) };
         let start = restart.leader_start.max(view.manifest.start);
         self.restart = None;
@@ -230,7 +242,14 @@ impl<D: Disk> Partition<D> {
         outcome: Outcome<D>,
     ) -> Result<(), Error> {
         match outcome {
-            Outcome::Loaded(loaded) => self.reader.loader.loaded(context, loaded),
+            Outcome::Loaded(loaded) => {
+                if self.reader.loader.loaded(context, loaded) && log.config().cleanup.compact {
+                    // A value from the old copy would outlive a tombstone that the new copy no longer has.
+                    log.evict_all_chunks();
+                    self.reader.abandon_requests();
+                    self.is_recall_outdated = true;
+                }
+            }
             Outcome::Fetched(request, result) => {
                 if let Some((id, document)) = self.reader.finish::<D, Document>(context, request, result) {
                     context.shared.documents.insert(context.partition, id, document);

@@ -7,13 +7,13 @@ use crate::job::{JobClass, Outcome};
 use crate::manifest::{covering, read_segments};
 use crate::view::Loader;
 use crate::{Error, ErrorKind, Extent, Index, ObjectId, Result};
-use log::{Chunk, Dated, Disk, Log};
+use log::{ChunkWriter, Dated, Disk, Log};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::{Offset, Timestamp};
 
 /// The most chunks that are requested ahead of a reader, and that a shard prefetches at once.
-const PREFETCH_CHUNKS_MAX: usize = 16;
+const PREFETCH_CHUNKS_MAX: usize = 32;
 /// The most downloads of a shard.
 const DOWNLOADS_MAX: usize = 64;
 const DOWNLOAD_RETRY_MS: u64 = 20;
@@ -155,8 +155,9 @@ impl Reader {
             return Ok(extent);
         }
         self.loader.request(context);
-        let problem = |kind| context.problems.get(&(kind, context.partition));
-        Err(problem(ProblemKind::Conflict).map_or(Wait::Pending, |problem| Wait::Failed(problem.message.clone())))
+        let conflict = context.problems.get(&(ProblemKind::Conflict, context.partition));
+        let cause = conflict.map(|problem| &problem.message).or(self.loader.damage.as_ref());
+        Err(cause.cloned().map_or(Wait::Pending, Wait::Failed))
     }
 
     pub fn segment_at<D: Disk>(&mut self, context: &mut Context<'_, D>, offset: Offset) -> Lookup<Extent> {
@@ -230,12 +231,12 @@ impl Reader {
                 let (name, request) =
                     (format!("{}{slot}", context.file_prefix), Request { id: key.0, chunk: key.1, slot: Some(slot) });
                 context.start(JobClass::Download, move |bucket| {
-                    let store =
-                        |batches: bytes::Bytes| Chunk::write(disk.temporary_file(&name)?, &batches, offsets, aborted);
-                    Outcome::Downloaded(
-                        request,
-                        location.read(bucket, &object).and_then(|it| store(it).map_err(Error::local)),
-                    )
+                    let chunk = disk.temporary_file(&name).map_err(Error::local).and_then(|file| {
+                        let mut writer = ChunkWriter::new(file);
+                        location.read(bucket, &object, &mut |piece| writer.append(piece).map_err(Error::local))?;
+                        Ok(writer.finish(offsets, aborted))
+                    });
+                    Outcome::Downloaded(request, chunk)
                 });
             }
         }
@@ -251,6 +252,11 @@ impl Reader {
         self.failures.get(&key).and_then(|failure| failure.damage.clone()).map_or(Wait::Pending, Wait::Failed)
     }
 
+    /// Ignores the results of the running requests, which are for objects of a replaced manifest.
+    pub fn abandon_requests(&mut self) {
+        self.in_flight.clear();
+    }
+
     /// Ends a request, and returns its result if it succeeded.
     pub fn finish<D: Disk, T>(
         &mut self,
@@ -259,7 +265,9 @@ impl Reader {
         result: Result<T>,
     ) -> Option<(ObjectId, T)> {
         let key = (request.id, request.chunk);
-        self.in_flight.remove(&key);
+        if !self.in_flight.remove(&key) {
+            return None;
+        }
         let error = match result {
             Ok(value) => {
                 context.resolve(ProblemKind::Download);

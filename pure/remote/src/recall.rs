@@ -43,7 +43,8 @@ impl<D: Disk> Recalling<D> {
             }
             Recalling::Failed(backoff) if !context.is_due(backoff.until) => Recalling::Failed(backoff),
             Recalling::Idle | Recalling::Failed(_) => {
-                copy(context, reader, log, Box::new(log.begin_recall(context.now)))?
+                let recall = Box::new(log.begin_recall(context.now));
+                copy(context, reader, log, recall)?
             }
             Recalling::Copying(recall) | Recalling::Adopting(recall) if !is_wanted || !log.fits(&recall) => {
                 clear(context, log)

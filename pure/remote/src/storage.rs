@@ -1,8 +1,8 @@
 //! What the shards of a broker share: the bucket, its rate limits and the size of the cache.
 
-use crate::Bucket;
+use crate::{Bucket, PartitionKeys, cluster};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use types::Instant;
 
 /// The longest wait before a rate limit is consulted again, because it may have been raised.
@@ -14,13 +14,23 @@ pub struct Storage {
     pub(crate) uploads: RateLimiter,
     pub(crate) downloads: RateLimiter,
     pub(crate) cached_bytes: AtomicU64,
+    has_seen_backup: AtomicBool,
 }
 
 impl Storage {
     #[must_use]
     pub fn new(bucket: Arc<dyn Bucket>, layout: Layout) -> Arc<Storage> {
-        let (uploads, downloads, cached_bytes) = Default::default();
-        Arc::new(Storage { bucket, layout, uploads, downloads, cached_bytes })
+        let (uploads, downloads, cached_bytes, has_seen_backup) = Default::default();
+        Arc::new(Storage { bucket, layout, uploads, downloads, cached_bytes, has_seen_backup })
+    }
+
+    /// Fails until this node has seen a backup by its controller. With a wrong URL, every partition would look empty. It blocks.
+    pub(crate) fn require_backup(&self, keys: &PartitionKeys) -> crate::Result<()> {
+        if !self.has_seen_backup.load(Relaxed) {
+            cluster::require_backup(&*self.bucket, &keys.cluster_id())?;
+            self.has_seen_backup.store(true, Relaxed);
+        }
+        Ok(())
     }
 }
 
@@ -49,6 +59,8 @@ pub struct Tuning {
     pub download_bytes_per_second: u64,
     pub cache_bytes: u64,
     pub is_read_only: bool,
+    /// The controller has begun to back up the metadata.
+    pub expects_backup: bool,
     /// `follower.fetch.last.tiered.offset.enable`.
     pub skips_uploaded: bool,
 }

@@ -40,7 +40,10 @@ fn any_manifest(rng: &mut Rng) -> Manifest {
         manifest
             .push(Extent { id: any_id(rng), base, end, bytes, max_timestamp, parts }, &[(LeaderEpoch(epoch), base)]);
     }
-    Manifest { fingerprint: rng.one_in(2).then(|| number(rng, 32)), ..manifest }
+    let [ms, bytes] = [(); 2].map(|()| rng.one_in(2).then(|| number(rng, 63)));
+    let cleanup = log::Cleanup { delete: rng.one_in(2), compact: rng.one_in(2) };
+    let retention = rng.one_in(2).then_some(crate::Retention { ms, bytes, cleanup });
+    Manifest { fingerprint: rng.one_in(2).then(|| number(rng, 32)), retention, is_compacted: rng.one_in(2), ..manifest }
 }
 
 fn any_index(rng: &mut Rng) -> Index {

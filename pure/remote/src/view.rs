@@ -8,9 +8,12 @@ use crate::{Bucket, Error, ErrorKind, Manifest, ManifestId, PartitionKeys, Resul
 use log::Disk;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use types::Instant;
 
 /// A manifest may be replaced and deleted between its listing and its download.
 const LOAD_ATTEMPTS: usize = 3;
+/// A new cluster's first backup takes a moment, so its absence is reported only after this many loads.
+const FIRST_BACKUP_ATTEMPTS: u32 = 5;
 
 /// What a partition's manifest directory holds.
 #[derive(Debug, Default)]
@@ -65,6 +68,12 @@ impl View {
     #[must_use]
     pub fn is_confirmed(&self) -> bool {
         self.id.map(|id| id.term) == self.newest_term && (self.is_claimed || self.id.is_none())
+    }
+
+    /// Whether the oldest records may have been uploaded anew since `older`. A new first page looks the same.
+    pub(crate) fn may_replace(&self, older: &View) -> bool {
+        let first = self.manifest.extents.first();
+        first.is_some_and(|first| Some(first.id) > older.id && first.base < older.manifest.end)
     }
 
     pub fn read(bucket: &dyn Bucket, keys: &PartitionKeys) -> Result<View> {
@@ -124,6 +133,9 @@ pub(crate) struct Loader {
     pub view: Option<View>,
     /// This replica's writer maintains the view.
     pub is_own: bool,
+    pub loaded_at: Instant,
+    /// Why the last load failed, if the manifest is missing or corrupt.
+    pub damage: Option<String>,
     is_loading: bool,
     /// The running load began before the last `invalidate`.
     is_outdated: bool,
@@ -157,24 +169,44 @@ impl Loader {
         }
         self.is_loading = true;
         let (keys, known) = (context.keys.clone(), self.view.clone().unwrap_or_default());
-        context.start(JobClass::Control, move |bucket| Outcome::Loaded(View::refresh(bucket, &keys, &known)));
+        let (storage, expects_backup) = (context.storage.clone(), context.tuning.expects_backup);
+        context.start(JobClass::Control, move |bucket| {
+            let load = || {
+                if expects_backup {
+                    storage.require_backup(&keys)?;
+                }
+                View::refresh(bucket, &keys, &known)
+            };
+            Outcome::Loaded(load())
+        });
     }
 
-    pub fn loaded<D: Disk>(&mut self, context: &mut Context<'_, D>, loaded: Result<View>) {
+    /// Returns whether the objects of the previous view may have been replaced.
+    pub fn loaded<D: Disk>(&mut self, context: &mut Context<'_, D>, loaded: Result<View>) -> bool {
         self.is_loading = false;
         if std::mem::take(&mut self.is_outdated) || self.is_own {
-            return;
+            return false;
         }
+        let is_replaced = loaded.as_ref().ok().zip(self.view.as_ref()).is_some_and(|(new, old)| new.may_replace(old));
         match loaded {
             Ok(view) => {
                 context.resolve(ProblemKind::Manifest);
                 if self.view.as_ref().is_none_or(|known| known.id != view.id) {
                     self.backoff = Backoff::default();
                 }
-                (self.view, self.is_fresh) = (Some(view), true);
+                if self.damage.take().is_some() {
+                    context.resolve(ProblemKind::Damage);
+                }
+                (self.view, self.is_fresh, self.loaded_at) = (Some(view), true, context.now.at);
             }
+            Err(error) if error.kind == ErrorKind::Corrupt => {
+                self.damage = Some(error.message.clone());
+                context.report(ProblemKind::Damage, error.message);
+            }
+            Err(error) if error.kind == ErrorKind::NotFound && self.backoff.attempts < FIRST_BACKUP_ATTEMPTS => {}
             Err(error) => context.report(ProblemKind::Manifest, error.message),
         }
         context.delay(&mut self.backoff);
+        is_replaced
     }
 }

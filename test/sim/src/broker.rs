@@ -54,7 +54,7 @@ impl Node for BrokerShard {
         self.shard.handle(now, self.input(input), &mut outbox);
         for output in &outbox.outputs {
             if let (Some(bucket), broker::Output::Log { text, .. }) = (&self.bucket, output) {
-                bucket.note_message(text);
+                bucket.note_message(self.local, text);
             }
         }
         out.extend(outbox.outputs.into_iter().filter_map(output));

@@ -31,14 +31,18 @@ pub fn is_new<D: Disk>(disks: &[Result<D, Missing>]) -> bool {
         .is_ok_and(|metadata_dir| disks[metadata_dir].as_ref().is_ok_and(|disk| !disk.exists(META_PROPERTIES)))
 }
 
-pub(super) fn open_directories<D: Disk>(start: &Start<D>, rng: &mut Rng) -> Result<Opened<D>, BootError> {
+pub(super) fn open_directories<D: Disk>(
+    start: &Start<D>,
+    bucket: Option<&dyn remote::Bucket>,
+    rng: &mut Rng,
+) -> Result<Opened<D>, BootError> {
     takeover::compatibility::check(&start.disks, &start.settings).map_err(BootError)?;
     let metadata_dir = metadata_dir(&start.disks)?;
     let disks = refuse_old_formats(&start.disks)?;
     let disk = disks[metadata_dir].clone().map_err(|missing| BootError(missing.reason))?;
     guard_missing_metadata(start, &disk)?;
     let is_empty = !disk.exists(META_PROPERTIES);
-    let identity = identity(start, &disk, rng)?;
+    let identity = identity(start, &disk, bucket, rng)?;
     let metadata_run = last_run(&disk).map_err(|error| BootError(error.message))?;
     mark_running(&disk).map_err(|error| BootError(error.message))?;
     let path = Text::from(disk.describe(""));
@@ -58,6 +62,11 @@ pub(super) fn open_directories<D: Disk>(start: &Start<D>, rng: &mut Rng) -> Resu
             disk.describe("")
         );
         notes.push((Level::Warn, text));
+        if bucket.is_some() && start.join_cluster_id.is_none() {
+            let text = "the bucket has a backup of this cluster, so this node waits for its other voters. If all disks are lost, run \
+                        `vltava restore` on one node; for a new cluster, empty the directories and use another prefix";
+            notes.push((Level::Warn, text.to_owned()));
+        }
     }
     let known = read_ids(&disk, DIRECTORIES).unwrap_or_default();
     for (_, other) in disks.into_iter().enumerate().filter(|(at, _)| *at != metadata_dir) {

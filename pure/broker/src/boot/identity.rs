@@ -5,6 +5,7 @@ use crate::membership::auto_join::NEWCOMER;
 use crate::replicas::{META_PROPERTIES, has_metadata_log, read_properties};
 use crate::takeover;
 use log::Disk;
+use remote::Bucket;
 use std::hash::Hasher;
 use types::{NodeId, Rng, Text, Uuid};
 
@@ -62,7 +63,12 @@ impl Identity {
 }
 
 /// Reads `meta.properties` of the metadata directory, or makes it in a new directory.
-pub(super) fn identity<D: Disk>(start: &Start<D>, disk: &D, rng: &mut Rng) -> Result<Identity, BootError> {
+pub(super) fn identity<D: Disk>(
+    start: &Start<D>,
+    disk: &D,
+    bucket: Option<&dyn Bucket>,
+    rng: &mut Rng,
+) -> Result<Identity, BootError> {
     let node_id = start.settings.node_id();
     let in_zookeeper = start.in_zookeeper.is_some() && !has_metadata_log(disk);
     let failed = |error: log::DiskError| BootError(error.message);
@@ -79,7 +85,7 @@ pub(super) fn identity<D: Disk>(start: &Start<D>, disk: &D, rng: &mut Rng) -> Re
             Some(joined) => joined.clone(),
             None => derived_cluster_id(&start.voters).unwrap_or_else(|| Uuid::random(rng).to_string().into()),
         };
-        mark_joining(start, disk).map_err(failed)?;
+        mark_joining(start, disk, is_backed_up(start, bucket, &cluster_id)).map_err(failed)?;
         let identity = Identity { node_id, cluster_id, directory_id: Uuid::random(rng), in_zookeeper };
         identity.write(disk).map_err(failed)?;
         return Ok(identity);
@@ -109,10 +115,12 @@ pub(super) fn identity<D: Disk>(start: &Start<D>, disk: &D, rng: &mut Rng) -> Re
 }
 
 /// Marks a new directory that joins an existing quorum. This comes before `meta.properties`, which makes it an old one.
-fn mark_joining<D: Disk>(start: &Start<D>, metadata_dir: &D) -> Result<(), log::DiskError> {
-    let Some(joined) = start.join_cluster_id.as_ref().filter(|_| start.in_zookeeper.is_none()) else { return Ok(()) };
+fn mark_joining<D: Disk>(start: &Start<D>, metadata_dir: &D, is_backed_up: bool) -> Result<(), log::DiskError> {
+    if start.in_zookeeper.is_some() || start.join_cluster_id.is_none() && !is_backed_up {
+        return Ok(());
+    }
     // The first voters of a new cluster also learn its id from each other.
-    if !start.join.is_empty() || Some(joined) != derived_cluster_id(&start.voters).as_ref() {
+    if is_backed_up || !start.join.is_empty() || start.join_cluster_id != derived_cluster_id(&start.voters) {
         metadata_dir.write_small(quorum::CATCHING_UP, &[], true)?;
     }
     let is_listed = start.voters.iter().any(|(id, ..)| *id == start.settings.node_id());
@@ -121,6 +129,12 @@ fn mark_joining<D: Disk>(start: &Start<D>, metadata_dir: &D) -> Result<(), log::
         metadata_dir.write_small(NEWCOMER, &[], true)?;
     }
     Ok(())
+}
+
+/// Whether the bucket shows that the cluster of these static voters exists. If they formed it anew after losing their disks, a
+/// restored node would later replace whatever they had acknowledged. A new node has already proved that it can list the bucket.
+fn is_backed_up<D: Disk>(start: &Start<D>, bucket: Option<&dyn Bucket>, cluster_id: &str) -> bool {
+    start.voters.len() > 1 && bucket.is_some_and(|bucket| remote::cluster::require_backup(bucket, cluster_id).is_ok())
 }
 
 /// A new cluster's id. The first voters of one start with empty directories and must agree on it before they have said a

@@ -111,7 +111,8 @@ pub fn boot_with_bucket<D: Disk>(
     if metadata::remote_storage::is_configured(&settings) != storage.is_some() {
         return Err(BootError(format!("this broker cannot use {}", metadata::remote_storage::URL)));
     }
-    let Opened { identity, directories, last_stop, mut notes } = open_directories(&start, &mut rng)?;
+    let bucket = storage.as_ref().map(|storage| &*storage.bucket);
+    let Opened { identity, directories, last_stop, mut notes } = open_directories(&start, bucket, &mut rng)?;
     let inter_broker = inter_broker(&settings, &start.listeners, &mut notes);
     let trust = directories[METADATA_DIR].last_run.trust;
     let disk = directories[METADATA_DIR].disk.clone().expect("the metadata directory is online");
@@ -157,6 +158,10 @@ pub fn boot_with_bucket<D: Disk>(
     let mut lifecycle = (!start.is_controller_alone).then(lifecycle);
     let mut told = Vec::new();
     let alone = controller_host.start_single_voter(now, &settings, &mut told).map_err(metadata)?;
+    let is_restored = controller_host.image().is_newly_restored();
+    if is_restored {
+        takeover::check_restored(&node.cluster_id, bucket).map_err(BootError)?;
+    }
     if alone {
         controller_host
             .fence_after_relocation(now, lifecycle.as_ref().map(|lifecycle| &lifecycle.broker), &mut rng)
@@ -170,7 +175,7 @@ pub fn boot_with_bucket<D: Disk>(
         lifecycle.registered_alone(epoch);
     }
     notes.extend(told.into_iter().map(|text| (Level::Info, text)));
-    if trust == Trust::PowerLost && controller_host.image().topic_count() > 0 {
+    if trust == Trust::PowerLost && !is_restored && controller_host.image().topic_count() > 0 {
         notes.push((Level::Warn, "unclean shutdown detected: recovering logs from their recovery points".into()));
     }
     let image = Arc::new(if alone { controller_host.initial_image() } else { Image::default() });

@@ -1,6 +1,7 @@
 //! The job that backs up the cluster's metadata and deletes the objects of deleted topics.
 
 use metadata::Image;
+use metadata::backup_history::BackupId;
 use remote::cluster::{self, Backup};
 use std::sync::Arc;
 use types::{Text, Timestamp};
@@ -9,16 +10,15 @@ pub struct BackupJob {
     pub(crate) storage: Arc<remote::Storage>,
     pub(crate) cluster_id: Text,
     pub(crate) image: Arc<Image>,
+    pub(crate) writer: i64,
     pub(crate) now: Timestamp,
     pub(crate) deletes_topics: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub enum BackedUp {
-    /// The cluster has no lineage yet, and the bucket has no backup under its id.
-    BucketIsUnused,
-    /// The bucket has backups of another cluster with this id. Nothing was written or deleted.
-    BucketIsForeign,
+    /// The metadata does not name this writer yet, or the newest backup is not this cluster's. Nothing was written or deleted.
+    Unclaimed { writer: i64, newest: Option<BackupId> },
     Done {
         offset: i64,
         /// Higher than `offset` if another controller or cluster is ahead. Nothing was deleted then.
@@ -29,19 +29,19 @@ pub enum BackedUp {
 impl BackupJob {
     /// The backup comes first, so that a restore never finds a topic whose objects are gone.
     pub(crate) fn run(self) -> remote::Result<BackedUp> {
-        let BackupJob { storage, cluster_id, image, now, deletes_topics } = self;
+        let BackupJob { storage, cluster_id, image, writer, now, deletes_topics } = self;
         let (bucket, offset) = (&*storage.bucket, image.offset);
-        let backups = cluster::backups(bucket, &cluster_id)?;
-        let lineage = match image.bucket_lineage() {
-            None if backups.is_empty() => return Ok(BackedUp::BucketIsUnused),
-            Some(own) if backups.iter().all(|(_, key)| cluster::lineage(key) == Some(own)) => own,
-            None | Some(_) => return Ok(BackedUp::BucketIsForeign),
-        };
+        let id =
+            |(offset, key): &(i64, String)| BackupId { offset: *offset, writer: cluster::writer(key).unwrap_or(-1) };
+        let newest = cluster::backups(bucket, &cluster_id)?.first().map(id);
+        if image.backup_writer() != Some(writer) || newest.is_some_and(|newest| !image.owns_backup(newest)) {
+            return Ok(BackedUp::Unclaimed { writer, newest });
+        }
         let newest_offset =
-            match backups.first() {
-                Some((newest, _)) if *newest >= offset => *newest,
+            match newest {
+                Some(newest) if newest.offset >= offset => newest.offset,
                 Some(_) | None => Backup { offset, created_at: now, records: image.encoded_snapshot().collect() }
-                    .write(bucket, &cluster_id, lineage)?,
+                    .write(bucket, &cluster_id, writer, &|older| image.descends_from(older))?,
             };
         if deletes_topics && newest_offset == offset {
             let was_known = |offset: u64| i64::try_from(offset).is_ok_and(|offset| image.descends_from(offset));

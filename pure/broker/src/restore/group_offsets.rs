@@ -16,8 +16,8 @@ pub(super) fn corrections<'a>(
     restore: &Restore,
     reports: &'a [PartitionReport],
 ) -> Result<Vec<(&'a PartitionReport, Vec<Record>)>, String> {
-    let ends: BTreeMap<_, _> =
-        reports.iter().map(|it| ((it.topic.clone(), it.partition.partition), it.offsets.end)).collect();
+    let known = reports.iter().filter(|it| !it.has_damaged_manifest());
+    let ends: BTreeMap<_, _> = known.map(|it| ((it.topic.clone(), it.partition.partition), it.offsets.end)).collect();
     let end = |topic: &Text, partition: PartitionIndex| ends.get(&(topic.clone(), partition)).copied();
     let mut all = Vec::new();
     for report in

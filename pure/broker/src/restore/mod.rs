@@ -4,19 +4,22 @@
 //! (`replicas/remote_storage/elections`). Every function blocks.
 
 mod group_offsets;
+mod retention;
 mod snapshot;
 
 use crate::recovery::{SKIPPED_EPOCHS, unknown_endpoint};
 use crate::replicas::META_PROPERTIES;
 use crate::takeover::{compatibility, image_of};
 use log::Disk;
+use metadata::backup_history::FORK_OFFSETS;
+use metadata::config::Settings;
 use metadata::names::TRANSACTION_STATE;
-use metadata::remote_storage::FORK_OFFSETS;
 use metadata::{Image, Topic, wire_version};
 use quorum::{SnapshotId, Voter};
 use remote::cluster::{self, Backup};
 pub use remote::offline::Damage;
 use remote::{Bucket, ErrorKind, PartitionKeys, View};
+pub use retention::KeptConfig;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, Rng, Text, Timestamp, TopicPartition, Uuid};
@@ -30,6 +33,8 @@ pub struct Selection {
     pub topics: BTreeSet<String>,
     /// The brokers that get the replicas. Empty keeps the assignments.
     pub brokers: Vec<NodeId>,
+    /// Those of the new node, as far as they are known.
+    pub settings: Settings,
 }
 
 /// Who owns the bucket afterwards.
@@ -55,6 +60,15 @@ pub struct PartitionReport {
     pub damage: Vec<Damage>,
     /// Above every epoch that the source may have used.
     epoch: LeaderEpoch,
+    retention: Option<remote::Retention>,
+}
+
+impl PartitionReport {
+    /// If so, its offsets are unknown.
+    #[must_use]
+    pub fn has_damaged_manifest(&self) -> bool {
+        self.damage.iter().any(|damage| damage.offsets.is_empty())
+    }
 }
 
 /// A planned restore. Nothing is written before `apply`.
@@ -190,6 +204,7 @@ impl Restore {
             bytes: manifest.bytes(),
             lost_records: manifest.high_watermark.minus(manifest.next_offset()).max(0),
             damage,
+            retention: manifest.retention,
             epoch: LeaderEpoch(known.unwrap_or_default().0.saturating_add(SKIPPED_EPOCHS)),
         })
     }
@@ -224,7 +239,9 @@ impl Restore {
         let directory = Uuid::random(rng);
         let identity = format!("version=1\ncluster.id={}\nnode.id={node}\ndirectory.id={directory}\n", self.cluster_id);
         disk.write_small(META_PROPERTIES, identity.as_bytes(), true).map_err(|error| error.to_string())?;
-        let id = SnapshotId { end_offset: Offset(offset), epoch: LeaderEpoch(SKIPPED_EPOCHS) };
+        // The backup has no quorum epoch, but each earlier fork has skipped as many.
+        let forks = i32::try_from(self.image.forks().count() + 1).unwrap_or(i32::MAX);
+        let id = SnapshotId { end_offset: Offset(offset), epoch: LeaderEpoch(SKIPPED_EPOCHS.saturating_mul(forks)) };
         let encoded = records.iter().map(|record| record.encode(wire_version(record)));
         quorum::begin_at(disk, id, [Voter { id: node, directory, endpoint: unknown_endpoint() }], encoded)
     }

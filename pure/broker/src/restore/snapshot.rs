@@ -3,7 +3,7 @@
 use super::{Mode, PartitionReport, Restore};
 use crate::recovery::skip_ahead;
 use metadata::config::{METADATA_HOME, ResourceKind};
-use metadata::{Partition, PartitionRecord, Record, remote_storage};
+use metadata::{ConfigRecord, Partition, PartitionRecord, Record, backup_history, remote_storage};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{NodeId, TopicId};
 
@@ -32,8 +32,17 @@ pub(super) fn records(restore: &Restore, reports: &[PartitionReport], mode: Mode
             _ => records.push(record),
         }
     }
+    records.extend(restore.kept_configs(reports).into_iter().map(|config| {
+        Record::Config(ConfigRecord {
+            resource_type: ResourceKind::Topic.code(),
+            resource_name: config.topic,
+            name: config.name.into(),
+            value: Some(config.value.into()),
+            ..Default::default()
+        })
+    }));
     skip_ahead(&restore.image, &mut records);
-    records.push(remote_storage::fork_record(restore.image.offset));
+    records.push(backup_history::fork_record(&restore.image, restore.image.offset));
     records.extend((mode == Mode::ReadOnly).then(remote_storage::borrowed_record));
     records
 }

@@ -48,8 +48,8 @@ impl<D: Disk> Shard<D> {
             (JobFor::Swap(swap), JobDone::Swapped(done)) => self.replicas.swapped(&mut self.context, &swap, done),
             (JobFor::Remote { .. }, JobDone::Remote(done)) => self.replicas.remote_job_done(&mut self.context, *done),
             (JobFor::Backup, JobDone::BackedUp(result)) => {
-                if matches!(result, Ok(BackedUp::BucketIsUnused)) {
-                    self.membership.start_lineage(&mut self.context);
+                if let Ok(BackedUp::Unclaimed { writer, newest }) = result {
+                    self.membership.claim_backups(&mut self.context, writer, newest);
                 }
                 self.backups.job_done(&self.context, result);
             }

@@ -18,6 +18,7 @@ pub use inspection::{Found, inspect, inspect_with};
 pub(crate) use log_scan::old_formats;
 pub(crate) use rollback::older_properties;
 pub use rollback::{catch_up, give_back, unmirrored};
+pub(crate) use tiered::check_restored;
 pub use tiered::has_used_bucket;
 
 use crate::replicas::{self, CLEAN_SHUTDOWN, has_metadata_log, was_kafka};

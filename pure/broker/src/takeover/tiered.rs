@@ -6,8 +6,8 @@ use bytes::Bytes;
 use log::Disk;
 use metadata::Image;
 use metadata::config::Settings;
-use metadata::remote_storage::{self, LINEAGE, URL};
-use metadata::zookeeper::{REMOTE_STORAGE, refuse_tiered};
+use metadata::remote_storage::{self, ENABLE, URL};
+use metadata::zookeeper::refuse_tiered;
 use std::collections::BTreeSet;
 
 const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
@@ -28,7 +28,7 @@ pub(super) fn check(records: Result<Vec<Bytes>, String>, settings: &Settings) ->
         Ok(image) => refuse_tiered(&topics(&image)).and_then(|()| require_bucket(&image, settings)),
         Err(why) if settings.boolean(SYSTEM_ENABLE) => Err(format!(
             "cannot check for tiered topics: {why}. Start and stop Kafka once, or remove {SYSTEM_ENABLE} if no topic has \
-             {REMOTE_STORAGE}=true; nothing was changed"
+             {ENABLE}=true; nothing was changed"
         )),
         // Kafka tiers nothing without that setting. Log recovery truncates a torn tail or reports the damage.
         Err(_) => Ok(()),
@@ -36,11 +36,6 @@ pub(super) fn check(records: Result<Vec<Bytes>, String>, settings: &Settings) ->
 }
 
 fn require_bucket(image: &Image, settings: &Settings) -> Result<(), String> {
-    // Only a restored cluster has topics before any broker has registered.
-    let is_restored = image.bucket_lineage().is_some() && image.brokers().next().is_none();
-    if is_restored && image.topics().next().is_some() && !remote_storage::is_configured(settings) {
-        return Err(format!("{URL} is not set, but this node was restored and its records are in that bucket"));
-    }
     let topics = Vec::from_iter(own_topics(image));
     if topics.is_empty() || remote_storage::is_configured(settings) {
         return Ok(());
@@ -55,13 +50,20 @@ fn require_bucket(image: &Image, settings: &Settings) -> Result<(), String> {
 pub fn has_used_bucket<D: Disk>(disks: &[D]) -> bool {
     let records =
         disks.iter().filter(|disk| has_metadata_log(*disk)).filter_map(|disk| quorum::read_at_rest(disk).ok());
-    records.filter_map(|records| read(records).ok()).any(|image| image.bucket_lineage().is_some())
+    records.flatten().any(|record| metadata::backup_history::names_writer(&record))
 }
 
-/// An empty image if the cluster has never used remote storage.
+/// Refuses the first start of a restored node with another bucket than it was restored from. It blocks.
+pub(crate) fn check_restored(cluster_id: &str, bucket: Option<&dyn remote::Bucket>) -> Result<(), String> {
+    match bucket {
+        None => Err(format!("{URL} is not set, but this node was restored and its records are in that bucket")),
+        Some(bucket) => remote::cluster::require_backup(bucket, cluster_id).map_err(|error| {
+            format!("this node was restored, and needs the bucket that it was restored from: {error}")
+        }),
+    }
+}
+
+/// An empty image if no topic was ever tiered. Most clusters then need not build their image twice.
 fn read(records: Vec<Bytes>) -> Result<Image, String> {
-    // Most clusters never had the setting, and need not build their image twice.
-    let names = [REMOTE_STORAGE.as_bytes(), LINEAGE.as_bytes()];
-    let mentions = |record: &Bytes| names.iter().any(|name| record.windows(name.len()).any(|bytes| bytes == *name));
-    if records.iter().any(mentions) { image_of(records) } else { Ok(Image::default()) }
+    if records.iter().any(remote_storage::may_set_tiering) { image_of(records) } else { Ok(Image::default()) }
 }

@@ -40,6 +40,8 @@ pub struct Brokers {
     pub disks: Vec<Vec<MemoryDisk>>,
     /// Used by the brokers that have `vltava.remote.storage.url`.
     pub bucket: Arc<TestBucket>,
+    /// A broker, numbered from 1, that uses another bucket from its next start on.
+    pub other_bucket: Option<(usize, Arc<TestBucket>)>,
     settings: Vec<(String, String)>,
     /// What single brokers, numbered from 1, are given besides; it counts from their next start on.
     pub own: Vec<(i32, String, String)>,
@@ -95,6 +97,7 @@ impl Brokers {
             shards: Vec::new(),
             disks: Vec::new(),
             bucket: Arc::default(),
+            other_bucket: None,
             settings,
             own: own.iter().map(|(node, name, value)| (*node, (*name).to_owned(), (*value).to_owned())).collect(),
             shard_count: shards,
@@ -136,9 +139,20 @@ impl Brokers {
     }
 
     fn boot(&mut self, at: usize, disks: Vec<Result<MemoryDisk, Missing>>) {
+        self.try_boot(at, disks).expect("the broker starts");
+    }
+
+    /// Why a stopped broker, numbered from 1, refuses to start.
+    pub fn boot_error(&mut self, node: usize) -> String {
+        let disks = self.disks[node - 1].iter().cloned().map(Ok).collect();
+        self.try_boot(node - 1, disks).expect_err("the broker refuses to start").0
+    }
+
+    fn try_boot(&mut self, at: usize, disks: Vec<Result<MemoryDisk, Missing>>) -> Result<(), broker::BootError> {
         let settings = settings_of(at, &self.settings, &self.own);
         let listeners = listeners(at, &settings);
-        let storage = metadata::remote_storage::is_configured(&settings).then(|| self.bucket.storage());
+        let bucket = self.other_bucket.as_ref().filter(|(node, _)| *node == at + 1).map_or(&self.bucket, |(_, it)| it);
+        let storage = metadata::remote_storage::is_configured(&settings).then(|| bucket.storage());
         let start = Start {
             disks,
             settings,
@@ -157,12 +171,13 @@ impl Brokers {
             in_zookeeper: None,
             security: Default::default(),
         };
-        let Booted { shards, cluster_id, .. } = boot_with_bucket(start, storage).expect("the broker starts");
+        let Booted { shards, cluster_id, .. } = boot_with_bucket(start, storage)?;
         self.cluster_id = Some(cluster_id);
         self.shards[at] = shards;
         for shard in 0..self.shards[at].len() {
             self.plan(0, Event::Input((at, shard), Input::Started));
         }
+        Ok(())
     }
 
     /// What a broker says that is not well.

@@ -41,7 +41,7 @@ pub fn describe(
     let set = image.overrides(resource).unwrap_or(&empty);
     let wanted = |definition: &&Definition| match names {
         Some(names) => names.iter().any(|name| *name == definition.name),
-        None => !definition.internal,
+        None => !definition.internal || resource.kind == ResourceKind::Topic && set.contains_key(definition.name),
     };
     let entries = definitions(resource.kind).filter(wanted).map(|definition| match resource.kind {
         ResourceKind::Topic => topic_entry(settings, set, definition),

@@ -109,7 +109,9 @@ fn update_mode(known: &Definition, of: ResourceKind) -> &'static str {
 fn the_reference_is_what_the_tables_say() {
     let mut page = HEAD.to_owned();
     for (title, of, is_active) in PARTS {
-        let is_part = |known: &&Definition| !known.internal && (known.status == Status::Active) == is_active;
+        // Vltava's own topic configs are internal only so that DescribeConfigs lists the same ones as Kafka.
+        let is_public = |known: &Definition| !known.internal || known.name.starts_with("vltava.");
+        let is_part = |known: &&Definition| is_public(known) && (known.status == Status::Active) == is_active;
         let mut found: Vec<&Definition> = definitions(of).filter(is_part).collect();
         if !is_active && of == ResourceKind::Topic {
             found.extend(definitions(ResourceKind::Group).filter(is_part));

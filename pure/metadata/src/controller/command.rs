@@ -42,9 +42,12 @@ pub enum Command {
     FenceAll,
     /// This cluster may be a copy of one that still uses the bucket.
     ProtectBucket,
-    /// The bucket has no backup under this cluster's id, so uploads may begin.
-    StartLineage {
-        lineage: i64,
+    /// The active controller wants to write backups under this id, and has found this one in the bucket.
+    ClaimBackups {
+        writer: i64,
+        newest: Option<crate::backup_history::BackupId>,
+        /// Of the committed metadata. The controller's own image has none.
+        offset: i64,
     },
     /// The only broker of its cluster stops. What it leads it goes on leading.
     Rest {

@@ -155,8 +155,10 @@ impl Controller {
             }
             Command::FenceAll => (brokers::fence_all(image, settings), Reply::FenceBroker),
             Command::ProtectBucket => (Vec::from_iter(remote_storage::protect(image, settings)), Reply::FenceBroker),
-            Command::StartLineage { lineage } => {
-                (Vec::from_iter(remote_storage::start_lineage(image, *lineage)), Reply::FenceBroker)
+            Command::ClaimBackups { writer, newest, offset } => {
+                let mut image = image.clone();
+                image.offset = *offset;
+                (crate::backup_history::claim(&image, settings, *writer, *newest), Reply::FenceBroker)
             }
             Command::Rest { broker, epoch } => {
                 let current = image.broker(*broker).filter(|broker| broker.epoch == *epoch && !broker.fenced);

@@ -41,7 +41,7 @@ const PRODUCER_IDS_APART: i64 = 1 << 40;
 const RANGES: i64 = i64::MAX / PRODUCER_IDS_APART;
 
 /// The topic configuration that enables tiered storage.
-pub const REMOTE_STORAGE: &str = "remote.storage.enable";
+pub const REMOTE_STORAGE: &str = crate::remote_storage::ENABLE;
 /// The parent of the topics' configuration znodes.
 pub const TOPIC_CONFIGS: &str = "/config/topics";
 

@@ -5,7 +5,7 @@ use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::reader::Reader;
 use crate::view::Listing;
-use crate::{Extent, Manifest, ManifestId, View};
+use crate::{Extent, Manifest, ManifestId, Retention, View};
 use bytes::Bytes;
 use log::{Disk, Log};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ impl Commit {
 }
 
 impl<F: log::DiskFile> Writer<F> {
-    /// Commits a manifest without new records if the log start has moved, or its pages need work.
+    /// Commits a manifest without new records if the log start or the retention has changed, or its pages need work.
     pub(super) fn tidy<D: Disk<File = F>>(
         &mut self,
         context: &mut Context<'_, D>,
@@ -55,6 +55,8 @@ impl<F: log::DiskFile> Writer<F> {
             let page = context.keys.document(first);
             self.begin_commit(context, log, manifest, Some(leader)).garbage.push(page);
         } else if log.start_offset() > current.start
+            || (current.retention, current.is_compacted)
+                != (Some(Retention::of(log.config())), is_compacted(log, current))
             || current.next_page(context.storage.layout.page_segments).is_some()
         {
             self.begin_commit(context, log, current.clone(), Some(leader));
@@ -86,6 +88,8 @@ impl<F: log::DiskFile> Writer<F> {
         if let Some(leader) = leader {
             manifest.high_watermark = leader.high_watermark;
             expired = manifest.trim(log.start_offset());
+            (manifest.retention, manifest.is_compacted) =
+                (Some(Retention::of(log.config())), is_compacted(log, &manifest));
         }
         let mut objects = Vec::new();
         if let Some(segments) = manifest.next_page(context.storage.layout.page_segments) {
@@ -134,4 +138,9 @@ impl<F: log::DiskFile> Writer<F> {
             self.garbage.request_sweep();
         }
     }
+}
+
+/// It stays set after the policy has changed, until the log is uploaded again. A log with remote records is as the bucket has it.
+fn is_compacted<D: Disk>(log: &Log<D>, manifest: &Manifest) -> bool {
+    !manifest.extents.is_empty() && (log.config().cleanup.compact || manifest.is_compacted && !log.has_remote_records())
 }

@@ -73,6 +73,8 @@ pub(crate) struct Writer<F> {
     schedule: Schedule,
     /// The copy of a compacted log that replaces the manifest once it is complete.
     rebuild: Option<Manifest>,
+    /// Compaction has been told to keep the tombstones that are not uploaded.
+    keeps_tombstones: bool,
     garbage: Garbage,
 }
 
@@ -90,6 +92,7 @@ impl<F: log::DiskFile> Writer<F> {
             upload: None,
             schedule: Schedule::default(),
             rebuild: None,
+            keeps_tombstones: false,
             garbage: Garbage::default(),
         }
     }
@@ -112,6 +115,11 @@ impl<F: log::DiskFile> Writer<F> {
         {
             self.examine(context, reader, log, leader, &view)?;
         }
+        if self.phase != Phase::Write {
+            // The objects may be gone, and the local segments the last copy.
+            log.set_uploaded_offset(Offset::ZERO);
+            self.keeps_tombstones = false;
+        }
         match self.phase {
             Phase::Survey { .. } | Phase::Adopt => {}
             Phase::Claim => {
@@ -124,7 +132,7 @@ impl<F: log::DiskFile> Writer<F> {
                 let directory = context.storage.bucket.describe(&context.keys.manifests());
                 let message = format!(
                     "another leader has claimed {directory} in epoch {epoch}, and this one has epoch {}; a restored or copied \
-                     cluster uses the same bucket",
+                     cluster uses the same bucket, or the partition was added again after a recovery or restore",
                     self.epoch
                 );
                 context.report(ProblemKind::Conflict, message);
@@ -143,7 +151,8 @@ impl<F: log::DiskFile> Writer<F> {
         leader: Option<Leader>,
         view: &View,
     ) -> std::result::Result<(), Error> {
-        let is_needless = !log.config().remote.uploads && view.newest_term.is_none() && !log.has_remote_records();
+        let has_uploads = log.config().remote.uploads && (leader.is_none() || log.end_offset() > Offset::ZERO);
+        let is_needless = !has_uploads && view.newest_term.is_none() && !log.has_remote_records();
         let agreement = if self.is_read_only || is_needless { None } else { Some(compare(log, &view.manifest)?) };
         let next = Term::after(view.newest_term, self.epoch, context.metadata_offset);
         let is_fenced =
@@ -196,7 +205,7 @@ impl<F: log::DiskFile> Writer<F> {
         let view = reader.loader.view.clone().filter(|view| view.id.is_some_and(|id| id.term == self.last_id.term));
         let mut needs_sync = false;
         if let Some((View { id: Some(id), manifest, .. }, leader)) = view.zip(leader) {
-            log.set_uploaded_offset(manifest.end);
+            log.set_uploaded_offset(manifest.tiered_end());
             self.continue_upload(context, log, &manifest, leader);
             if self.commit.is_none() && self.upload.is_none() {
                 let may_sweep = self.rebuild.is_none().then_some((id, &manifest));
@@ -294,8 +303,8 @@ fn describe_conflict<D: Disk>(
             local_start.plus(-1)
         ),
         Agreement::Agrees | Agreement::Behind | Agreement::Diverged => format!(
-            "the manifest in {directory} has records before offset {end} that this leader lacks; these disks are an older copy, or \
-             another cluster has the same id"
+            "the manifest in {directory} has records before offset {end} that this leader lacks; these disks are an older copy, \
+             another cluster has the same id, or the partition was added again after a recovery or restore"
         ),
     }
 }

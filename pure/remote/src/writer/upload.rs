@@ -135,29 +135,31 @@ impl<F: DiskFile> Writer<F> {
         Ok(false)
     }
 
-    /// The bucket's copy of a compacted log is never compacted. It is uploaded again when it has grown too large, or when
-    /// compaction may have removed tombstones before they were uploaded.
+    /// The bucket's copy of a compacted log is never compacted. It is uploaded again when it has grown too large, when
+    /// compaction may have removed tombstones before they were uploaded, or when the topic is no longer compacted.
     fn plan_rebuild<D: Disk<File = F>>(
         &mut self,
         context: &Context<'_, D>,
-        log: &Log<D>,
+        log: &mut Log<D>,
         current: &Manifest,
         stable: Offset,
     ) {
-        let config = log.config();
-        if !config.cleanup.compact
-            || log.has_remote_records()
-            || current.extents.is_empty()
-            || stable <= log.start_offset()
-        {
-            return self.rebuild.take().into_iter().for_each(|_| self.garbage.request_sweep());
+        let (compacts, uploads) = (log.config().cleanup.compact, log.config().remote.uploads);
+        let has_kept_tombstones = std::mem::replace(&mut self.keeps_tombstones, uploads);
+        let has_copy = (compacts || current.is_compacted) && !current.extents.is_empty();
+        if !has_copy || log.has_remote_records() || stable <= log.start_offset() {
+            self.rebuild.take().into_iter().for_each(|_| self.garbage.request_sweep());
+        } else if self.rebuild.is_none() {
+            let is_stale = !has_kept_tombstones && log.cleaned_offset() > current.end;
+            let is_bloated = current.bytes() / 2 > log.size_bytes() + u64::from(context.storage.layout.chunk_bytes);
+            self.rebuild = (is_stale || is_bloated || !compacts).then(Manifest::default);
         }
-        let age_ms = u64::try_from(context.now.wall.0.saturating_sub(current.uploaded_at.0)).unwrap_or(0);
-        let is_stale = log.cleaned_offset() > current.end && age_ms >= config.delete_retention_ms / 2;
-        let is_bloated = current.bytes() / 2 > log.size_bytes() + u64::from(context.storage.layout.chunk_bytes);
-        if self.rebuild.is_none() && (is_stale || is_bloated) {
-            self.rebuild = Some(Manifest::default());
-        }
+    }
+
+    /// The offset from which compaction must keep tombstones, because the values that they delete may be uploaded already.
+    pub(crate) fn tombstones_needed_from(&self, reader: &Reader) -> Option<Offset> {
+        let current = reader.loader.view.as_ref().filter(|_| self.keeps_tombstones)?;
+        Some(self.rebuild.as_ref().map_or(current.manifest.end, |rebuild| rebuild.end.min(current.manifest.end)))
     }
 
     pub(super) fn scanned<D: Disk<File = F>>(
@@ -284,7 +286,7 @@ fn put_part<F: DiskFile>(
     position: u64,
     chunks: &[ChunkSummary],
 ) -> Result<()> {
-    let mut bytes = vec![0; chunks.iter().map(|chunk| chunk.bytes as usize).sum()];
+    let mut bytes = part_buffer(chunks.iter().map(|chunk| chunk.bytes as usize).sum());
     file.read_at(position, &mut bytes).map_err(Error::local)?;
     let mut rest = bytes.as_slice();
     for chunk in chunks {
@@ -298,4 +300,12 @@ fn put_part<F: DiskFile>(
         rest = later;
     }
     bucket.put(key, bytes.into())
+}
+
+/// glibc keeps freed blocks of up to 32 MiB in the arena of each thread that has used one, and returns larger ones to the system.
+/// The capacity beyond `length` is never touched, so it takes no memory.
+fn part_buffer(length: usize) -> Vec<u8> {
+    let mut bytes = vec![0; if length < 1 << 20 { length } else { length.max(33 << 20) }];
+    bytes.truncate(length);
+    bytes
 }

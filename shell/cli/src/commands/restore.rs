@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use server::config::{Config, Options};
 use server::restore::{self, Mode, PartitionReport, Selection};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use vltava_client::{NodeId, Timestamp};
 
@@ -81,8 +81,12 @@ impl Restore {
         let (data_dir, config) = (self.data_dir.clone(), self.config.clone());
         let config = read_config(&Options { data_dir, config, set, node_id: self.node_id, ..Options::default() })?;
         let brokers = self.brokers.iter().copied().map(NodeId).collect::<BTreeSet<_>>().into_iter().collect();
-        let selection =
-            Selection { cluster_id: self.cluster_id.clone(), topics: self.topic.iter().cloned().collect(), brokers };
+        let selection = Selection {
+            cluster_id: self.cluster_id.clone(),
+            topics: self.topic.iter().cloned().collect(),
+            brokers,
+            settings: config.settings.clone(),
+        };
         let (plan, partitions) = restore::plan(&config, selection).map_err(CliError::failed)?;
         let offsets_ahead = plan.offsets_ahead(&partitions).map_err(CliError::failed)?;
         let mut report = Report { plan, partitions, offsets_ahead, node: config.settings.node_id(), applied: None };
@@ -130,13 +134,15 @@ impl Report {
                 "damage": damage.collect::<Value>(),
             })
         };
+        let kept = self.plan.kept_configs(&self.partitions);
+        let kept = kept.iter().map(|it| json!({ "topic": it.topic.as_str(), "name": it.name, "value": it.value }));
         let (acls, credentials, quotas) = self.plan.security_counts();
         json!({
             "cluster": self.plan.cluster_id, "backed_up_at": time(self.plan.backed_up_at), "node": self.node.0,
             "applied": self.applied.is_some(), "read_only": self.applied == Some(Mode::ReadOnly),
             "brokers": self.plan.brokers().iter().map(|id| id.0).collect::<Value>(),
             "acls": acls, "credentials": credentials, "quotas": quotas, "offsets_ahead": self.offsets_ahead, "notes": self.plan.notes,
-            "partitions": self.partitions.iter().map(partition).collect::<Value>(),
+            "kept_configs": kept.collect::<Value>(), "partitions": self.partitions.iter().map(partition).collect::<Value>(),
         })
     }
 
@@ -154,7 +160,8 @@ impl Report {
                 .iter()
                 .map(|damage| format!("offsets {} to {}", damage.offsets.start, damage.offsets.end.plus(-1)));
             let lost = (it.lost_records > 0).then(|| format!("at least {} records after the end", it.lost_records));
-            let missing: Vec<String> = damaged.filter(|text| !text.ends_with(" -1")).chain(lost).collect();
+            let missing: Vec<String> =
+                if it.has_damaged_manifest() { vec!["the manifest".to_owned()] } else { damaged.chain(lost).collect() };
             let (index, uploaded) = (it.partition.partition.0, it.uploaded_at.map_or_else(|| "never".to_owned(), time));
             table.row(json!([
                 it.topic.as_str(),
@@ -167,6 +174,13 @@ impl Report {
             ]));
             notes.extend(it.damage.iter().map(|damage| format!("{}-{index}: {}", it.topic, damage.reason)));
         }
+        let mut kept: BTreeMap<String, Vec<_>> = BTreeMap::new();
+        for config in self.plan.kept_configs(&self.partitions) {
+            kept.entry(format!("{}={}", config.name, config.value)).or_default().push(config.topic);
+        }
+        notes.extend(kept.iter().map(|(config, topics)| {
+            format!("the original brokers' default {config} becomes a config of these topics: {}", list(topics))
+        }));
         if self.offsets_ahead > 0 {
             let fate = match self.applied {
                 Some(Mode::Replace) => "lowered to it",
@@ -199,7 +213,7 @@ impl Report {
             list(&others)
         );
         format!(
-            "\nRestored node {}. Start it with the same vltava.remote.storage.url.\n{}",
+            "\nRestored node {}. Start it with the original settings, including vltava.remote.storage.url: configuration files are not restored.\n{}",
             self.node,
             if others.is_empty() { "" } else { &join }
         )

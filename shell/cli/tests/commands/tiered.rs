@@ -61,3 +61,18 @@ fn records_are_tiered_read_back_and_restored() {
     drop(world);
     std::fs::remove_dir_all(bucket).expect("the test owns the bucket");
 }
+
+#[test]
+fn a_node_that_has_uploaded_does_not_create_its_bucket_directory_again() {
+    let bucket = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("unmounted-bucket-{}", std::process::id()));
+    let url = format!("file://{}", bucket.display());
+    let mut world = World::of_files(&[&format!("{SETTINGS}vltava.remote.storage.url={url}\n")]);
+    let dry_run = format!("restore --from '{url}' --data-dir '{}'", world.file("unused"));
+    wait(&world, "the first backup", || world.feed(&dry_run, b"").status.success());
+    world.stop_node(0);
+    std::fs::remove_dir_all(&bucket).expect("the test owns the bucket");
+    let mut serve = plainly(Command::new(env!("CARGO_BIN_EXE_vltava")));
+    let output = serve.args(["serve", "--config", &world.file("0.properties")]).output().expect("the binary is built");
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(errors.contains("this cluster has uploaded to a bucket before") && !bucket.exists(), "{errors}");
+}

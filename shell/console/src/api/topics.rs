@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use vltava_client::{Broker, ConfigSource, OffsetAt, Partition, Resource, Spot, Topic};
 
-/// Vltava describes these only when a request names them, even if they are set. Kafka ignores the names.
+/// Vltava describes these only when they are set or a request names them. Kafka ignores the names.
 const UNLISTED_CONFIGS: [&str; 1] = ["vltava.remote.backup.enable"];
 
 /// What the leaders report about partitions.

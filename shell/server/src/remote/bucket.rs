@@ -6,9 +6,10 @@ use broker::remote::{Bucket, Error, ErrorKind, Result};
 use bytes::Bytes;
 use futures_core::Stream;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt};
+use object_store::{GetOptions, GetResult, GetResultPayload, ObjectStore, ObjectStoreExt};
 use std::future::poll_fn;
 use std::ops::{ControlFlow, Range};
+use std::os::unix::fs::FileExt;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll};
@@ -20,6 +21,7 @@ use tokio::sync::oneshot;
 const CAUSE_CHARS_MAX: usize = 600;
 /// A staging file of the directory back end that is this old belongs to a process that has died.
 const STAGING_AGE_MAX: Duration = Duration::from_secs(3600);
+const FILE_PIECE_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
@@ -110,11 +112,6 @@ impl ObjectBucket {
         })
     }
 
-    fn received(&self, bytes: Bytes) -> Bytes {
-        self.totals(Operation::Get).bytes.fetch_add(bytes.len() as u64, Relaxed);
-        bytes
-    }
-
     /// The directory back end writes `NAME#N` and renames it, and hides such files from listings.
     fn remove_abandoned_uploads(&self, directory: &str) {
         let Some(entries) = self.location.directory().and_then(|root| std::fs::read_dir(root.join(directory)).ok())
@@ -153,22 +150,27 @@ impl Bucket for ObjectBucket {
             kind: ErrorKind::Corrupt,
             message: format!("{} is corrupt: it exceeds {bytes_max} bytes", self.describe(key)),
         };
-        Ok(self.received(bytes.ok_or_else(too_large)?))
+        let bytes = bytes.ok_or_else(too_large)?;
+        self.totals(Operation::Get).bytes.fetch_add(bytes.len() as u64, Relaxed);
+        Ok(bytes)
     }
 
-    fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes> {
+    fn get_range(&self, key: &str, range: Range<u64>, visit: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
         let start = range.start;
-        let bytes = self.request(Operation::Get, key, async {
-            let path = self.path(key)?;
-            match self.store.get_range(&path, range).await {
+        let mut visit = |piece: &[u8]| {
+            self.totals(Operation::Get).bytes.fetch_add(piece.len() as u64, Relaxed);
+            visit(piece)
+        };
+        self.request(Operation::Get, key, async {
+            match self.store.get_opts(&self.path(key)?, GetOptions::new().with_range(Some(range))).await {
+                Ok(object) => visit_body(object, &mut visit).await,
                 // Each back end has its own error for a range beyond the end.
                 Err(object_store::Error::Generic { source, .. }) if is_beyond_end(&source.to_string(), start) => {
-                    Ok(Bytes::new())
+                    Ok(Ok(()))
                 }
-                result => result,
+                Err(error) => Err(error),
             }
-        })?;
-        Ok(self.received(bytes))
+        })?
     }
 
     fn list(&self, directory: &str, visit: &mut dyn FnMut(&str, u64) -> ControlFlow<()>) -> Result<()> {
@@ -211,6 +213,32 @@ impl Bucket for ObjectBucket {
     fn describe(&self, key: &str) -> String {
         format!("{}/{key}", self.location.url)
     }
+}
+
+/// The inner result is that of `visit`.
+async fn visit_body(object: GetResult, visit: &mut dyn FnMut(&[u8]) -> Result<()>) -> object_store::Result<Result<()>> {
+    match object.payload {
+        GetResultPayload::Stream(mut pieces) => {
+            while let Some(piece) = poll_fn(|context| pieces.as_mut().poll_next(context)).await.transpose()? {
+                if let Err(error) = visit(&piece) {
+                    return Ok(Err(error));
+                }
+            }
+        }
+        // The library's stream would pass every 8 KiB to another thread.
+        GetResultPayload::File(file, _) => {
+            let mut buffer = vec![0; FILE_PIECE_BYTES];
+            for position in object.range.clone().step_by(FILE_PIECE_BYTES) {
+                let length = usize::try_from(object.range.end - position).unwrap_or(usize::MAX).min(FILE_PIECE_BYTES);
+                file.read_exact_at(&mut buffer[..length], position)
+                    .map_err(|error| object_store::Error::Generic { store: "file", source: error.into() })?;
+                if let Err(error) = visit(&buffer[..length]) {
+                    return Ok(Err(error));
+                }
+            }
+        }
+    }
+    Ok(Ok(()))
 }
 
 /// The items of an iterator as a stream.

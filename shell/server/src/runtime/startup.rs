@@ -131,7 +131,7 @@ fn open_bucket(
     }
     location.create_directory()?;
     let bucket = Arc::new(ObjectBucket::open(location)?);
-    remote::check_access(&bucket, is_new, config.settings.boolean("vltava.remote.read.only"))?;
+    remote::check_access(&bucket, is_new, config.settings.boolean(broker::remote_storage::READ_ONLY))?;
     Ok(bucket)
 }
 

@@ -518,6 +518,7 @@ impl Cluster {
         let since = world.now().at;
         loop {
             world.run(world.now().at.plus_ms(200));
+            self.accept_losses(world);
             // A clean stop that was under way ends now.
             self.boot_all(world);
             let ailments = self.ailments(world);

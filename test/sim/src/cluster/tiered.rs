@@ -5,6 +5,7 @@
 use super::{Cluster, Directories, Power, TRANSACTIONS, WELL_MS, Weather, node};
 use crate::actors::{Inspector, NewTopic, TieredClient, Writer};
 use crate::network::Place::Process;
+use crate::node::Crash;
 use crate::oracle::Nature;
 use crate::scenario::{Outcome, Scenario, Sim};
 use crate::tiered::{Audit, BACKED_UP, FaultyBucket, History, Limit, Plan, SharedHistory, TEMPORARY, TIERED};
@@ -43,6 +44,7 @@ pub fn run(mut scenario: Scenario, seed: u64, print: bool) -> Outcome {
         format_args!("{count} brokers: {weather:?}, {plan:?}, {layout:?}, {settings:?}, {:?}", cluster.directories);
     world.trace.say(world.now().at, line);
     cluster.boot_all(world);
+    bucket.state().refusals = (plan.is_lossy && matches!(weather.power, Power::GoesAt(_))).then(Vec::new);
 
     let history = &Rc::new(RefCell::new(History::new(plan, bucket.clone())));
     cluster.plan_tiered_topics(world, &plan);
@@ -236,6 +238,24 @@ impl Cluster {
         }
     }
 
+    /// The last in-sync replica has lost power, and leads without records that a follower has. That follower stays offline until
+    /// an operator deletes its directory, as its message says.
+    pub(super) fn accept_losses(&self, world: &mut Sim) {
+        let Some((bucket, _)) = world.processes[0].program.bucket.clone() else { return };
+        let refusals = bucket.state().refusals.as_mut().map(std::mem::take).unwrap_or_default();
+        for (address, folder) in refusals {
+            let is_host = |process: &usize| Sim::host(*process).to_string() == address.ip().to_string();
+            let process = (0..self.count()).find(is_host).expect("a broker has logged it");
+            if world.processes[process].is_up() {
+                world.crash(process, Crash::Kill);
+            }
+            world.trace.say(world.now().at, format_args!("an operator deletes {folder} of process {process}"));
+            for disk in world.processes[process].program.disks.iter().filter(|disk| disk.exists(&folder)) {
+                disk.remove_folder(&folder).expect("the disk works");
+            }
+        }
+    }
+
     /// A follower misses records until they are uploaded. With `is_elected`, it then replaces its leader, which goes on uploading.
     fn leave_follower_behind(&mut self, world: &mut Sim, history: &SharedHistory, is_elected: bool) {
         let process = |at: usize| (0..self.count()).find(|it| history.borrow().replicas.get(at) == Some(&node(*it)));
@@ -272,8 +292,6 @@ impl Cluster {
         let target = (&world.processes[first].program.disks[0], node(first));
         restore.apply(target, &reports, Mode::Replace, now, &mut self.scenario.rng).expect("the disk is empty");
         bucket.state().paths.restores += 1;
-        // The objects of a topic that the backup lacks are kept only until the next restore.
-        bucket.state().partitions.retain(|partition, _| reports.iter().any(|it| it.partition == *partition));
         self.scenario.oracle.borrow_mut().forget_cluster();
         // The nodes that join become voters only after a while.
         self.weather.wipe = None;

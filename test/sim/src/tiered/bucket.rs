@@ -4,6 +4,7 @@ use super::{Entry, TEMPORARY, entries};
 use broker::remote::{self, Bucket, ErrorKind, Extent, Index, Manifest, MemoryBucket, ObjectId, PartitionKeys};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::ops::{ControlFlow, Range};
 use std::sync::{Mutex, MutexGuard};
 use types::{LeaderEpoch, Offset, PartitionIndex, Rng, TopicId, TopicPartition};
@@ -21,6 +22,8 @@ pub struct State {
     late: Vec<Change>,
     pub partitions: BTreeMap<TopicPartition, Uploads>,
     pub paths: Paths,
+    /// If set, collects the brokers and directories of the followers that refuse to truncate committed records.
+    pub refusals: Option<Vec<(SocketAddr, String)>>,
 }
 
 /// How often a run has reached the paths of remote storage.
@@ -49,6 +52,8 @@ pub struct Uploads {
 pub struct Uploaded {
     pub entry: Entry,
     pub epoch: LeaderEpoch,
+    /// Of the leader that uploaded it first. After unclean elections, leaders of the epochs in between may have had another record.
+    pub uploader_epoch: LeaderEpoch,
     pub is_aborted: bool,
 }
 
@@ -59,8 +64,8 @@ enum Change {
 
 impl FaultyBucket {
     pub fn new(seed: u64) -> FaultyBucket {
-        let (late, partitions, paths) = Default::default();
-        let state = State { rng: Rng::new(seed), failure_percent: 0, late, partitions, paths };
+        let (late, partitions, paths, refusals) = Default::default();
+        let state = State { rng: Rng::new(seed), failure_percent: 0, late, partitions, paths, refusals };
         FaultyBucket { objects: MemoryBucket::default(), state: Mutex::new(state) }
     }
 
@@ -75,7 +80,11 @@ impl FaultyBucket {
     }
 
     /// Counts the log messages that show a path.
-    pub fn note_message(&self, text: &str) {
+    pub fn note_message(&self, broker: SocketAddr, text: &str) {
+        if let Some((partition, _)) = text.split_once(" is offline: ").filter(|_| text.contains("refusing to truncate"))
+        {
+            self.state().refusals.iter_mut().for_each(|refusals| refusals.push((broker, partition.to_owned())));
+        }
         if text.contains("are in remote storage") && text.contains("continuing") {
             let paths = &mut self.state().paths;
             match text.contains("elected leader") {
@@ -159,7 +168,7 @@ impl FaultyBucket {
                 if manifest.topic != TEMPORARY && !uploads.keys.contains(&keys.document(segment)) {
                     let index = Index::decode(&read(&keys.document(segment))).expect("an index is valid");
                     let parts = (0..segment.parts).map(|part| read(&keys.part(segment, part)));
-                    parts.for_each(|part| uploads.add(&manifest.topic, &index, &part));
+                    parts.for_each(|part| uploads.add(&manifest.topic, segment.id.term.leader_epoch, &index, &part));
                 }
                 live.extend(keys.all(segment));
             }
@@ -172,14 +181,18 @@ impl FaultyBucket {
 }
 
 impl Uploads {
-    fn add(&mut self, topic: &str, index: &Index, batches: &[u8]) {
+    fn add(&mut self, topic: &str, uploader_epoch: LeaderEpoch, index: &Index, batches: &[u8]) {
         for (header, offset, entry) in entries(batches) {
             let aborts =
                 |it: &log::AbortedRange| it.producer_id == header.producer_id && it.overlaps(offset, offset.next());
             let is_aborted = entry.is_transactional && index.aborted.iter().any(aborts);
-            let uploaded = Uploaded { entry, epoch: header.leader_epoch, is_aborted };
+            let uploaded = Uploaded { entry, epoch: header.leader_epoch, uploader_epoch, is_aborted };
             let before = *self.records.entry(offset).or_insert(uploaded);
-            assert_eq!(before, uploaded, "offset {offset} of {topic} is uploaded with two values");
+            assert_eq!(
+                Uploaded { uploader_epoch, ..before },
+                uploaded,
+                "offset {offset} of {topic} is uploaded with two values"
+            );
         }
     }
 }
@@ -219,10 +232,15 @@ impl Bucket for FaultyBucket {
         self.admit().and_then(|()| self.objects.get(key, bytes_max))
     }
 
-    fn get_range(&self, key: &str, range: Range<u64>) -> remote::Result<Bytes> {
+    fn get_range(
+        &self,
+        key: &str,
+        range: Range<u64>,
+        visit: &mut dyn FnMut(&[u8]) -> remote::Result<()>,
+    ) -> remote::Result<()> {
         self.admit()?;
         self.state().paths.downloads += 1;
-        self.objects.get_range(key, range)
+        self.objects.get_range(key, range, visit)
     }
 
     fn list(&self, directory: &str, visit: &mut dyn FnMut(&str, u64) -> ControlFlow<()>) -> remote::Result<()> {

@@ -207,7 +207,7 @@ impl History {
             // A deposed leader may still serve what an unclean election has replaced.
             let may_be_stale = self.plan.is_lossy && self.audit.is_none();
             if let Some(uploaded) = uploaded.filter(|it| {
-                !may_be_stale || it.epoch < header.leader_epoch || it.entry == entry && !entry.is_transactional
+                !may_be_stale || it.uploader_epoch < header.leader_epoch || it.entry == entry && !entry.is_transactional
             }) {
                 let expected = (uploaded.entry, uploaded.is_aborted);
                 assert_eq!((entry, is_aborted), expected, "offset {offset} of {title} differs from its upload");

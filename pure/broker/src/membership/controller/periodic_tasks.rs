@@ -4,6 +4,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::{Level, LogFields};
 use crate::membership::Membership;
 use log::Disk;
+use metadata::backup_history::BackupId;
 use metadata::controller::{Command, Reply};
 use types::{NodeId, Text};
 
@@ -53,10 +54,10 @@ impl<D: Disk> Membership<D> {
         self.schedule_sessions(context);
     }
 
-    /// The time names the lineage, because two clusters with one id do not start theirs in the same millisecond.
-    pub(crate) fn start_lineage(&mut self, context: &mut Context<D>) {
-        if self.controller_host.as_ref().is_some_and(|controller_host| controller_host.active.is_some()) {
-            self.decide(context, &Command::StartLineage { lineage: context.now.wall.0.max(0) }, None);
+    pub(crate) fn claim_backups(&mut self, context: &mut Context<D>, writer: i64, newest: Option<BackupId>) {
+        if let Some(host) = self.controller_host.as_ref().filter(|host| host.active.is_some()) {
+            let offset = host.applied_offset().0;
+            self.decide(context, &Command::ClaimBackups { writer, newest, offset }, None);
         }
     }
 

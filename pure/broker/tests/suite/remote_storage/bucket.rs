@@ -42,8 +42,8 @@ impl Bucket for TestBucket {
         self.reach()?.get(key, bytes_max)
     }
 
-    fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes> {
-        self.reach()?.get_range(key, range)
+    fn get_range(&self, key: &str, range: Range<u64>, visit: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
+        self.reach()?.get_range(key, range, visit)
     }
 
     fn list(&self, directory: &str, visit: &mut dyn FnMut(&str, u64) -> ControlFlow<()>) -> Result<()> {

@@ -1,14 +1,17 @@
 //! A bucket that contradicts the disks: neither side may lose records.
 
+use super::bucket::TestBucket;
 use super::fixture::*;
-use super::restore::{FREQUENT_UPLOADS, plan, restore};
+use super::restore::{FREQUENT_UPLOADS, plan, restore, restore_disk};
 use crate::brokers::{Brokers, ROOTS};
-use crate::directories::delete_records;
+use crate::directories::{delete_records, produce};
 use crate::share_partitions::queue::{cluster, create_topic};
 use broker::restore::{Mode, Selection};
 use log::{Disk, MemoryDisk};
-use metadata::config::ResourceKind::Topic;
-use types::Offset;
+use metadata::config::ResourceKind::{Broker, Topic};
+use metadata::remote_storage::READ_ONLY;
+use std::sync::Arc;
+use types::{ErrorCode, Offset};
 
 fn copy(disk: &MemoryDisk) -> MemoryDisk {
     let copy = MemoryDisk::new(7).named(ROOTS[0]);
@@ -58,7 +61,11 @@ fn older_disks_stay_in_conflict_after_they_pass_the_uploaded_offsets() {
     let uploaded = brokers.objects(".log");
     let timestamps = brokers.write(9);
     brokers.offload(0).reboot();
-    assert!(brokers.warning("remote_conflict").contains("older copy"));
+    assert!(brokers.warning("remote_read_only").contains("older than the bucket"));
+    // The partition is in conflict even if the operator gives up the metadata backups.
+    brokers.bucket.memory.objects().retain(|key, _| !key.ends_with(".metadata"));
+    brokers.try_alter(Broker, "", &[(READ_ONLY, "false")]).unwrap();
+    assert!(brokers.offload(0).warning("remote_conflict").contains("older copy"));
     assert_eq!(headers(&brokers.fetch_at(3))[0].max_timestamp.0, timestamps[0]);
     assert_eq!(brokers.objects(".log"), uploaded);
 
@@ -72,21 +79,118 @@ fn older_disks_stay_in_conflict_after_they_pass_the_uploaded_offsets() {
 }
 
 #[test]
-fn a_restored_node_that_led_without_its_bucket_deletes_nothing() {
+fn rolled_back_disks_delete_neither_newer_topics_nor_backups() {
+    for is_snapshot_of_running_node in [false, true] {
+        let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
+        brokers.offload(3);
+        if !is_snapshot_of_running_node {
+            brokers.stop(1);
+        }
+        let older = copy(&brokers.disks[0][0]);
+        if !is_snapshot_of_running_node {
+            brokers.reboot();
+        }
+        create_topic(&mut brokers, "newer", &[&[1][..]; 20], &[TIERED]);
+        assert_eq!(produce(&mut brokers, 1, "newer", 0, "value"), ErrorCode::NONE);
+        brokers.offload(0).offload(0).stop(1);
+        let before = [".log", ".metadata"].map(|suffix| brokers.bucket.keys(suffix));
+        brokers.disks[0] = vec![older];
+        brokers.reboot();
+        // The metadata offset passes that of the backup, and the operator ignores the warning.
+        create_topic(&mut brokers, "other", &[&[1][..]; 100], &[]);
+        brokers.try_alter(Broker, "", &[(READ_ONLY, "false")]).unwrap();
+        brokers.offload(0).reboot();
+        assert_ne!(brokers.offload(0).warning("remote_read_only"), "");
+        assert_eq!([".log", ".metadata"].map(|suffix| brokers.bucket.keys(suffix)), before);
+    }
+}
+
+#[test]
+fn a_copy_that_first_starts_without_the_url_only_reads_the_bucket() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    brokers.offload(3).stop(1);
+    let before = brokers.bucket.memory.objects().clone();
+    let moved = (1, "listeners".to_owned(), "PLAINTEXT://elsewhere:9001".to_owned());
+    brokers.own = vec![moved, (1, URL.0.to_owned(), String::new())];
+    brokers.reboot();
+    brokers.own.pop();
+    brokers.reboot();
+    assert_ne!(brokers.offload(3).warning("remote_read_only"), "");
+    assert!(*brokers.bucket.memory.objects() == before, "{:#?}", brokers.bucket.keys(""));
+}
+
+#[test]
+fn no_replica_deletes_local_records_whose_objects_are_known_to_be_lost() {
+    let mut brokers = cluster(2, &[URL, FREQUENT_UPLOADS[0], ("remote.log.manager.task.interval.ms", "2000")]);
+    create_topic(&mut brokers, "t", &[&[1, 2]], &[SMALL_SEGMENTS, TIERED, ("local.retention.bytes", "4000")]);
+    let first_segments = |brokers: &Brokers| {
+        let is_segment = |path: &String| path.starts_with("t-0/") && path.ends_with(".log");
+        Vec::from_iter(
+            brokers
+                .disks
+                .iter()
+                .map(|disks| disks[0].files().into_iter().map(|(path, _)| path).filter(is_segment).min()),
+        )
+    };
+    let before = first_segments(brokers.offload(20).offload(0));
+    assert!(!before.contains(&Some(format!("t-0/{:020}.log", 0))), "{before:?}");
+    remove_objects(&mut brokers, "");
+    delete_records(&mut brokers, "t", 1);
+    assert_ne!(brokers.offload(0).warning("remote_conflict"), "");
+    assert_eq!(first_segments(brokers.offload(20)), before);
+}
+
+#[test]
+fn a_corrupt_manifest_is_an_error_for_consumers() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED, KEEPS_ACTIVE]);
+    let key = brokers.offload(7).objects(".manifest").remove(0);
+    let intact = brokers.bucket.memory.objects().insert(key.clone(), "junk".into()).unwrap();
+    brokers.reboot();
+    assert_eq!(brokers.fetch_at(0).error_code, ErrorCode::UNKNOWN_SERVER_ERROR);
+    assert!(brokers.warning("remote_object_damaged").contains(&key));
+    brokers.bucket.memory.objects().insert(key, intact);
+    assert_eq!((brokers.offload(0).offload(0).consume(), brokers.ailments(1)), (Vec::from_iter(0..7), Vec::new()));
+}
+
+#[test]
+fn a_restored_node_that_led_without_its_objects_deletes_nothing() {
     let mut brokers = start(FREQUENT_UPLOADS, &[]);
     restore(brokers.offload(7), Selection::default(), Mode::Replace);
     let own = brokers.offload(0).bucket.memory.objects().clone();
-    brokers.kill(1);
-    let ((planned, reports), disk) = (plan(&brokers, Selection::default()), MemoryDisk::new(7).named(ROOTS[0]));
-    planned.apply((&disk, types::NodeId(1)), &reports, Mode::Replace, brokers.now, &mut types::Rng::new(1)).unwrap();
-    brokers.disks[0] = vec![disk];
-    brokers.bucket.memory.objects().clear();
+    restore_disk(&mut brokers, Selection::default(), Mode::Replace);
+    brokers.bucket.memory.objects().retain(|key, _| key.ends_with(".metadata"));
     brokers.reboot();
     brokers.offload(1).stop(1);
     *brokers.bucket.memory.objects() = own.clone();
     brokers.reboot();
     assert_ne!(brokers.offload(1).warning("remote_conflict"), "");
     assert_eq!(brokers.objects(".log"), Vec::from_iter(own.into_keys().filter(|key| key.ends_with(".log"))));
+}
+
+#[test]
+fn a_restored_node_starts_only_with_its_bucket() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    restore_disk(brokers.offload(7), Selection::default(), Mode::Replace);
+    brokers.other_bucket = Some((1, Arc::default()));
+    assert!(brokers.boot_error(1).contains("has no metadata backup of this cluster"));
+    brokers.own = vec![(1, URL.0.to_owned(), String::new())];
+    assert!(brokers.boot_error(1).contains("vltava.remote.storage.url is not set"));
+    (brokers.other_bucket, brokers.own) = (None, Vec::new());
+    brokers.reboot();
+    assert_eq!(brokers.consume(), Vec::from_iter(0..7));
+}
+
+#[test]
+fn a_broker_with_another_bucket_than_its_controller_reports_it_and_uploads_nothing() {
+    let mut brokers = cluster(2, &[URL, FREQUENT_UPLOADS[0]]);
+    let other = Arc::<TestBucket>::default();
+    brokers.other_bucket = Some((2, other.clone()));
+    brokers.offload(0).restart(2, &[0]);
+    create_topic(brokers.offload(0), "t", &[&[2]], &[TIERED]);
+    assert_eq!(produce(&mut brokers, 2, "t", 0, "value"), ErrorCode::NONE);
+    let issues = brokers.offload(0).ailments(2);
+    assert!(issues.iter().any(|issue| issue.text.contains("the same bucket and prefix on every node")), "{issues:?}");
+    assert_eq!(other.keys(""), [""; 0]);
 }
 
 #[test]
@@ -98,7 +202,7 @@ fn segments_without_a_manifest_are_damage_and_stay() {
     assert!(reports[0].damage[0].reason.contains("has no manifest"), "{reports:?}");
     restore(&mut brokers, Selection::default(), Mode::Replace);
     assert_eq!(brokers.offload(0).objects(".log"), uploaded);
-    assert!(brokers.warning("remote_unreachable").contains("has no manifest"));
+    assert!(brokers.warning("remote_object_damaged").contains("has no manifest"));
 }
 
 #[test]

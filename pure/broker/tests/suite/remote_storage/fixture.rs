@@ -2,7 +2,7 @@
 
 use crate::brokers::Brokers;
 use crate::directories;
-use crate::share_partitions::queue::{cluster, create_topic, message};
+use crate::share_partitions::queue::{alter_configs, cluster, create_topic, message};
 use metadata::config::ResourceKind;
 use record::{Batches, Builder, Header, Template};
 use std::collections::BTreeSet;
@@ -111,23 +111,9 @@ impl Brokers {
         self.bucket.keys(suffix).into_iter().filter(|key| key.contains(&id)).collect()
     }
 
-    /// Sets configs. The error is the code and the message.
+    /// `alter_configs` on broker 1.
     pub fn try_alter(&mut self, kind: ResourceKind, resource: &str, configs: &[(&str, &str)]) -> Result<(), String> {
-        let config = |&(name, value): &(&str, &str)| {
-            message!(incremental_alter_configs_request::AlterableConfig {
-                name: name.into(),
-                value: Some(value.into())
-            })
-        };
-        let resources = vec![message!(incremental_alter_configs_request::AlterConfigsResource {
-            resource_type: kind.code(),
-            resource_name: resource.into(),
-            configs: configs.iter().map(config).collect()
-        })];
-        let response = self.ask(1, 1, &message!(IncrementalAlterConfigsRequest { resources })).responses.remove(0);
-        self.sleep_ms(100);
-        let (code, message) = (response.error_code, response.error_message.unwrap_or_default());
-        if code.is_ok() { Ok(()) } else { Err(format!("{}: {message}", code.name().unwrap_or_default())) }
+        alter_configs(self, 1, (kind, resource), configs)
     }
 
     /// The text of a health issue, which must not make the broker unready. Empty if there is none.

@@ -1,6 +1,7 @@
 //! Tiered storage and restore, over a bucket in memory.
 
 pub mod bucket;
+mod compaction;
 mod conflicts;
 pub mod fixture;
 mod reads;

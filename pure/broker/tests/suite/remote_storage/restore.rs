@@ -23,13 +23,18 @@ pub fn plan(brokers: &Brokers, selection: Selection) -> (Restore, Vec<PartitionR
 
 /// Replaces the broker by a restored one on an empty disk.
 pub fn restore(brokers: &mut Brokers, selection: Selection, mode: Mode) {
+    restore_disk(brokers, selection, mode);
+    brokers.reboot();
+}
+
+/// As `restore`, but leaves the broker stopped.
+pub fn restore_disk(brokers: &mut Brokers, selection: Selection, mode: Mode) {
     brokers.kill(1);
     let ((restore, reports), disk) = (plan(brokers, selection), MemoryDisk::new(99).named(ROOTS[0]));
     restore
         .apply((&disk, NodeId(1)), &reports, mode, brokers.now, &mut Rng::new(brokers.now.at.0))
         .expect("the disk is empty");
     brokers.disks[0] = vec![disk];
-    brokers.reboot();
 }
 
 fn commit(brokers: &mut Brokers, group: &str, committed_offset: i64) {
@@ -146,4 +151,68 @@ fn a_used_directory_and_a_partial_replacement_are_refused() {
     assert!(empty.files().is_empty());
     assert!(apply(&brokers.disks[0][0], Mode::ReadOnly).is_err_and(|error| error.contains("is not empty")));
     assert!(Restore::plan(brokers.bucket.clone(), only("u")).is_err_and(|error| error.contains("has no topic u")));
+}
+
+#[test]
+fn repeated_restores_keep_the_objects_of_a_topic_that_the_first_backup_lacked() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    let is_backup = |key: &String| key.ends_with(".metadata");
+    let mut before = brokers.offload(1).bucket.memory.objects().clone();
+    create_topic(&mut brokers, "later", &[&[1]], &[]);
+    assert_eq!(crate::directories::produce(&mut brokers, 1, "later", 0, "value"), ErrorCode::NONE);
+    let uploaded = brokers.offload(0).bucket.keys(".log");
+    assert_eq!(uploaded.len(), 2);
+    before.retain(|key, _| is_backup(key));
+    brokers.bucket.memory.objects().retain(|key, _| !is_backup(key));
+    brokers.bucket.memory.objects().extend(before);
+    for _ in 0..3 {
+        restore(&mut brokers, Selection::default(), Mode::Replace);
+        assert_eq!(brokers.offload(0).offload(0).bucket.keys(".log"), uploaded);
+    }
+}
+
+#[test]
+fn a_recovered_quorum_adopts_the_records_that_its_survivor_missed() {
+    let mut brokers = crate::share_partitions::queue::cluster(3, &[URL, FREQUENT_UPLOADS[0]]);
+    create_topic(brokers.offload(0), "t", &[&[2, 3, 1]], &[TIERED]);
+    let produce = |brokers: &mut Brokers| crate::directories::produce(brokers, 2, "t", 0, "value");
+    assert_eq!(produce(&mut brokers), ErrorCode::NONE);
+    brokers.offload(0).kill(1);
+    assert_eq!(produce(brokers.offload(0).offload(0)), ErrorCode::NONE);
+    brokers.offload(0).kill(2);
+    brokers.kill(3);
+    let recovery = broker::Recovery::plan(&brokers.disks[0], None, None).unwrap();
+    // Its own metadata still shows it in the ISR.
+    assert_eq!(recovery.partitions, [("t-0".to_owned(), broker::PartitionFate::Intact)]);
+    recovery.apply().unwrap();
+    brokers.reboot();
+    assert_eq!((brokers.consume(), brokers.warning("remote_conflict")), (vec![0, 1], String::new()));
+}
+
+#[test]
+fn retention_from_the_lost_configuration_file_becomes_a_topic_config() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
+    brokers.own = vec![(1, "log.retention.ms".to_owned(), "-1".to_owned())];
+    brokers.reboot();
+    let (planned, reports) = plan(brokers.offload(7), Selection::default());
+    let kept = broker::restore::KeptConfig { topic: "t".into(), name: "retention.ms", value: "-1".to_owned() };
+    assert_eq!(planned.kept_configs(&reports), [kept]);
+    let settings = broker::Settings::read([("log.retention.hours", "-1")]).unwrap();
+    assert_eq!(plan(&brokers, Selection { settings, ..Selection::default() }).0.kept_configs(&reports), []);
+
+    restore_disk(&mut brokers, Selection::default(), Mode::Replace);
+    (brokers.own, brokers.clock_step_ms) = (Vec::new(), 30 * 86_400_000);
+    brokers.reboot();
+    assert_eq!(brokers.offload(0).offload(0).consume(), Vec::from_iter(0..7));
+}
+
+#[test]
+fn group_offsets_stay_for_a_partition_whose_manifest_is_missing() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
+    brokers.write(5);
+    commit(&mut brokers, "readers", 5);
+    let key = brokers.offload(0).objects(".manifest").remove(0);
+    brokers.bucket.memory.objects().remove(&key);
+    let (planned, reports) = plan(&brokers, Selection::default());
+    assert_eq!(planned.offsets_ahead(&reports), Ok(0));
 }

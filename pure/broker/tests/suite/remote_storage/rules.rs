@@ -99,6 +99,22 @@ fn a_bucket_does_not_admit_the_tiered_topics_of_a_kafka_plugin() {
 }
 
 #[test]
+fn the_backup_config_is_described_once_it_is_set() {
+    const BACKUP: &str = "vltava.remote.backup.enable";
+    for configs in [&[][..], &[(BACKUP, "false")]] {
+        let resource = wire::describe_configs_request::DescribeConfigsResource {
+            resource_type: Topic.code(),
+            resource_name: "t".into(),
+            configuration_keys: None,
+            ..Default::default()
+        };
+        let request = wire::DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+        let described = start(&[], configs).ask(1, 4, &request).results.remove(0).configs;
+        assert_eq!(described.iter().filter(|config| config.name == BACKUP).count(), configs.len());
+    }
+}
+
+#[test]
 fn a_node_at_a_new_address_only_reads_the_bucket() {
     let mut brokers = start(&[], &[TIERED, KEEPS_ACTIVE]);
     brokers.offload(7).stop(1);

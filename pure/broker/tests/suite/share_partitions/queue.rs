@@ -83,6 +83,27 @@ pub fn create_topic(brokers: &mut Brokers, name: &str, replicas: &[&[i32]], conf
     brokers.sleep_ms(1000);
 }
 
+/// Sets configs. The error is the code and the message.
+pub fn alter_configs(
+    brokers: &mut Brokers,
+    node: i32,
+    (kind, resource): (ResourceKind, &str),
+    configs: &[(&str, &str)],
+) -> Result<(), String> {
+    let config = |&(name, value): &(&str, &str)| {
+        message!(incremental_alter_configs_request::AlterableConfig { name: name.into(), value: Some(value.into()) })
+    };
+    let resources = vec![message!(incremental_alter_configs_request::AlterConfigsResource {
+        resource_type: kind.code(),
+        resource_name: resource.into(),
+        configs: configs.iter().map(config).collect()
+    })];
+    let response = brokers.ask(node, 1, &message!(IncrementalAlterConfigsRequest { resources })).responses.remove(0);
+    brokers.sleep_ms(100);
+    let (code, message) = (response.error_code, response.error_message.unwrap_or_default());
+    if code.is_ok() { Ok(()) } else { Err(format!("{}: {message}", code.name().unwrap_or_default())) }
+}
+
 /// The acquired ranges as `FIRST-LASTxCOUNT`, and the errors.
 pub fn acquired(response: &ShareFetchResponse) -> String {
     let mut parts: Vec<String> = Vec::new();
@@ -165,21 +186,7 @@ impl<'a> Queue<'a> {
     }
 
     pub fn configure(&mut self, kind: ResourceKind, resource: &str, configs: &[(&str, &str)]) {
-        let config = |&(name, value): &(&str, &str)| {
-            message!(incremental_alter_configs_request::AlterableConfig {
-                name: name.into(),
-                value: Some(value.into())
-            })
-        };
-        let resources = vec![message!(incremental_alter_configs_request::AlterConfigsResource {
-            resource_type: kind.code(),
-            resource_name: resource.into(),
-            configs: configs.iter().map(config).collect()
-        })];
-        let node = self.node;
-        let response = self.ask(node, 1, &message!(IncrementalAlterConfigsRequest { resources }));
-        assert_eq!(response.responses[0].error_code, ErrorCode::NONE, "{response:?}");
-        self.sleep_ms(100);
+        assert_eq!(alter_configs(self.brokers, self.node, (kind, resource), configs), Ok(()));
     }
 
     /// Records with the key `k`, the header `trace=7`, and values that count from 0.

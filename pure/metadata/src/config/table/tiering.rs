@@ -23,7 +23,7 @@ pub const TABLE: &[Definition] = &[
     int("remote.log.manager.fetch.quota.window.size.seconds", "1").at_least(1).inactive(TIERING_INTERNALS),
     int("remote.log.manager.follower.thread.pool.size", "2").at_least(1).cluster_wide().inactive(TIERING_INTERNALS),
     long("remote.log.manager.task.interval.ms", "30000").at_least(1).doc("Longest pause between retries of a remote request, between a follower's checks for uploads, and between \
-         backups of changed metadata."),
+         backups of changed metadata. Retention of remote records begins this long after a start."),
     long("remote.log.manager.task.retry.backoff.max.ms", "30000").at_least(1).inactive(TIERING_INTERNALS).internal(),
     long("remote.log.manager.task.retry.backoff.ms", "500").at_least(1).inactive(TIERING_INTERNALS).internal(),
     double("remote.log.manager.task.retry.jitter", "0.2").valid(Valid::Fraction(0.0, 0.5)).inactive(TIERING_INTERNALS).internal(),

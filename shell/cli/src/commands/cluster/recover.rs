@@ -100,6 +100,10 @@ fn text(plan: &Recovery<LocalDisk>, backup: Option<String>) -> String {
     let observer = "This node was not a voter. Prefer a voter at the same offset; otherwise start every other node with --join and this \
                     node's address.\n";
     let note = if plan.was_voter { "" } else { observer };
+    let bucket = "This cluster has a bucket, from which its partitions get back the records that were uploaded. If this node was down \
+                  or cut off, first compare with the dry run of `vltava restore`: the bucket may have newer topics and configs, and \
+                  this node's retention settings would apply to it.\n\n";
+    let bucket = if plan.has_used_bucket() { bucket } else { "" };
     format!(
         "{title}\n{note}\
          voters to remove: {}\n\
@@ -109,7 +113,7 @@ fn text(plan: &Recovery<LocalDisk>, backup: Option<String>) -> String {
          partitions that may lose their newest records: {}\n\
          partitions with no surviving replica: {}\n\n\
          If the other voters kept running without this node, the records and metadata changes of that time are lost too.\n\n\
-         {next}\n",
+         {bucket}{next}\n",
         list(plan.removed.iter().map(|(id, _)| id)),
         list(&plan.lost),
         list(&plan.expected),

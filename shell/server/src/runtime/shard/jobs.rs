@@ -78,10 +78,9 @@ fn threads_max(class: JobClass) -> usize {
         JobClass::Foreground => 4,
         JobClass::Background | JobClass::Remote(remote::JobClass::Sweep) => 2,
         JobClass::Checkpoint | JobClass::Remote(remote::JobClass::Backup) => 1,
-        // 4 MiB each, and 8 MiB.
-        JobClass::Remote(remote::JobClass::Download) => 16,
+        // Each holds 8 MiB.
         JobClass::Remote(remote::JobClass::Upload) => 6,
-        JobClass::Remote(remote::JobClass::Control) => 32,
+        JobClass::Remote(remote::JobClass::Download | remote::JobClass::Control) => 32,
     }
 }
 

@@ -1,0 +1,54 @@
+//! Keeps the retention that the source's configuration files had set. They are not in the bucket, and with the defaults the
+//! restored cluster would delete its history at once.
+
+use super::{PartitionReport, Restore};
+use metadata::config::{Overrides, Resource, TopicConfig};
+use remote::Retention;
+use std::collections::BTreeMap;
+use types::Text;
+
+/// A config that the restore sets on a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeptConfig {
+    pub topic: Text,
+    pub name: &'static str,
+    pub value: String,
+}
+
+impl Restore {
+    /// The configs without which the new node would delete records that the source kept.
+    #[must_use]
+    pub fn kept_configs(&self, reports: &[PartitionReport]) -> Vec<KeptConfig> {
+        let mut by_topic: BTreeMap<&Text, Vec<Retention>> = BTreeMap::new();
+        for report in reports.iter().filter(|report| report.bytes > 0) {
+            by_topic.entry(&report.topic).or_default().extend(report.retention);
+        }
+        let (settings, none) = (self.selection.settings.with_dynamic(&self.image), Overrides::new());
+        let of_topic = |(topic, applied): (&Text, Vec<Retention>)| {
+            let overrides = self.image.overrides(&Resource::topic(topic.clone())).unwrap_or(&none);
+            let differences = differences(&applied, &TopicConfig::effective(&settings, overrides));
+            let unset = differences.into_iter().filter(|(name, _)| overrides.get(*name).is_none());
+            Vec::from_iter(unset.map(|(name, value)| KeptConfig { topic: topic.clone(), name, value }))
+        };
+        by_topic.into_iter().flat_map(of_topic).collect()
+    }
+}
+
+/// `applied` has an entry for each partition.
+fn differences(applied: &[Retention], next: &TopicConfig) -> Vec<(&'static str, String)> {
+    let higher = |limit: fn(&Retention) -> Option<u64>, next: i64| {
+        let highest = applied.iter().map(|retention| limit(retention).unwrap_or(u64::MAX)).max()?;
+        let is_higher = highest > u64::try_from(next).unwrap_or(u64::MAX);
+        is_higher.then(|| i64::try_from(highest).unwrap_or(-1).to_string())
+    };
+    let next_policy = log::Cleanup { delete: next.cleanup_policy.delete, compact: next.cleanup_policy.compact };
+    let policy = applied.iter().map(|retention| retention.cleanup).find(|cleanup| *cleanup != next_policy).map(|it| {
+        Vec::from_iter([it.compact.then_some("compact"), it.delete.then_some("delete")].into_iter().flatten()).join(",")
+    });
+    let all = [
+        ("retention.ms", higher(|retention| retention.ms, next.retention_ms)),
+        ("retention.bytes", higher(|retention| retention.bytes, next.retention_bytes)),
+        ("cleanup.policy", policy),
+    ];
+    all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+}

@@ -1,0 +1,111 @@
+//! Which metadata backups in the bucket are from this cluster's own past.
+//!
+//! A cluster id and an offset do not show that: a copy of the cluster, or one whose disks were rolled back, has the same id and uses
+//! the same offsets for other records. So each active controller records a writer id before its first backup, and names its backups
+//! by it.
+
+use crate::config::Settings;
+use crate::{Image, Record, cluster_state, remote_storage};
+use bytes::Bytes;
+
+/// The recent writers, oldest first, as `ID:LAST_OFFSET,...`. The current one has `i64::MAX`.
+const WRITERS: &str = "vltava.remote.writers";
+/// Not counting the writer of the newest backup, which is always kept.
+const WRITERS_MAX: usize = 16;
+/// Followed by a number from 0: the last metadata offset that each recovery or restore knew of its predecessor.
+const FORKED_AT: &str = "vltava.remote.forked.at";
+/// How far the metadata offsets skip ahead at such a fork.
+pub const FORK_OFFSETS: i64 = 1_000_000_000;
+
+/// From the name of a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BackupId {
+    pub offset: i64,
+    pub writer: i64,
+}
+
+#[derive(Clone, Copy)]
+struct Writer {
+    id: i64,
+    last_offset: i64,
+}
+
+impl Image {
+    /// False until a controller has found no other cluster with this id in the bucket. Nothing is written before that.
+    #[must_use]
+    pub fn has_used_bucket(&self) -> bool {
+        cluster_state::get_text(self, WRITERS).is_some()
+    }
+
+    /// The id under which backups may be written now.
+    #[must_use]
+    pub fn backup_writer(&self) -> Option<i64> {
+        self.writers().last().filter(|writer| writer.last_offset == i64::MAX).map(|writer| writer.id)
+    }
+
+    /// Whether this cluster has written the backup, or has replaced its writer by a recovery or restore.
+    #[must_use]
+    pub fn owns_backup(&self, backup: BackupId) -> bool {
+        let has_written = |writer: Writer| writer.id == backup.writer && backup.offset <= writer.last_offset;
+        let has_replaced = |fork: i64| backup.offset < fork.saturating_add(FORK_OFFSETS);
+        self.has_used_bucket()
+            && (backup.offset <= self.offset && self.writers().any(has_written) || self.forks().any(has_replaced))
+    }
+
+    /// Whether this image descends from the one at `offset`. A topic that existed then and is absent now was deleted.
+    #[must_use]
+    pub fn descends_from(&self, offset: i64) -> bool {
+        let is_lost = |fork: i64| (fork + 1..fork.saturating_add(FORK_OFFSETS)).contains(&offset);
+        offset <= self.offset && !self.forks().any(is_lost)
+    }
+
+    /// The offsets at which the cluster was recovered or restored, oldest first.
+    pub fn forks(&self) -> impl Iterator<Item = i64> {
+        (0..).map_while(|number: usize| cluster_state::get_long(self, &format!("{FORKED_AT}.{number}")))
+    }
+
+    /// Only a restored cluster has a bucket and topics before any broker has registered.
+    #[must_use]
+    pub fn is_newly_restored(&self) -> bool {
+        let has_topics_only = self.topic_count() > 0 && self.brokers().next().is_none();
+        has_topics_only && self.has_used_bucket() && self.forks().next().is_some()
+    }
+
+    fn writers(&self) -> impl Iterator<Item = Writer> {
+        let entries = cluster_state::get_text(self, WRITERS).into_iter().flat_map(|text| text.split(','));
+        entries.filter_map(|entry| {
+            let (id, last_offset) = entry.split_once(':')?;
+            Some(Writer { id: id.parse().ok()?, last_offset: last_offset.parse().ok()? })
+        })
+    }
+}
+
+/// Makes `id` the current writer if the newest backup in the bucket is this cluster's. Otherwise the bucket becomes read-only.
+pub(crate) fn claim(image: &Image, settings: &Settings, id: i64, newest: Option<BackupId>) -> Vec<Record> {
+    let is_owned = newest.is_none_or(|backup| image.owns_backup(backup));
+    if is_owned && image.backup_writer() == Some(id) || !is_owned && !image.has_used_bucket() {
+        return Vec::new();
+    }
+    let ended = |writer: Writer| Writer { last_offset: writer.last_offset.min(image.offset), ..writer };
+    let mut writers: Vec<Writer> = image.writers().map(ended).collect();
+    writers.extend(is_owned.then_some(Writer { id, last_offset: i64::MAX }));
+    let is_kept = |(number, writer): &(usize, &Writer)| {
+        number + WRITERS_MAX >= writers.len() || newest.is_some_and(|backup| backup.writer == writer.id)
+    };
+    let entries = writers.iter().enumerate().filter(is_kept).map(|(_, it)| format!("{}:{}", it.id, it.last_offset));
+    let record = cluster_state::text_record(WRITERS, Some(Vec::from_iter(entries).join(",").into()));
+    remote_storage::protect(image, settings).filter(|_| !is_owned).into_iter().chain([record]).collect()
+}
+
+/// Records that the metadata after `offset` is lost, so that the objects of topics created then are never deleted.
+#[must_use]
+pub fn fork_record(image: &Image, offset: i64) -> Record {
+    cluster_state::long_record(&format!("{FORKED_AT}.{}", image.forks().count()), Some(offset))
+}
+
+/// Whether an encoded record names a writer, as a cluster does from its first use of a bucket on.
+#[must_use]
+pub fn names_writer(record: &Bytes) -> bool {
+    let is_writers = |record| matches!(record, Record::Config(config) if config.name == WRITERS);
+    remote_storage::mentions(record, WRITERS) && Record::decode(record.clone()).is_ok_and(is_writers)
+}
