@@ -1,7 +1,7 @@
 //! The manual's procedures for tiered storage, on the directory back end.
 
-use super::{SETTINGS, add_compacted_topic, destroy_after_upload, tier_history, wait_first_segment};
-use crate::drills::cluster::Cluster;
+use super::{SETTINGS, add_compacted_topic, destroy_after_upload, tier_history, wait_first_segment, wait_uploaded};
+use crate::drills::cluster::{Cluster, voter_command};
 use crate::drills::{Drill, Outcome, ensure};
 
 const PAGE: &str = "tiered-storage.md";
@@ -20,6 +20,13 @@ pub const DRILLS: &[Drill] = &[
         is_quick: true,
         run: restore,
     },
+    Drill {
+        name: "bucket-conflicts",
+        covers: &[(PAGE, "Outages and warnings")],
+        is_quick: true,
+        run: resolve_conflicts,
+    },
+    Drill { name: "restore-static-voters", covers: &[], is_quick: true, run: restore_static_voters },
 ];
 
 fn serve_command(cluster: &Cluster, id: u16) -> Outcome<String> {
@@ -138,6 +145,74 @@ fn restore(cluster: &mut Cluster) -> Outcome {
         cluster.verify()?;
     }
     Ok(())
+}
+
+/// An orchestrator has restarted two nodes on empty disks before the restore.
+fn restore_static_voters(cluster: &mut Cluster) -> Outcome {
+    cluster.settings += SETTINGS;
+    (1..=3).for_each(|id| cluster.define(id, &(voter_command(id) + URL_OPTION)));
+    cluster.start_all()?;
+    cluster.populate()?;
+    destroy_after_upload(cluster, "vltava restore --from file://bucket")?;
+    for (id, warning) in [(2, "the bucket has a backup of this cluster"), (3, "is empty")] {
+        cluster.start(id)?;
+        cluster.wait_log(id, warning)?;
+    }
+    let (has_succeeded, output) =
+        cluster.attempt("vltava topic create early --bootstrap localhost:9192 --timeout 5")?;
+    ensure(!has_succeeded, output)?;
+    [2, 3].into_iter().try_for_each(|id| cluster.kill(id))?;
+    cluster.run("vltava restore --from file://bucket --data-dir data/1 --replace")?;
+    [2, 3, 1].into_iter().try_for_each(|id| cluster.start(id))?;
+    cluster.wait_voters(&[1, 2, 3])?;
+    cluster.wait_healthy()?;
+    cluster.verify()
+}
+
+fn resolve_conflicts(cluster: &mut Cluster) -> Outcome {
+    cluster.settings += SETTINGS;
+    (1..=3).for_each(|id| cluster.define(id, &(voter_command(id) + URL_OPTION)));
+    cluster.start_all()?;
+    cluster.populate()?;
+    give_up_partition(cluster)?;
+    resume_after_foreign_backup(cluster)
+}
+
+fn give_up_partition(cluster: &mut Cluster) -> Outcome {
+    let configs = "--config remote.storage.enable=true --config local.retention.bytes=1 --config segment.bytes=1048576";
+    cluster.admin(&format!("vltava topic create streams --partitions 1 --replication-factor 3 {configs}"))?;
+    cluster.admin("seq -f %01000g 5000 | vltava produce streams")?;
+    wait_first_segment(cluster, "streams-0", false)?;
+    wait_uploaded(cluster, Some("streams"))?;
+    cluster.stop_all()?;
+    cluster.run("mv $(grep -rlx 'topic streams' bucket | head -1 | sed 's,/manifests/.*,,') given-up")?;
+    (1..=3).try_for_each(|id| cluster.start(id))?;
+    cluster.wait("the deletion of the missing offsets", |cluster| {
+        let (_, report) = cluster.attempt(&cluster.documented("vltava doctor")?)?;
+        let offset = report.split_once("before offset ").and_then(|(_, rest)| rest.split(' ').next());
+        let command = cluster.documented("topic delete-records")?;
+        cluster.admin(&format!("{command} streams --before {}", offset.ok_or(report.as_str())?)).map(drop)
+    })?;
+    cluster.admin("echo later | vltava produce streams")?;
+    cluster.wait("the new upload", |cluster| {
+        let report = cluster.run("vltava restore --from file://bucket --topic streams --json")?;
+        ensure(report.contains("\"end\":5001"), report)
+    })?;
+    check_doctor(cluster)?;
+    cluster.accept_changes(&["streams"])
+}
+
+fn resume_after_foreign_backup(cluster: &mut Cluster) -> Outcome {
+    cluster.run(&format!("cd bucket/*/metadata && touch {:020}-1-1.metadata", 1_000_000))?;
+    cluster.change_metadata()?;
+    cluster.wait("the read-only warning", |cluster| {
+        let (_, report) = cluster.attempt("vltava doctor")?;
+        ensure(report.contains("has not written"), report)
+    })?;
+    cluster.run("mv bucket/*/metadata foreign")?;
+    cluster.step("config delete")?;
+    cluster.wait("a new backup", |cluster| cluster.run("vltava restore --from file://bucket").map(drop))?;
+    check_doctor(cluster)
 }
 
 /// Other warnings depend on the machine.
