@@ -7,10 +7,12 @@ use crate::interface::metrics::HealthIssue;
 use log::Disk;
 use metadata::remote_storage::READ_ONLY;
 use std::sync::Arc;
-use types::Instant;
+use types::{Instant, LeaderEpoch};
 
 /// How often the controller checks whether a backup is due.
 const CHECK_MS: u64 = 1000;
+/// How long a node waits for the controller to begin using the bucket before it warns.
+const UNCLAIMED_MS: u64 = 30_000;
 const BACKUP_ENABLE: &str = "vltava.log.remote.backup.enable";
 /// A leader may still be uploading when its topic is deleted, so a second pass follows the first.
 const DELETION_PASSES: u8 = 2;
@@ -18,7 +20,10 @@ const DELETION_PASSES: u8 = 2;
 #[derive(Default)]
 pub(crate) struct Backups {
     storage: Option<Arc<remote::Storage>>,
-    is_active: bool,
+    /// The controller epoch in which this node writes backups.
+    active_epoch: Option<LeaderEpoch>,
+    /// Since when this node has waited for a controller to begin using the bucket.
+    unclaimed_since: Option<Instant>,
     /// The time of the activation, because two clusters with one id do not activate a controller in the same millisecond.
     writer: i64,
     /// Whether the running job deletes topics.
@@ -40,14 +45,17 @@ impl Backups {
         self.deletion_passes = DELETION_PASSES + u8::from(self.running == Some(true));
     }
 
-    pub fn tick<D: Disk>(&mut self, context: &mut Context<D>, is_active_controller: bool) {
+    pub fn tick<D: Disk>(&mut self, context: &mut Context<D>, controller_epoch: Option<LeaderEpoch>) {
         let Some(storage) = self.storage.clone() else { return };
         let (now, tuning) = (context.now, context.remote_tuning());
         let interval_ms = tuning.backoff_max_ms.min(tuning.upload_interval_ms);
         context.set_timer(now.at.plus_ms(interval_ms.min(CHECK_MS)), Deadline::Backup);
-        let is_active = is_active_controller && !context.is_bucket_read_only() && context.image.allows_remote_storage();
-        let is_new = !std::mem::replace(&mut self.is_active, is_active);
-        if !is_active {
+        let may_write = !context.is_bucket_read_only() && context.image.allows_remote_storage();
+        let is_unclaimed = may_write && !context.image.has_used_bucket();
+        self.unclaimed_since = is_unclaimed.then(|| self.unclaimed_since.unwrap_or(now.at));
+        let epoch = controller_epoch.filter(|_| may_write);
+        let is_new = std::mem::replace(&mut self.active_epoch, epoch) != epoch;
+        if epoch.is_none() {
             self.failure = None;
             return;
         }
@@ -127,6 +135,14 @@ impl Backups {
                      copy uses it. `vltava restore` shows what the bucket holds"
                 ),
             ),
+            (Some(_), None) if self.unclaimed_since.is_some_and(|at| context.now.at.ms_since(at) >= UNCLAIMED_MS) => {
+                note(
+                    "remote_storage_off",
+                    format!(
+                        "nothing is uploaded, because the active controller does not use the bucket. Check its {url} and its warnings"
+                    ),
+                )
+            }
             (Some(_), failure) => {
                 note("remote_backup_failing", format!("the metadata is not backed up: {}", failure.as_ref()?))
             }

@@ -86,15 +86,28 @@ pub(crate) fn claim(image: &Image, settings: &Settings, id: i64, newest: Option<
     if is_owned && image.backup_writer() == Some(id) || !is_owned && !image.has_used_bucket() {
         return Vec::new();
     }
-    let ended = |writer: Writer| Writer { last_offset: writer.last_offset.min(image.offset), ..writer };
-    let mut writers: Vec<Writer> = image.writers().map(ended).collect();
+    let mut writers = Vec::from_iter(ended_writers(image, image.offset));
     writers.extend(is_owned.then_some(Writer { id, last_offset: i64::MAX }));
     let is_kept = |(number, writer): &(usize, &Writer)| {
         number + WRITERS_MAX >= writers.len() || newest.is_some_and(|backup| backup.writer == writer.id)
     };
-    let entries = writers.iter().enumerate().filter(is_kept).map(|(_, it)| format!("{}:{}", it.id, it.last_offset));
-    let record = cluster_state::text_record(WRITERS, Some(Vec::from_iter(entries).join(",").into()));
+    let record = writers_record(writers.iter().enumerate().filter(is_kept).map(|(_, writer)| *writer));
     remote_storage::protect(image, settings).filter(|_| !is_owned).into_iter().chain([record]).collect()
+}
+
+/// For metadata that goes on from a copy that ends at `offset`. A newer backup in the bucket is then not this cluster's.
+#[must_use]
+pub fn end_writer_record(image: &Image, offset: i64) -> Option<Record> {
+    image.has_used_bucket().then(|| writers_record(ended_writers(image, offset)))
+}
+
+fn ended_writers(image: &Image, offset: i64) -> impl Iterator<Item = Writer> {
+    image.writers().map(move |writer| Writer { last_offset: writer.last_offset.min(offset), ..writer })
+}
+
+fn writers_record(writers: impl Iterator<Item = Writer>) -> Record {
+    let entries = Vec::from_iter(writers.map(|writer| format!("{}:{}", writer.id, writer.last_offset)));
+    cluster_state::text_record(WRITERS, Some(entries.join(",").into()))
 }
 
 /// Records that the metadata after `offset` is lost, so that the objects of topics created then are never deleted.
@@ -108,4 +121,20 @@ pub fn fork_record(image: &Image, offset: i64) -> Record {
 pub fn names_writer(record: &Bytes) -> bool {
     let is_writers = |record| matches!(record, Record::Config(config) if config.name == WRITERS);
     remote_storage::mentions(record, WRITERS) && Record::decode(record.clone()).is_ok_and(is_writers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{BackupId, Image, Settings, claim, end_writer_record};
+
+    #[test]
+    fn metadata_from_an_older_copy_does_not_own_later_backups_of_its_writer() {
+        let mut image = Image::default();
+        let claimed = claim(&image, &Settings::default(), 7, None);
+        image.apply_all(&claimed).unwrap();
+        let ended = end_writer_record(&image, 50);
+        image.apply_all(&ended).unwrap();
+        image.offset = 1_000_000;
+        assert_eq!([50, 51].map(|offset| image.owns_backup(BackupId { offset, writer: 7 })), [true, false]);
+    }
 }

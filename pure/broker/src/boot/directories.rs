@@ -62,9 +62,9 @@ pub(super) fn open_directories<D: Disk>(
             disk.describe("")
         );
         notes.push((Level::Warn, text));
-        if bucket.is_some() && start.join_cluster_id.is_none() {
-            let text = "the bucket has a backup of this cluster, so this node waits for its other voters. If all disks are lost, run \
-                        `vltava restore` on one node; for a new cluster, empty the directories and use another prefix";
+        if bucket.is_some() {
+            let text = "if no other voter has kept its disk, this node waits until `vltava restore` has rebuilt one from the bucket. \
+                        For a new cluster, empty the directories and use another prefix";
             notes.push((Level::Warn, text.to_owned()));
         }
     }

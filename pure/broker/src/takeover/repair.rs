@@ -71,7 +71,9 @@ pub fn plan(tree: &Tree, source: &Source) -> Result<Option<Plan>, String> {
     let (image, mut risks) = match copy {
         Some(copy) => {
             check_suspended(tree, &log)?;
-            let image = image_of(copy.records.clone())?;
+            let mut image = image_of(copy.records.clone())?;
+            let ended = metadata::backup_history::end_writer_record(&image, copy.position.end_offset.0);
+            image.apply_all(&ended).map_err(|error| error.to_string())?;
             let mut risks = Vec::from_iter(unreported(&image, &log, source.node));
             if log.end_offset > copy.position.end_offset || has_newer_registration(&current, &image) {
                 risks.push(

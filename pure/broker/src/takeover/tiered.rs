@@ -46,6 +46,12 @@ fn require_bucket(image: &Image, settings: &Settings) -> Result<(), String> {
     ))
 }
 
+/// Whether these metadata records leave topics that a Kafka plugin has tiered.
+#[must_use]
+pub fn has_plugin_topics(records: Vec<Bytes>) -> bool {
+    read(records).is_ok_and(|image| !topics(&image).is_empty())
+}
+
 /// Whether the cluster of these directories has used a bucket.
 pub fn has_used_bucket<D: Disk>(disks: &[D]) -> bool {
     let records =

@@ -46,7 +46,7 @@ pub enum Command {
     ClaimBackups {
         writer: i64,
         newest: Option<crate::backup_history::BackupId>,
-        /// Of the committed metadata. The controller's own image has none.
+        /// The highest offset that a backup of an earlier writer can have.
         offset: i64,
     },
     /// The only broker of its cluster stops. What it leads it goes on leading.

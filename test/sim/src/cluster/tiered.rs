@@ -244,7 +244,7 @@ impl Cluster {
         let Some((bucket, _)) = world.processes[0].program.bucket.clone() else { return };
         let refusals = bucket.state().refusals.as_mut().map(std::mem::take).unwrap_or_default();
         for (address, folder) in refusals {
-            let is_host = |process: &usize| Sim::host(*process).to_string() == address.ip().to_string();
+            let is_host = |process: &usize| Sim::host(*process) == address.ip().to_string();
             let process = (0..self.count()).find(is_host).expect("a broker has logged it");
             if world.processes[process].is_up() {
                 world.crash(process, Crash::Kill);

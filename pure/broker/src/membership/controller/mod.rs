@@ -71,6 +71,8 @@ pub(crate) struct Active {
     /// When a registration was last logged as too old. Such a broker retries twice a second.
     refusal_logged_at: Option<Instant>,
     appended_at: Instant,
+    /// The last offset of earlier controllers, until this one has claimed the bucket. None of their backups is newer.
+    inherited_offset: Option<Offset>,
 }
 
 /// What was decided and is not committed yet.
@@ -171,6 +173,7 @@ impl<D: Disk> ControllerHost<D> {
             lost: BTreeSet::new(),
             refusal_logged_at: None,
             appended_at: now.at,
+            inherited_offset: Some(self.applied_offset()),
         }));
     }
 

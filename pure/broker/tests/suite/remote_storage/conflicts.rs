@@ -82,7 +82,9 @@ fn older_disks_stay_in_conflict_after_they_pass_the_uploaded_offsets() {
 fn rolled_back_disks_delete_neither_newer_topics_nor_backups() {
     for is_snapshot_of_running_node in [false, true] {
         let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
-        brokers.offload(3);
+        // A restart writes more records for these partitions than the bucket is ahead.
+        create_topic(&mut brokers, "wide", &[&[1][..]; 60], &[]);
+        brokers.offload(3).offload(0);
         if !is_snapshot_of_running_node {
             brokers.stop(1);
         }

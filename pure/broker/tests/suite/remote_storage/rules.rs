@@ -130,3 +130,10 @@ fn a_node_at_a_new_address_only_reads_the_bucket() {
     brokers.try_alter(Broker, "", &[("vltava.remote.read.only", "false")]).unwrap();
     assert_eq!((brokers.offload(0).offset(EARLIEST_LOCAL), brokers.ailments(1)), (12, Vec::new()));
 }
+
+#[test]
+fn a_broker_warns_while_its_controller_has_no_bucket() {
+    let mut brokers = crate::brokers::Brokers::start_with(2, 1, 2, &[], &[(2, URL.0, URL.1)]);
+    let issues = brokers.offload(0).offload(0).ailments(2);
+    assert!(issues.iter().any(|issue| issue.text.contains("controller does not use the bucket")), "{issues:?}");
+}

@@ -32,7 +32,10 @@ pub fn prepare(to: &ZooKeeper) -> Result<Text, String> {
     let describe = |error: Error| format!("zookeeper.connect: {to}: {}", session::explain(to, &error));
     executor::block_on(async {
         let client = connect(to).await.map_err(|why| format!("zookeeper.connect: {to}: {why}"))?;
-        refuse_tiered(&tiered_topics(&read_below(&client, "", &[TOPIC_CONFIGS]).await.map_err(describe)?))?;
+        let tiered = tiered_topics(&read_below(&client, "", &[TOPIC_CONFIGS]).await.map_err(describe)?);
+        if !tiered.is_empty() && !has_own_tiering(&client).await.map_err(describe)? {
+            refuse_tiered(&tiered)?;
+        }
         let known = root_data(&client).await.map_err(describe)?;
         let is_new = known.is_none();
         match known {
@@ -68,6 +71,16 @@ pub fn prepare(to: &ZooKeeper) -> Result<Text, String> {
         let (data, _) = client.get_data(CLUSTER_ID).await.map_err(describe)?;
         broker::zookeeper::cluster_id(&data).ok_or_else(|| format!("{to}: {CLUSTER_ID} has no valid cluster id"))
     })
+}
+
+/// Whether the tiered topics are in Vltava's bucket. Its controller mirrors their configs into Kafka's znodes.
+async fn has_own_tiering(client: &Client) -> Result<bool, Error> {
+    if root_data(client).await?.is_none() || has_kafka_run(client).await? {
+        return Ok(false);
+    }
+    let records = broker::zookeeper_log::read_at_rest(&read_below(client, "", &[ROOT]).await?);
+    // A running controller may replace the snapshot meanwhile. The broker reports a damaged log when it loads it.
+    Ok(!records.is_ok_and(broker::takeover::has_plugin_topics))
 }
 
 /// Takes over a Kafka cluster in place by writing the initial `state`, whose last znode commits it. The first broker

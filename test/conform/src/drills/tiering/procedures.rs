@@ -154,9 +154,9 @@ fn restore_static_voters(cluster: &mut Cluster) -> Outcome {
     cluster.start_all()?;
     cluster.populate()?;
     destroy_after_upload(cluster, "vltava restore --from file://bucket")?;
-    for (id, warning) in [(2, "the bucket has a backup of this cluster"), (3, "is empty")] {
+    for id in [2, 3] {
         cluster.start(id)?;
-        cluster.wait_log(id, warning)?;
+        cluster.wait_log(id, "waits until `vltava restore`")?;
     }
     let (has_succeeded, output) =
         cluster.attempt("vltava topic create early --bootstrap localhost:9192 --timeout 5")?;

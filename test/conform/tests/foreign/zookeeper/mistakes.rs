@@ -89,6 +89,20 @@ fn tiered_topics_are_refused() {
 
 #[test]
 #[ignore = "needs a ZooKeeper"]
+fn a_broker_restarts_with_the_topics_that_it_has_tiered() {
+    let zookeeper = ZooKeeper::start("own-tiering");
+    let (file, address) = zookeeper.new_broker("one");
+    zookeeper.shell(&format!("echo vltava.remote.storage.url=file://$PWD/bucket >> '{file}'"));
+    let node = serve_until(&file, "is ready");
+    say_until(&["topic", "create", "rivers", "--config", "remote.storage.enable=true", "-b", &address], "created");
+    wait_for("remote.storage.enable", || zookeeper.get("/rivers/config/topics/rivers"));
+    node.stop();
+    let _node = serve_until(&file, "is ready");
+    say_until(&["topic", "describe", "rivers", "-b", &address], "remote.storage.enable");
+}
+
+#[test]
+#[ignore = "needs a ZooKeeper"]
 fn a_second_takeover_imports_again() {
     let mut zookeeper = ZooKeeper::start("second-takeover");
     let (file, address) = zookeeper.node_of_kafka();
