@@ -153,6 +153,9 @@ impl<D: Disk> Log<D> {
                     Err(error) => return Err(error),
                 }
             }
+        } else {
+            // Local retention waits for the synced offset to pass the sealed segments.
+            self.sealed_unsynced |= self.synced < self.active_ref().base;
         }
         if self.resting {
             self.rest();
