@@ -2,6 +2,7 @@
 
 use super::bucket::partition_of;
 use super::{Audit, BACKED_UP, History, Limit, Scan, TIERED, entries};
+use broker::remote::Manifest;
 use log::MemoryDisk;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Offset, TopicPartition};
@@ -83,6 +84,11 @@ impl History {
             let may_expire = topic == TIERED && self.plan.retention.is_some();
             let is_late = first > scan.start.max(self.partitions[&partition].deleted_before) && !may_expire;
             return is_late.then(|| format!("begins at {first} instead of {}", scan.start));
+        }
+        // A DeleteRecords reached the bucket but not the next leader, which does not upload those records. They go with the next upload.
+        let is_deleted_remotely = |manifest: &Manifest| manifest.start > manifest.end.max(scan.start);
+        if self.bucket.state().partitions.get(&partition).is_some_and(|it| is_deleted_remotely(&it.manifest)) {
+            return None;
         }
         let sizes: Vec<u64> = segments.values().map(|it| it.len() as u64).collect();
         let is_met = match self.plan.local_retention {
