@@ -111,7 +111,8 @@ def running(directory: Path, first_port: int) -> Iterator[Bucket]:
     port = machine.free_port(first_port)
     environment = {"HOME": str(directory), "MINIO_ROOT_USER": ACCESS_KEY, "MINIO_ROOT_PASSWORD": SECRET_KEY}
     environment |= dict.fromkeys(["MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"], "off")
-    command = ["chrt", "--idle", "0", build.minio(), "server", "--address", f"127.0.0.1:{port}", str(directory / "minio")]
+    idle = ["chrt", "--idle", "0"]
+    command = [*idle, build.minio(), "server", "--address", f"127.0.0.1:{port}", str(directory / "minio")]
     with (
         (directory / "minio.log").open("wb") as log,
         subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log) as server,
