@@ -231,6 +231,10 @@ impl<D: Disk> Partition<D> {
                 log.end_uploaded_transactions(context.now, epoch, manifest.end, &index.aborted)?;
             }
         }
+        if may_change {
+            // The manifest cannot show whether the records below its start are the ones that were deleted, or others.
+            log.set_start_offset(manifest.start);
+        }
         self.caught_up = Some(epoch);
         Ok(may_change && is_lacking)
     }

@@ -107,6 +107,8 @@ pub struct History {
 pub struct PartitionHistory {
     /// What was acknowledged or read, unless it may be lost.
     known: BTreeMap<Offset, Entry>,
+    /// The highest offset at which each key was acknowledged or read, even if that record was lost later.
+    last_offsets: BTreeMap<Option<u8>, Offset>,
     /// The highest offset of any DeleteRecords.
     pub deleted_before: Offset,
     /// The highest that was seen.
@@ -169,8 +171,11 @@ impl History {
     }
 
     pub fn note(&mut self, (topic, partition): (&str, TopicPartition), offset: Offset, entry: Entry) {
+        let history = self.partitions.entry(partition).or_default();
+        let last = history.last_offsets.entry(entry.key).or_default();
+        *last = offset.max(*last);
         if !self.plan.is_lossy {
-            let known = *self.partitions.entry(partition).or_default().known.entry(offset).or_insert(entry);
+            let known = *history.known.entry(offset).or_insert(entry);
             assert_eq!(known, entry, "offset {offset} of {topic}-{} has two values", partition.partition);
         }
     }
@@ -255,9 +260,11 @@ impl History {
             expected.filter(|(offset, _)| **offset >= history.start && !scan.records.contains_key(offset))
         {
             let last = scan.records.iter().rfind(|(_, other)| other.key == entry.key).map(|(offset, _)| offset);
+            // As in Kafka, an unclean election can lose the record for which compaction has removed this one.
+            let was_superseded = self.plan.is_lossy && history.last_offsets.get(&entry.key) > Some(offset);
             let is_explained = match last {
                 _ if !self.is_compacted(topic) => (scan.end..scan.high_watermark).contains(offset),
-                Some(last) => last > offset,
+                Some(last) => last > offset || was_superseded,
                 None => entry.key >= Some(FIRST_DELETED_KEY) || self.plan.is_lossy,
             };
             assert!(is_explained, "{title} has lost {entry:?} at {offset}; it has {}..{}", scan.start, scan.end);

@@ -242,6 +242,20 @@ fn records_deleted_before_their_upload_still_advance_the_restored_offsets() {
 }
 
 #[test]
+fn records_deleted_from_the_bucket_stay_deleted_after_an_unclean_election() {
+    let mut brokers = cluster(3, &[URL, FREQUENT_UPLOADS[0]]);
+    let unclean = [("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")];
+    create_topic(&mut brokers, "t", &[&[1, 2]], &unclean);
+    brokers.offload(3).kill(2);
+    delete_records(brokers.offload(0), "t", 2);
+    brokers.offload(0).kill(1);
+    brokers.restart(2, &[0]);
+    brokers.offload(0).offload(0);
+    let offsets = [EARLIEST, LATEST].map(|at| brokers.ask(2, 11, &list_request(at)).topics[0].partitions[0].offset);
+    assert_eq!(offsets, [2, 3]);
+}
+
+#[test]
 fn a_recall_keeps_the_objects_of_a_topic_without_backup_until_it_ends() {
     const RECALL: &str = "vltava.remote.recall.on.disable";
     let mut brokers = start(FREQUENT_UPLOADS, &[TIERED, KEEPS_ACTIVE, ("vltava.remote.backup.enable", "false")]);
