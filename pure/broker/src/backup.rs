@@ -48,7 +48,7 @@ impl Backups {
     pub fn tick<D: Disk>(&mut self, context: &mut Context<D>, controller_epoch: Option<LeaderEpoch>) {
         let Some(storage) = self.storage.clone() else { return };
         let (now, tuning) = (context.now, context.remote_tuning());
-        let interval_ms = tuning.backoff_max_ms.min(tuning.upload_interval_ms);
+        let interval_ms = tuning.task_interval_ms.min(tuning.upload_interval_ms);
         context.set_timer(now.at.plus_ms(interval_ms.min(CHECK_MS)), Deadline::Backup);
         let may_write = !context.is_bucket_read_only() && context.image.allows_remote_storage();
         let is_unclaimed = may_write && !context.image.has_used_bucket();

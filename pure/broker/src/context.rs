@@ -198,7 +198,7 @@ impl<D: Disk> Context<D> {
         remote::Tuning {
             upload_interval_ms: settings.unsigned("vltava.remote.upload.interval.ms"),
             sweep_interval_ms: settings.unsigned("vltava.remote.sweep.interval.ms"),
-            backoff_max_ms: settings.unsigned("remote.log.manager.task.interval.ms"),
+            task_interval_ms: settings.unsigned("remote.log.manager.task.interval.ms"),
             upload_bytes_per_second: settings.unsigned("remote.log.manager.copy.max.bytes.per.second"),
             download_bytes_per_second: settings.unsigned("remote.log.manager.fetch.max.bytes.per.second"),
             cache_bytes: settings.unsigned("vltava.remote.cache.bytes"),

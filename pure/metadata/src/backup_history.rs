@@ -24,6 +24,17 @@ pub struct BackupId {
     pub writer: i64,
 }
 
+/// The active controller wants to write backups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Claim {
+    /// The id that it will name them by.
+    pub writer: i64,
+    /// What it has found in the bucket.
+    pub newest: Option<BackupId>,
+    /// The highest offset that a backup of an earlier writer can have.
+    pub offset: i64,
+}
+
 #[derive(Clone, Copy)]
 struct Writer {
     id: i64,
@@ -46,10 +57,14 @@ impl Image {
     /// Whether this cluster has written the backup, or has replaced its writer by a recovery or restore.
     #[must_use]
     pub fn owns_backup(&self, backup: BackupId) -> bool {
+        self.owns_backup_up_to(backup, self.offset)
+    }
+
+    fn owns_backup_up_to(&self, backup: BackupId, offset: i64) -> bool {
         let has_written = |writer: Writer| writer.id == backup.writer && backup.offset <= writer.last_offset;
         let has_replaced = |fork: i64| backup.offset < fork.saturating_add(FORK_OFFSETS);
         self.has_used_bucket()
-            && (backup.offset <= self.offset && self.writers().any(has_written) || self.forks().any(has_replaced))
+            && (backup.offset <= offset && self.writers().any(has_written) || self.forks().any(has_replaced))
     }
 
     /// Whether this image descends from the one at `offset`. A topic that existed then and is absent now was deleted.
@@ -80,13 +95,14 @@ impl Image {
     }
 }
 
-/// Makes `id` the current writer if the newest backup in the bucket is this cluster's. Otherwise the bucket becomes read-only.
-pub(crate) fn claim(image: &Image, settings: &Settings, id: i64, newest: Option<BackupId>) -> Vec<Record> {
-    let is_owned = newest.is_none_or(|backup| image.owns_backup(backup));
+/// Makes the claim's writer the current one if the newest backup in the bucket is this cluster's. Otherwise the bucket becomes read-only.
+pub(crate) fn claim(image: &Image, settings: &Settings, claim: Claim) -> Vec<Record> {
+    let Claim { writer: id, newest, offset } = claim;
+    let is_owned = newest.is_none_or(|backup| image.owns_backup_up_to(backup, offset));
     if is_owned && image.backup_writer() == Some(id) || !is_owned && !image.has_used_bucket() {
         return Vec::new();
     }
-    let mut writers = Vec::from_iter(ended_writers(image, image.offset));
+    let mut writers = Vec::from_iter(ended_writers(image, offset));
     writers.extend(is_owned.then_some(Writer { id, last_offset: i64::MAX }));
     let is_kept = |(number, writer): &(usize, &Writer)| {
         number + WRITERS_MAX >= writers.len() || newest.is_some_and(|backup| backup.writer == writer.id)
@@ -125,12 +141,12 @@ pub fn names_writer(record: &Bytes) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{BackupId, Image, Settings, claim, end_writer_record};
+    use super::{BackupId, Claim, Image, Settings, claim, end_writer_record};
 
     #[test]
     fn metadata_from_an_older_copy_does_not_own_later_backups_of_its_writer() {
         let mut image = Image::default();
-        let claimed = claim(&image, &Settings::default(), 7, None);
+        let claimed = claim(&image, &Settings::default(), Claim { writer: 7, newest: None, offset: 0 });
         image.apply_all(&claimed).unwrap();
         let ended = end_writer_record(&image, 50);
         image.apply_all(&ended).unwrap();

@@ -40,3 +40,4 @@ pub use image::{Broker, Endpoint, Image, Inconsistent, LOST, Leadership, Partiti
 pub use metadata_version::MetadataVersion;
 pub use mixed_cluster::{KafkaRelease, check_defaults_for_kafka};
 pub use record_version::wire_version;
+pub use snapshot::config_record;

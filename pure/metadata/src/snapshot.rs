@@ -56,7 +56,9 @@ pub(crate) fn feature_record(name: &types::Text, level: i16) -> Record {
     Record::FeatureLevel(FeatureLevelRecord { name: name.clone(), feature_level: level, ..Default::default() })
 }
 
-pub(crate) fn config_record(
+/// Sets a config, or deletes it if `value` is `None`.
+#[must_use]
+pub fn config_record(
     kind: ResourceKind,
     resource: &types::Text,
     name: &types::Text,

@@ -114,7 +114,7 @@ impl<D: Disk> Context<'_, D> {
     }
 
     pub fn delay(&self, backoff: &mut Backoff) {
-        backoff.delay(self.now.at, self.tuning.backoff_max_ms);
+        backoff.delay(self.now.at, self.tuning.task_interval_ms);
     }
 
     pub fn report(&mut self, kind: ProblemKind, message: String) {

@@ -159,7 +159,7 @@ impl<D: Disk> Partition<D> {
             return self.restart_follower(context, log, restart);
         }
         // The bucket may have lost the objects since, and the local segments be the last copy.
-        let trusted_until = self.reader.loader.loaded_at.plus_ms(context.tuning.backoff_max_ms.saturating_mul(2));
+        let trusted_until = self.reader.loader.loaded_at.plus_ms(context.tuning.task_interval_ms.saturating_mul(2));
         let is_trusted = context.now.at < trusted_until;
         if log.uploaded_offset() > Offset::ZERO && context.is_due(trusted_until) {
             log.set_uploaded_offset(Offset::ZERO);

@@ -15,7 +15,7 @@ pub(crate) fn expire<D: Disk>(context: &mut Context<'_, D>, log: &mut Log<D>, ma
     let remote = &retained[..retained.partition_point(|extent| extent.base < local_start)];
     let Some(last) = remote.last().filter(|_| config.cleanup.delete && log.has_remote_records()) else { return };
     // It waits after a start, while the controller finds out whether the configs are from rolled-back disks.
-    if !context.is_due(context.started_at.plus_ms(context.tuning.backoff_max_ms)) {
+    if !context.is_due(context.started_at.plus_ms(context.tuning.task_interval_ms)) {
         return;
     }
     let mut remaining = total_bytes(remote).saturating_add(log.bytes_from(last.end));

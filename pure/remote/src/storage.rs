@@ -54,7 +54,8 @@ types::with_defaults! {
 pub struct Tuning {
     pub upload_interval_ms: u64,
     pub sweep_interval_ms: u64,
-    pub backoff_max_ms: u64,
+    /// `remote.log.manager.task.interval.ms`: the longest pause between retries and between periodic checks.
+    pub task_interval_ms: u64,
     pub upload_bytes_per_second: u64,
     pub download_bytes_per_second: u64,
     pub cache_bytes: u64,

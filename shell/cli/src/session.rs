@@ -258,7 +258,7 @@ impl Session {
         let overview = self.client.overview().await.map_err(self.context("listing topics"))?;
         let hint = match nearest(name, overview.topics.iter().map(|topic| topic.name.as_str())) {
             Some(meant) => format!("did you mean `{meant}`?"),
-            None if matches!(name, "__consumer_offsets" | "__transaction_state" | "__share_group_state") => {
+            None if operations::names::is_internal(name) => {
                 "it is created on first use; see `vltava topic list --internal`".to_owned()
             }
             None => format!("see `vltava topic list`, or run `vltava topic create {name}`"),

@@ -7,16 +7,6 @@ use operations::error::{Kind, OperationError, is_denial};
 use serde_json::{Value, json};
 use vltava_client::{Error, ErrorCode};
 
-/// The command-line flags in those messages of shared operations that are built without a session, and the console's words for them.
-const FLAGS: [(&str, &str); 6] = [
-    ("use --allow-fewer-replicas to reduce", "choose to reduce"),
-    ("--shift-by requires", "a shift requires"),
-    ("use --to-earliest or --to-latest", "reset it to the earliest or latest offset"),
-    ("with `vltava topic alter TOPIC --config max.message.bytes=N`", "`max.message.bytes` in its configuration"),
-    ("; --from-json=value sends any JSON as a value", ": put it in the field `value`"),
-    (" Use --from-json=value to send whole lines as values", ""),
-];
-
 #[derive(Clone, Debug)]
 pub struct ApiError {
     pub status: StatusCode,
@@ -98,7 +88,7 @@ impl From<OperationError> for ApiError {
             Kind::Failed | Kind::Unknown => StatusCode::CONFLICT,
             Kind::Unreachable => StatusCode::SERVICE_UNAVAILABLE,
         };
-        ApiError::new(status, FLAGS.iter().fold(error.message, |message, (flag, words)| message.replace(flag, words)))
+        ApiError::new(status, error.message)
     }
 }
 

@@ -125,7 +125,7 @@ fn hint(code: ErrorCode, has_words: bool) -> String {
         ErrorCode::UNKNOWN_MEMBER_ID => "the group has members: stop its consumers first",
         ErrorCode::NON_EMPTY_GROUP => "stop its consumers first",
         ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE if !has_words => {
-            "raise the topic's limit with `vltava topic alter TOPIC --config max.message.bytes=N`"
+            "raise the topic's `max.message.bytes`, for example with `vltava topic alter TOPIC --config max.message.bytes=N`"
         }
         ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
             "the ISR is smaller than the topic's min.insync.replicas: see `vltava cluster describe`"

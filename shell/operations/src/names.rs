@@ -1,4 +1,6 @@
-//! Kafka's names for quotas, SCRAM mechanisms and transaction states.
+//! Kafka's names for internal topics, quotas, SCRAM mechanisms and transaction states.
+
+pub use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE, is_internal};
 
 /// Kafka's names of the limits: the last is for addresses, the others for users and clients.
 pub const QUOTA_LIMITS: [&str; 5] = [

@@ -2,7 +2,7 @@
 
 use crate::error::OperationError;
 use crate::group_offsets::GroupOffsets;
-use crate::session::{AdminSession, Unit};
+use crate::session::{AdminSession, Frontend, Unit};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{Offset, OffsetAt, Spot, Timestamp};
 
@@ -64,14 +64,14 @@ pub async fn plan(
             let known = |offsets: &BTreeMap<Spot, Option<Offset>>| offsets.get(spot).copied().flatten();
             let (start, end) = (known(&starts).unwrap_or(Offset(0)), known(&ends).unwrap_or(Offset(0)));
             let from = current.get(spot).and_then(|position| position.offset);
-            let committed = |option| from.ok_or_else(|| nothing_committed(group.id, spot, option));
+            let committed = || from.ok_or_else(|| nothing_committed(group.id, spot, target, session.frontend()));
             let wanted = match target {
                 Target::Earliest => start,
                 Target::Latest => end,
-                Target::Current => committed("--to-current")?,
+                Target::Current => committed()?,
                 Target::Offset(offset) => *offset,
                 Target::Time(_) => known(&at_time).unwrap_or(end),
-                Target::Shift(by) => Offset(committed("--shift-by")?.0.saturating_add(*by)),
+                Target::Shift(by) => Offset(committed()?.0.saturating_add(*by)),
                 Target::Offsets(offsets) => offsets[spot],
             };
             let to = wanted.clamp(start, end.max(start));
@@ -83,11 +83,15 @@ pub async fn plan(
     Ok(plan)
 }
 
-fn nothing_committed(group: &str, spot: &Spot, option: &str) -> OperationError {
+fn nothing_committed(group: &str, spot: &Spot, target: &Target, frontend: Frontend) -> OperationError {
+    let (needed_by, remedy) = match (frontend, matches!(target, Target::Shift(_))) {
+        (Frontend::CommandLine, true) => ("--shift-by", "use --to-earliest or --to-latest"),
+        (Frontend::CommandLine, false) => ("--to-current", "use --to-earliest or --to-latest"),
+        (Frontend::Console, _) => ("a shift", "reset it to the earliest or latest offset"),
+    };
+    let name = crate::text::name(spot);
     OperationError::failed(format!(
-        "group `{group}` has no committed offset for {}, which {option} requires: use --to-earliest or \
-         --to-latest",
-        crate::text::name(spot)
+        "group `{group}` has no committed offset for {name}, which {needed_by} requires: {remedy}"
     ))
 }
 

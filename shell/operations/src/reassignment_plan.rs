@@ -31,6 +31,7 @@ impl Plan {
         snapshot: &ClusterSnapshot,
         leaving: NodeId,
         allow_fewer_replicas: bool,
+        frontend: Frontend,
     ) -> Result<Plan, OperationError> {
         check_known(snapshot, leaving)?;
         if snapshot.live_brokers().iter().all(|node| *node == leaving) {
@@ -44,9 +45,13 @@ impl Plan {
             let names = some(unplaceable.iter().map(|known| format!("{}-{}", known.topic, known.index)));
             let count = unplaceable.len();
             if !allow_fewer_replicas {
+                let allow = match frontend {
+                    Frontend::CommandLine => "use --allow-fewer-replicas",
+                    Frontend::Console => "choose",
+                };
                 return Err(OperationError::failed(format!(
                     "{count} partitions already have a replica on every live broker, so broker {leaving} cannot be \
-                     drained: {names}; add a broker, or use --allow-fewer-replicas to reduce their replication factor"
+                     drained: {names}; add a broker, or {allow} to reduce their replication factor"
                 )));
             }
             notes.push(format!("the replication factor of {count} partitions will be reduced by one: {names}"));

@@ -1,6 +1,7 @@
 //! Converts records to and from the JSON lines of `consume --json` and `produce --from-json`.
 
 use crate::error::nearest;
+use crate::session::Frontend;
 use base64ct::{Base64, Base64Unpadded, Encoding};
 use serde_json::{Map, Value, json};
 use std::io::Write;
@@ -51,15 +52,20 @@ const FIELDS: [&str; 10] = [
 ];
 
 /// Reads what `json_line` prints; what is left out is as in the given record.
-pub fn from_json(line: &[u8], mut record: ProducerRecord) -> Result<ProducerRecord, String> {
+pub fn from_json(line: &[u8], mut record: ProducerRecord, frontend: Frontend) -> Result<ProducerRecord, String> {
+    let (as_value, as_line) = match frontend {
+        Frontend::CommandLine => {
+            ("; --from-json=value sends any JSON as a value", " Use --from-json=value to send whole lines as values")
+        }
+        Frontend::Console => (": put it in the field `value`", ""),
+    };
     let read = serde_json::from_slice(line).map_err(|error| match std::str::from_utf8(line) {
         Ok(_) => syntax_error(&error),
         Err(_) => {
             "JSON input must be UTF-8: convert it first, for example with `iconv -f WINDOWS-1252 -t UTF-8`".to_owned()
         }
     });
-    let not_object =
-        |found| format!("expected a JSON object, found {found}; --from-json=value sends any JSON as a value");
+    let not_object = |found| format!("expected a JSON object, found {found}{as_value}");
     let fields = match read? {
         Value::Object(fields) => fields,
         Value::Array(_) => return Err(not_object("an array")),
@@ -73,7 +79,7 @@ pub fn from_json(line: &[u8], mut record: ProducerRecord) -> Result<ProducerReco
             Some(meant) => format!("did you mean `{meant}`?"),
             None => "expected key, value, headers, partition or timestamp.".to_owned(),
         };
-        return Err(format!("unknown field `{other}`: {hint} Use --from-json=value to send whole lines as values"));
+        return Err(format!("unknown field `{other}`: {hint}{as_line}"));
     }
     for name in ["key", "value"] {
         let encoded = format!("{name}_base64");
@@ -153,6 +159,10 @@ pub(crate) mod tests {
         }
     }
 
+    fn parse(line: &[u8]) -> Result<ProducerRecord, String> {
+        from_json(line, ProducerRecord::default(), Frontend::CommandLine)
+    }
+
     #[test]
     fn json_keeps_bytes_that_are_no_text() {
         for (value, shown) in [(&b"x"[..], r#""value":"x""#), (b"\xff\xfe", r#""value_base64":"//4=""#)] {
@@ -161,10 +171,7 @@ pub(crate) mod tests {
             let line = String::from_utf8(out).expect("JSON is text");
             assert!(line.contains(shown) && line.contains(r#""key":null"#), "{line}");
         }
-        let read = from_json(
-            br#"{"key_base64":"//4=","value":{"a":1},"headers":[{"name":"h","value":null}]}"#,
-            ProducerRecord::default(),
-        );
+        let read = parse(br#"{"key_base64":"//4=","value":{"a":1},"headers":[{"name":"h","value":null}]}"#);
         let read = read.expect("it is well-formed");
         assert_eq!((read.key, read.value), (Some(b"\xff\xfe"[..].into()), Some(r#"{"a":1}"#.into())));
         assert_eq!(read.headers, [("h".into(), None)]);
@@ -179,15 +186,15 @@ pub(crate) mod tests {
             (r#"{"value":1,"headers":{"a":"b"}}"#, "`headers` must be an array"),
             (r#"{"value":1"#, "invalid JSON"),
         ] {
-            let refused = from_json(bad.as_bytes(), ProducerRecord::default()).expect_err(bad);
+            let refused = parse(bad.as_bytes()).expect_err(bad);
             assert!(refused.contains(why), "{bad}: {refused}");
         }
-        let refused = from_json(b"{\"value\":\"\xe8\"}", ProducerRecord::default()).expect_err("no UTF-8");
+        let refused = parse(b"{\"value\":\"\xe8\"}").expect_err("no UTF-8");
         assert!(refused.contains("UTF-8"), "{refused}");
         for (plain, text) in [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg==")] {
             for text in [text, text.trim_end_matches('=')] {
                 let line = format!(r#"{{"key_base64":"{text}"}}"#);
-                let read = from_json(line.as_bytes(), ProducerRecord::default()).expect("it is well-formed");
+                let read = parse(line.as_bytes()).expect("it is well-formed");
                 assert_eq!(read.key, Some(plain.into()));
             }
         }

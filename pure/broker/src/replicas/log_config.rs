@@ -64,7 +64,7 @@ fn log_config(topic: &TopicConfig, live: &crate::interface::node::EffectiveSetti
         flush_messages: never(topic.flush_messages),
         flush_ms: never(topic.flush_ms),
         preallocate: topic.preallocate,
-        cleanup: Cleanup { delete: topic.cleanup_policy.delete, compact: topic.cleanup_policy.compact },
+        cleanup: cleanup(topic),
         min_cleanable_dirty_ratio: topic.min_cleanable_dirty_ratio,
         min_compaction_lag_ms: ms(topic.min_compaction_lag_ms),
         max_compaction_lag_ms: never(topic.max_compaction_lag_ms),
@@ -80,6 +80,10 @@ fn log_config(topic: &TopicConfig, live: &crate::interface::node::EffectiveSetti
         cleaner_dedupe_buffer_bytes: live.unsigned("log.cleaner.dedupe.buffer.size"),
         remote: RemoteConfig::default(),
     }
+}
+
+pub(crate) fn cleanup(topic: &TopicConfig) -> Cleanup {
+    Cleanup { delete: topic.cleanup_policy.delete, compact: topic.cleanup_policy.compact }
 }
 
 fn remote_config(name: &str, topic: &TopicConfig) -> RemoteConfig {

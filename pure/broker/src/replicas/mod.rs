@@ -15,7 +15,7 @@ mod health;
 mod kafka_detection;
 mod last_run;
 mod loading;
-mod log_config;
+pub(crate) mod log_config;
 mod metadata_updates;
 mod metrics;
 mod partitions;

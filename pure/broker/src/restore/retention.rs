@@ -2,6 +2,7 @@
 //! restored cluster would delete its history at once.
 
 use super::{PartitionReport, Restore};
+use crate::replicas::log_config::cleanup;
 use metadata::config::{Overrides, Resource, TopicConfig};
 use remote::Retention;
 use std::collections::BTreeMap;
@@ -41,7 +42,7 @@ fn differences(applied: &[Retention], next: &TopicConfig) -> Vec<(&'static str, 
         let is_higher = highest > u64::try_from(next).unwrap_or(u64::MAX);
         is_higher.then(|| i64::try_from(highest).unwrap_or(-1).to_string())
     };
-    let next_policy = log::Cleanup { delete: next.cleanup_policy.delete, compact: next.cleanup_policy.compact };
+    let next_policy = cleanup(next);
     let policy = applied.iter().map(|retention| retention.cleanup).find(|cleanup| *cleanup != next_policy).map(|it| {
         Vec::from_iter([it.compact.then_some("compact"), it.delete.then_some("delete")].into_iter().flatten()).join(",")
     });

@@ -3,7 +3,7 @@
 use super::{Mode, PartitionReport, Restore};
 use crate::recovery::skip_ahead;
 use metadata::config::{METADATA_HOME, ResourceKind};
-use metadata::{ConfigRecord, Partition, PartitionRecord, Record, backup_history, remote_storage};
+use metadata::{Partition, PartitionRecord, Record, backup_history, config_record, remote_storage};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{NodeId, TopicId};
 
@@ -33,13 +33,7 @@ pub(super) fn records(restore: &Restore, reports: &[PartitionReport], mode: Mode
         }
     }
     records.extend(restore.kept_configs(reports).into_iter().map(|config| {
-        Record::Config(ConfigRecord {
-            resource_type: ResourceKind::Topic.code(),
-            resource_name: config.topic,
-            name: config.name.into(),
-            value: Some(config.value.into()),
-            ..Default::default()
-        })
+        config_record(ResourceKind::Topic, &config.topic, &config.name.into(), Some(&config.value.into()))
     }));
     skip_ahead(&restore.image, &mut records);
     records.push(backup_history::fork_record(&restore.image, restore.image.offset));

@@ -42,13 +42,7 @@ pub enum Command {
     FenceAll,
     /// This cluster may be a copy of one that still uses the bucket.
     ProtectBucket,
-    /// The active controller wants to write backups under this id, and has found this one in the bucket.
-    ClaimBackups {
-        writer: i64,
-        newest: Option<crate::backup_history::BackupId>,
-        /// The highest offset that a backup of an earlier writer can have.
-        offset: i64,
-    },
+    ClaimBackups(crate::backup_history::Claim),
     /// The only broker of its cluster stops. What it leads it goes on leading.
     Rest {
         broker: NodeId,

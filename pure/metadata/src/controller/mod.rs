@@ -155,11 +155,7 @@ impl Controller {
             }
             Command::FenceAll => (brokers::fence_all(image, settings), Reply::FenceBroker),
             Command::ProtectBucket => (Vec::from_iter(remote_storage::protect(image, settings)), Reply::FenceBroker),
-            Command::ClaimBackups { writer, newest, offset } => {
-                let mut image = image.clone();
-                image.offset = *offset;
-                (crate::backup_history::claim(&image, settings, *writer, *newest), Reply::FenceBroker)
-            }
+            Command::ClaimBackups(claim) => (crate::backup_history::claim(image, settings, *claim), Reply::FenceBroker),
             Command::Rest { broker, epoch } => {
                 let current = image.broker(*broker).filter(|broker| broker.epoch == *epoch && !broker.fenced);
                 let records = current.map(|broker| vec![brokers::registration_change(broker, 1, 1)]);

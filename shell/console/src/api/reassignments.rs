@@ -6,6 +6,7 @@ use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
 use operations::cluster_snapshot::ClusterSnapshot;
 use operations::reassignment_plan::{Plan, cancel_moves, check_drained};
+use operations::session::Frontend;
 use operations::text::count;
 use operations::throttle::{self, Rate};
 use serde_json::{Value, json};
@@ -41,7 +42,7 @@ async fn planned(call: &Call) -> Result<Planned, ApiError> {
     let allow_fewer_replicas = call.params.flag("allow_fewer_replicas")?;
     let snapshot = ClusterSnapshot::take_with_controller(call).await?;
     let plan = match drain {
-        Some(broker) => Plan::drain(&snapshot, broker, allow_fewer_replicas)?,
+        Some(broker) => Plan::drain(&snapshot, broker, allow_fewer_replicas, Frontend::Console)?,
         None if allow_fewer_replicas => return Err(ApiError::invalid("`allow_fewer_replicas` needs `drain`")),
         None => Plan::balance(&snapshot),
     };

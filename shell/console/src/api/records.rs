@@ -15,6 +15,7 @@ use crate::reply::{self, Outcome, Reply, Sink};
 use axum::http::StatusCode;
 use operations::error::OperationError;
 use operations::record_json;
+use operations::session::Frontend;
 use serde_json::json;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
@@ -212,7 +213,7 @@ pub async fn produce(call: &Call) -> Outcome {
     let mut given = call.params.value("record").cloned().ok_or_else(|| ApiError::invalid("`record` is required"))?;
     json_text::keep_as_sent(&mut given, call.params.body());
     let record = ProducerRecord { topic: topic.name.clone(), ..ProducerRecord::default() };
-    let record = record_json::from_json(given.to_string().as_bytes(), record)
+    let record = record_json::from_json(given.to_string().as_bytes(), record, Frontend::Console)
         .map_err(|why| OperationError::usage(format!("record: {why}")))?;
     if let Some(index) = record.partition.filter(|index| topic.partition(*index).is_none()) {
         return Err(ApiError::missing(format!("topic `{}` has no partition {index}", topic.name)));

@@ -4,7 +4,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::{Level, LogFields};
 use crate::membership::Membership;
 use log::Disk;
-use metadata::backup_history::BackupId;
+use metadata::backup_history::{BackupId, Claim};
 use metadata::controller::{Command, Reply};
 use types::{NodeId, Text};
 
@@ -61,7 +61,7 @@ impl<D: Disk> Membership<D> {
         };
         // After a rollback, this controller's own records soon pass the offset of the backup.
         let offset = active.inherited_offset.unwrap_or(host.applied_offset()).0;
-        self.decide(context, &Command::ClaimBackups { writer, newest, offset }, None);
+        self.decide(context, &Command::ClaimBackups(Claim { writer, newest, offset }), None);
         if let Some(active) = self.controller_host.as_mut().and_then(|host| host.active.as_mut())
             && active.machine.image().backup_writer() == Some(writer)
         {

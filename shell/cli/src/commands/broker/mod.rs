@@ -9,6 +9,7 @@ use crate::session::{DryRun, Session};
 use crate::table::Table;
 use clap::Args;
 use operations::reassignment_plan::{self, Plan, check_known};
+use operations::session::Frontend;
 use serde_json::json;
 use vltava_client::NodeId;
 
@@ -92,7 +93,7 @@ pub fn table(snapshot: &ClusterSnapshot) -> Table {
 impl Drain {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         let snapshot = ClusterSnapshot::take(session).await?;
-        let plan = Plan::drain(&snapshot, NodeId(self.broker), self.allow_fewer_replicas)?;
+        let plan = Plan::drain(&snapshot, NodeId(self.broker), self.allow_fewer_replicas, Frontend::CommandLine)?;
         reassignment::run(&plan, session, &snapshot, &self.moving).await?;
         if !self.moving.is_dry_run() { check_drained(session, NodeId(self.broker)).await } else { Ok(()) }
     }

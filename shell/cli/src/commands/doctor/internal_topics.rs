@@ -2,15 +2,15 @@
 
 use super::advice::Finding;
 use crate::session::Session;
+use operations::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use vltava_client::{Config, Overview, Resource, Text};
 
 /// Each topic, what it holds, and the broker setting for its replication factor.
 const TOPICS: [(&str, &str, &str); 3] = [
-    ("__consumer_offsets", "committed offsets", "offsets.topic.replication.factor"),
-    ("__transaction_state", "transaction state", "transaction.state.log.replication.factor"),
-    (SHARE_STATE, "share group state", "share.coordinator.state.topic.replication.factor"),
+    (CONSUMER_OFFSETS, "committed offsets", "offsets.topic.replication.factor"),
+    (TRANSACTION_STATE, "transaction state", "transaction.state.log.replication.factor"),
+    (SHARE_GROUP_STATE, "share group state", "share.coordinator.state.topic.replication.factor"),
 ];
-const SHARE_STATE: &str = "__share_group_state";
 /// Kafka's default, and the smallest cluster that survives the loss of any node.
 const DEFAULT_FACTOR: usize = 3;
 
@@ -23,7 +23,7 @@ pub async fn examine(session: &Session, overview: &Overview) -> Vec<Finding> {
         let Some(topic) = overview.topics.iter().find(|topic| topic.name == name) else { continue };
         let about = format!("topic {name}");
         let configs = describe(Resource::Topic(topic.name.clone())).await;
-        if name == SHARE_STATE {
+        if name == SHARE_GROUP_STATE {
             findings.extend(share_state_cleanup(&configs));
         } else if let Some(policy) = value(&configs, "cleanup.policy").filter(|policy| policy.contains("delete")) {
             let what = format!("it has cleanup.policy={policy}, so retention deletes {content} still in use");
@@ -62,8 +62,8 @@ fn share_state_cleanup(configs: &[Config]) -> Option<Finding> {
         }
     }
     let what = format!("it has {}, so the broker deletes share group state still in use", found.join(" and "));
-    let fix = format!("run `vltava topic alter {SHARE_STATE}{options}`");
-    (!found.is_empty()).then(|| Finding::problem(format!("topic {SHARE_STATE}"), what).fix(fix))
+    let fix = format!("run `vltava topic alter {SHARE_GROUP_STATE}{options}`");
+    (!found.is_empty()).then(|| Finding::problem(format!("topic {SHARE_GROUP_STATE}"), what).fix(fix))
 }
 
 fn value<'a>(configs: &'a [Config], name: &str) -> Option<&'a str> {

@@ -4,6 +4,7 @@ use super::input::Normalization;
 use crate::record_json::{from_json, syntax_error};
 use clap::ValueEnum;
 use memchr::memmem::Finder;
+use operations::session::Frontend;
 use vltava_client::{Bytes, ProducerRecord, Text};
 
 /// What a line of JSON is.
@@ -50,7 +51,7 @@ impl LineParser {
     pub fn record(&self, mut line: Bytes) -> Result<ProducerRecord, String> {
         let mut record = self.template.clone();
         match self.json {
-            Some(Json::Record) => return from_json(&line, record),
+            Some(Json::Record) => return from_json(&line, record, Frontend::CommandLine),
             Some(Json::Value) => {
                 serde_json::from_slice::<serde::de::IgnoredAny>(&line).map_err(|error| syntax_error(&error))?;
                 record.value = Some(line);

@@ -10,6 +10,7 @@ use crate::error::CliError;
 use crate::session::{DryRun, Session, all, pair};
 use crate::table::{Table, count};
 use clap::Args;
+use operations::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use serde_json::json;
 use std::collections::BTreeMap;
 use vltava_client::{
@@ -259,9 +260,9 @@ impl Delete {
 /// What an internal topic stores.
 fn internal_state(topic: &str) -> &'static str {
     match topic {
-        "__consumer_offsets" => "the groups and their committed offsets",
-        "__transaction_state" => "the state of transactions",
-        "__share_group_state" => "the progress of share groups",
+        CONSUMER_OFFSETS => "the groups and their committed offsets",
+        TRANSACTION_STATE => "the state of transactions",
+        SHARE_GROUP_STATE => "the progress of share groups",
         _ => "the state that the brokers store in it",
     }
 }
