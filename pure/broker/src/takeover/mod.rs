@@ -19,7 +19,7 @@ pub(crate) use log_scan::old_formats;
 pub(crate) use rollback::older_properties;
 pub use rollback::{catch_up, give_back, unmirrored};
 pub(crate) use tiered::check_restored;
-pub use tiered::{has_plugin_topics, has_used_bucket};
+pub use tiered::{check_tiered_topics, has_used_bucket};
 
 use crate::replicas::{self, CLEAN_SHUTDOWN, has_metadata_log, was_kafka};
 use bytes::Bytes;

@@ -25,7 +25,7 @@ pub(super) fn own_topics(image: &Image) -> BTreeSet<String> {
 /// Checks the records of a starting node's metadata log, or the reason why they cannot be read.
 pub(super) fn check(records: Result<Vec<Bytes>, String>, settings: &Settings) -> Result<(), String> {
     match records.and_then(read) {
-        Ok(image) => refuse_tiered(&topics(&image)).and_then(|()| require_bucket(&image, settings)),
+        Ok(image) => check_image(&image, settings),
         Err(why) if settings.boolean(SYSTEM_ENABLE) => Err(format!(
             "cannot check for tiered topics: {why}. Start and stop Kafka once, or remove {SYSTEM_ENABLE} if no topic has \
              {ENABLE}=true; nothing was changed"
@@ -35,7 +35,13 @@ pub(super) fn check(records: Result<Vec<Bytes>, String>, settings: &Settings) ->
     }
 }
 
-fn require_bucket(image: &Image, settings: &Settings) -> Result<(), String> {
+/// Checks the records of the metadata log in ZooKeeper. The broker reports a damaged log when it loads it.
+pub fn check_tiered_topics(records: Vec<Bytes>, settings: &Settings) -> Result<(), String> {
+    read(records).map_or(Ok(()), |image| check_image(&image, settings))
+}
+
+fn check_image(image: &Image, settings: &Settings) -> Result<(), String> {
+    refuse_tiered(&topics(image))?;
     let topics = Vec::from_iter(own_topics(image));
     if topics.is_empty() || remote_storage::is_configured(settings) {
         return Ok(());
@@ -44,12 +50,6 @@ fn require_bucket(image: &Image, settings: &Settings) -> Result<(), String> {
         "{URL} is not set, but these topics are tiered: {}. Set it again; before removing it, run `vltava topic recall --all`",
         topics.join(", ")
     ))
-}
-
-/// Whether these metadata records leave topics that a Kafka plugin has tiered.
-#[must_use]
-pub fn has_plugin_topics(records: Vec<Bytes>) -> bool {
-    read(records).is_ok_and(|image| !topics(&image).is_empty())
 }
 
 /// Whether the cluster of these directories has used a bucket.

@@ -61,7 +61,7 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     apply_stored_security(config, &present)?;
     let has_metadata = broker::has_metadata(&present);
     let zookeeper = config.zookeeper.as_ref().filter(|_| !has_metadata);
-    let zookeeper_id = zookeeper.map(metadata_store::prepare).transpose()?;
+    let zookeeper_id = zookeeper.map(|to| metadata_store::prepare(to, &config.settings)).transpose()?;
     let clock = Clock::start();
     let shards = config.shards.unwrap_or_else(cores);
     let sockets: Vec<SocketAddr> = addresses.iter().copied().chain(peer).collect();

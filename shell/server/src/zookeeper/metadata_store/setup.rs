@@ -5,9 +5,10 @@ use crate::config::ZooKeeper;
 use crate::runtime::executor;
 use crate::zookeeper::import::read_below;
 use crate::zookeeper::session;
+use broker::config::Settings;
 use broker::types::{Rng, Text, Uuid};
 use broker::zookeeper::{TOPIC_CONFIGS, Tree, refuse_tiered, tiered_topics};
-use broker::zookeeper_log::{EPOCH, FOLDERS, LOG, MARK, SNAPSHOTS, is_overtaken};
+use broker::zookeeper_log::{EPOCH, FOLDERS, LOG, MARK, SNAPSHOTS, is_overtaken, read_at_rest};
 use bytes::Bytes;
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
@@ -28,15 +29,20 @@ const TAKEOVER: &str = "/vltava/takeover";
 const CLUSTER_ID: &str = "/cluster/id";
 
 /// Creates the znodes of a new cluster and returns the cluster id. Refuses a cluster that belongs to Kafka.
-pub fn prepare(to: &ZooKeeper) -> Result<Text, String> {
+pub fn prepare(to: &ZooKeeper, settings: &Settings) -> Result<Text, String> {
     let describe = |error: Error| format!("zookeeper.connect: {to}: {}", session::explain(to, &error));
     executor::block_on(async {
         let client = connect(to).await.map_err(|why| format!("zookeeper.connect: {to}: {why}"))?;
         let tiered = tiered_topics(&read_below(&client, "", &[TOPIC_CONFIGS]).await.map_err(describe)?);
-        if !tiered.is_empty() && !has_own_tiering(&client).await.map_err(describe)? {
-            refuse_tiered(&tiered)?;
-        }
         let known = root_data(&client).await.map_err(describe)?;
+        if tiered.is_empty() || known.is_none() || has_kafka_run(&client).await.map_err(describe)? {
+            refuse_tiered(&tiered)?;
+        } else {
+            // The controller mirrors the topics in Vltava's bucket into Kafka's znodes, so only its log tells them apart.
+            let records = read_at_rest(&read_below(&client, "", &[ROOT]).await.map_err(describe)?);
+            // A running controller may replace the snapshot during the read.
+            records.map_or(Ok(()), |records| broker::takeover::check_tiered_topics(records, settings))?;
+        }
         let is_new = known.is_none();
         match known {
             Some(data) if data == BEGUN => {
@@ -71,16 +77,6 @@ pub fn prepare(to: &ZooKeeper) -> Result<Text, String> {
         let (data, _) = client.get_data(CLUSTER_ID).await.map_err(describe)?;
         broker::zookeeper::cluster_id(&data).ok_or_else(|| format!("{to}: {CLUSTER_ID} has no valid cluster id"))
     })
-}
-
-/// Whether the tiered topics are in Vltava's bucket. Its controller mirrors their configs into Kafka's znodes.
-async fn has_own_tiering(client: &Client) -> Result<bool, Error> {
-    if root_data(client).await?.is_none() || has_kafka_run(client).await? {
-        return Ok(false);
-    }
-    let records = broker::zookeeper_log::read_at_rest(&read_below(client, "", &[ROOT]).await?);
-    // A running controller may replace the snapshot meanwhile. The broker reports a damaged log when it loads it.
-    Ok(!records.is_ok_and(broker::takeover::has_plugin_topics))
 }
 
 /// Takes over a Kafka cluster in place by writing the initial `state`, whose last znode commits it. The first broker

@@ -89,7 +89,7 @@ fn tiered_topics_are_refused() {
 
 #[test]
 #[ignore = "needs a ZooKeeper"]
-fn a_broker_restarts_with_the_topics_that_it_has_tiered() {
+fn a_broker_that_has_tiered_topics_restarts_only_with_its_bucket() {
     let zookeeper = ZooKeeper::start("own-tiering");
     let (file, address) = zookeeper.new_broker("one");
     zookeeper.shell(&format!("echo vltava.remote.storage.url=file://$PWD/bucket >> '{file}'"));
@@ -97,6 +97,7 @@ fn a_broker_restarts_with_the_topics_that_it_has_tiered() {
     say_until(&["topic", "create", "rivers", "--config", "remote.storage.enable=true", "-b", &address], "created");
     wait_for("remote.storage.enable", || zookeeper.get("/rivers/config/topics/rivers"));
     node.stop();
+    expect(&["serve", "--config", &file, "--set", "vltava.remote.storage.url="], "these topics are tiered: rivers.");
     let _node = serve_until(&file, "is ready");
     say_until(&["topic", "describe", "rivers", "-b", &address], "remote.storage.enable");
 }
