@@ -106,6 +106,13 @@ impl Restore {
         let Some(mode) = self.replace.then_some(Mode::Replace).or(self.read_only.then_some(Mode::ReadOnly)) else {
             return Ok(());
         };
+        if config.zookeeper.is_some() {
+            return Err(CliError::failed(
+                "a restored cluster has its metadata in a quorum; nothing was changed. Remove zookeeper.connect from the configuration \
+                 of every node. If ZooKeeper has kept its data, you need no restore: start the brokers, and run \
+                 `vltava cluster elect-leaders --unclean TOPIC...`",
+            ));
+        }
         let running =
             if mode == Mode::Replace && !self.force { restore::running_brokers(&report.plan) } else { Vec::new() };
         if !running.is_empty() {

@@ -2,6 +2,7 @@
 
 use crate::config::{Address, Config};
 use crate::runtime::executor;
+use broker::config::METADATA_HOME;
 use broker::types::Text;
 use bytes::Bytes;
 use std::io::{Read, Write};
@@ -10,7 +11,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 use vltava_client::stores::Secret;
-use vltava_client::{AdminConfig, Client, NodeVersions};
+use vltava_client::{AdminConfig, Client, NodeVersions, Resource};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Between rounds in which nobody answered.
@@ -146,6 +147,32 @@ pub fn refuse_unsupported_cluster(config: &Config) -> Result<(), String> {
         .err()
     };
     in_parallel(peers(config), TIMEOUT, refusal).pop().map_or(Ok(()), Err)
+}
+
+/// Refuses `--join` for a broker that is about to use ZooKeeper, if the cluster that it names does not. The broker would otherwise
+/// start a second cluster, which after a restore has the same id and bucket.
+pub fn refuse_joining_from_zookeeper(config: &Config) -> Result<(), String> {
+    if !config.must_join {
+        return Ok(());
+    }
+    let security = config.join_security.clone();
+    let has_only_quorum = move |node: &Address| {
+        let defaults = with_client(node, &security, async |client, _| {
+            client.quorum().await?;
+            client.configs(Resource::Broker(Text::default())).await
+        });
+        // A cluster that has moved its metadata from ZooKeeper is still found through it.
+        defaults.ok()?.iter().all(|it| it.name != METADATA_HOME).then(|| node.clone())
+    };
+    match in_parallel(config.join.clone(), 2 * TIMEOUT, has_only_quorum).pop() {
+        Some(node) => Err(format!(
+            "cannot join {node}: its cluster has its metadata in a quorum, but this node has zookeeper.connect. Remove that setting"
+        )),
+        None => {
+            tracing::warn!("--join has no effect, because this broker finds its cluster through zookeeper.connect");
+            Ok(())
+        }
+    }
 }
 
 fn has_metadata_log(config: &Config) -> bool {

@@ -61,6 +61,9 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     apply_stored_security(config, &present)?;
     let has_metadata = broker::has_metadata(&present);
     let zookeeper = config.zookeeper.as_ref().filter(|_| !has_metadata);
+    if zookeeper.is_some() && broker::is_new(&disks) {
+        discovery::refuse_joining_from_zookeeper(config)?;
+    }
     let zookeeper_id = zookeeper.map(|to| metadata_store::prepare(to, &config.settings)).transpose()?;
     let clock = Clock::start();
     let shards = config.shards.unwrap_or_else(cores);

@@ -35,15 +35,10 @@ pub fn prepare(to: &ZooKeeper, settings: &Settings) -> Result<Text, String> {
         let client = connect(to).await.map_err(|why| format!("zookeeper.connect: {to}: {why}"))?;
         let tiered = tiered_topics(&read_below(&client, "", &[TOPIC_CONFIGS]).await.map_err(describe)?);
         let known = root_data(&client).await.map_err(describe)?;
-        if tiered.is_empty() || known.is_none() || has_kafka_run(&client).await.map_err(describe)? {
-            refuse_tiered(&tiered)?;
-        } else {
-            // The controller mirrors the topics in Vltava's bucket into Kafka's znodes, so only its log tells them apart.
-            let records = read_at_rest(&read_below(&client, "", &[ROOT]).await.map_err(describe)?);
-            // A running controller may replace the snapshot during the read.
-            records.map_or(Ok(()), |records| broker::takeover::check_tiered_topics(records, settings))?;
-        }
         let is_new = known.is_none();
+        if is_new {
+            refuse_tiered(&tiered)?;
+        }
         match known {
             Some(data) if data == BEGUN => {
                 return Err(format!(
@@ -57,7 +52,15 @@ pub fn prepare(to: &ZooKeeper, settings: &Settings) -> Result<Text, String> {
                      takeover --apply --in-zookeeper` to import its changes"
                 ));
             }
-            Some(_) => warn_about_open_acls(&client, to).await.map_err(describe)?,
+            Some(_) => {
+                if !tiered.is_empty() {
+                    // The controller mirrors the topics in Vltava's bucket into Kafka's znodes, so only its log tells them apart.
+                    let records = read_at_rest(&read_below(&client, "", &[ROOT]).await.map_err(describe)?);
+                    // A running controller may replace the snapshot during the read.
+                    records.map_or(Ok(()), |records| broker::takeover::check_tiered_topics(records, settings))?;
+                }
+                warn_about_open_acls(&client, to).await.map_err(describe)?;
+            }
             None if client.check_stat(CLUSTER_ID).await.map_err(describe)?.is_some() => {
                 return Err(format!(
                     "zookeeper.connect: {to} holds an Apache Kafka cluster. Run `vltava takeover` to preview its \

@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 const SEAS: &str = r#"{"version":3,"topic_id":"R4AYIRt4TJ-3Myh-uDwpCQ","partitions":{"0":[1]}}"#;
 
 #[track_caller]
-fn expect(words: &[&str], wanted: &str) -> String {
+pub(super) fn expect(words: &[&str], wanted: &str) -> String {
     let output = say(words);
     assert!(output.contains(wanted), "expected \"{wanted}\" in: {output}");
     output
 }
 
 #[track_caller]
-fn wait_for(wanted: &str, read: impl Fn() -> String) -> String {
+pub(super) fn wait_for(wanted: &str, read: impl Fn() -> String) -> String {
     let deadline = Instant::now() + START_MAX;
     loop {
         let text = read();
@@ -30,7 +30,7 @@ fn wait_for(wanted: &str, read: impl Fn() -> String) -> String {
 
 /// Starts a broker whose log is next to its configuration file, and waits for a message.
 #[track_caller]
-fn serve_until(file: &str, message: &str) -> Node {
+pub(super) fn serve_until(file: &str, message: &str) -> Node {
     let log = File::create(format!("{file}.log")).expect("our own directory");
     let mut command = vltava();
     command.args(["serve", "--config", file]).stdout(log.try_clone().expect("a file can be shared")).stderr(log);
@@ -46,7 +46,7 @@ fn wait_log(file: &str, message: &str) {
 
 impl ZooKeeper {
     /// The configuration file and the address of a broker with id 1 in a new cluster.
-    fn new_broker(&self, name: &str) -> (String, String) {
+    pub(super) fn new_broker(&self, name: &str) -> (String, String) {
         let (data, address) = (self.folder.join(name).display().to_string(), format!("127.0.0.1:{}", free_port()));
         let settings = format!(
             "node.id=1\nlisteners=PLAINTEXT://{address}\nlog.dirs={data}\nzookeeper.connect=127.0.0.1:{}/rivers\n\
@@ -59,7 +59,7 @@ impl ZooKeeper {
     }
 
     /// Empty if the znode does not exist.
-    fn get(&self, path: &str) -> String {
+    pub(super) fn get(&self, path: &str) -> String {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
         runtime.block_on(async {
             let client = zookeeper_client::Client::connect(&format!("127.0.0.1:{}", self.port)).await.expect("it runs");
@@ -67,7 +67,7 @@ impl ZooKeeper {
         })
     }
 
-    fn shell(&self, line: &str) {
+    pub(super) fn shell(&self, line: &str) {
         let status = Command::new("sh").args(["-c", line]).current_dir(&self.folder).status();
         assert!(status.is_ok_and(|status| status.success()), "{line}");
     }
@@ -85,21 +85,6 @@ fn tiered_topics_are_refused() {
     }
     zookeeper.shell("diff -r -x .lock before data");
     assert_eq!(zookeeper.get("/kafka/vltava/snapshot"), "");
-}
-
-#[test]
-#[ignore = "needs a ZooKeeper"]
-fn a_broker_that_has_tiered_topics_restarts_only_with_its_bucket() {
-    let zookeeper = ZooKeeper::start("own-tiering");
-    let (file, address) = zookeeper.new_broker("one");
-    zookeeper.shell(&format!("echo vltava.remote.storage.url=file://$PWD/bucket >> '{file}'"));
-    let node = serve_until(&file, "is ready");
-    say_until(&["topic", "create", "rivers", "--config", "remote.storage.enable=true", "-b", &address], "created");
-    wait_for("remote.storage.enable", || zookeeper.get("/rivers/config/topics/rivers"));
-    node.stop();
-    expect(&["serve", "--config", &file, "--set", "vltava.remote.storage.url="], "these topics are tiered: rivers.");
-    let _node = serve_until(&file, "is ready");
-    say_until(&["topic", "describe", "rivers", "-b", &address], "remote.storage.enable");
 }
 
 #[test]

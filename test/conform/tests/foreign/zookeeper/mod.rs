@@ -1,6 +1,7 @@
 //! Clusters that store their metadata in a real ZooKeeper, or import it from one.
 
 mod mistakes;
+mod tiering;
 
 use conform_suite::broker::vltava;
 use conform_suite::case::command;
