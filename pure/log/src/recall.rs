@@ -3,7 +3,6 @@
 //! They are appended to a second log in a subdirectory, which builds the indexes and snapshots. Its segments then move in front of
 //! the first local one, newest first, so the log is valid after every step.
 
-use crate::epochs::Epochs;
 use crate::{Disk, DiskFile, Error, ErrorKind, FileRange, Identity, Log, Open, names};
 use types::{Now, Offset};
 
@@ -89,12 +88,7 @@ impl<D: Disk> Log<D> {
         if recall.log.end < recall.target {
             self.disk.open(&names::path(&to, recall.target, names::GAP), Open::Create)?;
         }
-        let older = recall.log.epochs.entries().iter();
-        let epochs = Epochs::from_entries(older.chain(self.epochs.entries()).copied());
-        if epochs != self.epochs {
-            (self.epochs, self.epochs_stale) = (epochs, true);
-            self.write_epochs()?;
-        }
+        self.prepend_epochs(recall.log.epochs.entries())?;
         // The segment exists once its `.log` file does, so that comes last.
         for suffix in names::SEGMENT_SUFFIXES.into_iter().rev() {
             if suffix == names::LOG {

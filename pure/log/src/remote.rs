@@ -3,10 +3,11 @@
 //! The log knows nothing of buckets. It is told how far its records are uploaded, and serves remote offsets from the chunks
 //! that it is given.
 
+use crate::epochs::Epochs;
 use crate::{Chunk, Dated, Disk, DiskResult, Error, FileRange, Log, Open, Range, names};
 use record::Header;
 use std::collections::BTreeMap;
-use types::{Offset, Timestamp};
+use types::{LeaderEpoch, Offset, Timestamp};
 
 pub(crate) struct RemoteState<F> {
     /// The offset in the name of the marker file. Without one, recovery starts the log at its first segment.
@@ -82,6 +83,23 @@ impl<D: Disk> Log<D> {
         if offset != self.uploaded_offset() {
             self.remote_state().uploaded = offset;
         }
+    }
+
+    /// A power loss can destroy the leader epoch checkpoint, and recovery finds only the epochs of local records.
+    #[must_use]
+    pub fn lacks_remote_epochs(&self) -> bool {
+        self.has_remote_records() && self.epochs.at(self.start).is_none()
+    }
+
+    /// Adds the leader epochs of remote records in front of the known ones.
+    pub fn prepend_epochs(&mut self, older: &[(LeaderEpoch, Offset)]) -> Result<(), Error> {
+        let older = older.iter().filter(|(_, first)| *first < self.segments[0].base);
+        let epochs = Epochs::from_entries(older.chain(self.epochs.entries()).copied());
+        if epochs == self.epochs {
+            return Ok(());
+        }
+        (self.epochs, self.epochs_stale) = (epochs, true);
+        self.write_epochs()
     }
 
     /// Makes compaction keep the tombstones and transaction markers that an upload still has to copy.

@@ -102,6 +102,10 @@ impl<D: Disk> Partition<D> {
         if let Some(view) = &self.reader.loader.view {
             // A leader has deleted these, and the log start offset here is from an old checkpoint.
             log.set_start_offset(view.manifest.start.min(log.local_start_offset()));
+            // Without them, a leader would reject every follower that restarts behind the remote records.
+            if log.lacks_remote_epochs() && compare(log, &view.manifest)? == Agreement::Agrees {
+                log.prepend_epochs(&view.manifest.epochs)?;
+            }
         }
         let mut needs = Needs::default();
         let mut recalls = may_recall && !log.config().remote.is_tiered;

@@ -201,6 +201,16 @@ impl<D: Disk> Replicas<D> {
             self.unrecovered.insert(partition);
         }
         self.note_opened(context);
+        self.start_replica(context, partition, opened);
+        self.note_recovered(context);
+    }
+
+    fn start_replica(
+        &mut self,
+        context: &mut Context<D>,
+        partition: TopicPartition,
+        opened: Result<Box<(Log<D>, Report)>, log::Error>,
+    ) {
         let Some(hosted) = self.partitions.hosted.get_mut(&partition) else {
             return;
         };
@@ -257,7 +267,6 @@ impl<D: Disk> Replicas<D> {
         if self.opening == 0 {
             let count = self.partitions.hosted.len();
             context.log(Level::Info, format!("shard {}: loaded {count} partitions", context.me));
-            self.note_recovered(context);
         } else if self.opening.is_multiple_of(100) {
             context.log(Level::Info, format!("shard {}: {} partitions left to load", context.me, self.opening));
         }
@@ -265,7 +274,8 @@ impl<D: Disk> Replicas<D> {
 
     /// Once nothing of the last run is left unread, what it left may be trusted.
     pub(super) fn note_recovered(&mut self, context: &mut Context<D>) {
-        if self.recovered || self.opening > 0 || !self.unrecovered.is_empty() {
+        let is_loading = !self.has_image || self.is_opening || self.opening > 0 || !self.unrecovered.is_empty();
+        if self.recovered || is_loading || self.may_yet_catch_up(context) {
             return;
         }
         self.recovered = true;

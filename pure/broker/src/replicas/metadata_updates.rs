@@ -79,6 +79,7 @@ impl<D: Disk> Replicas<D> {
                 }
             }
         }
+        self.note_recovered(context);
         deleted
     }
 
@@ -112,9 +113,10 @@ impl<D: Disk> Replicas<D> {
     pub(crate) fn apply_slice(&mut self, context: &mut Context<D>) {
         for _ in 0..SLICE {
             let next = self.unapplied.removals.pop_first().or_else(|| self.unapplied.updates.pop_first());
-            let Some(partition) = next else { return };
+            let Some(partition) = next else { break };
             self.reconcile(context, partition);
         }
+        self.note_recovered(context);
     }
 
     pub(super) fn awaits_removal(&self, partition: TopicPartition) -> bool {

@@ -23,6 +23,15 @@ impl<D: Disk> Replicas<D> {
         must_wait
     }
 
+    /// Whether a replica that has lost power may still have to adopt uploaded records. Until it has, a restart must count as a power
+    /// loss too, because nothing else records the need.
+    pub(in crate::replicas) fn may_yet_catch_up(&self, context: &Context<D>) -> bool {
+        let Some(remote) = self.remote.as_ref().filter(|remote| remote.is_active) else { return false };
+        let awaits_election = context.image.broker(context.node.id).is_none_or(|it| it.fenced) || self.has_unapplied();
+        let has_lost_power = || self.directories.iter().any(|it| it.last_run.trust == Trust::PowerLost);
+        (awaits_election || !remote.elected.is_empty()) && has_lost_power()
+    }
+
     pub(super) fn must_catch_up(&self, context: &Context<D>, partition: TopicPartition) -> bool {
         let Some(remote) = self.remote.as_ref().filter(|remote| remote.is_active) else { return false };
         let state = context.image.partition(partition).filter(|state| state.leader == Some(context.node.id));

@@ -74,6 +74,7 @@ impl<D: Disk> Replicas<D> {
         }
         self.satisfy(context, partition, needs);
         self.note_offline(context, partition);
+        self.note_recovered(context);
     }
 
     /// `None` if nothing may be done for the partition at the moment.
