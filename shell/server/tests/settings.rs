@@ -443,3 +443,11 @@ fn a_setting_acts_or_says_that_it_does_not() {
     }
     assert!(idle.is_empty(), "nothing acts on these, or not on their changes; say so with `inactive`: {idle:?}");
 }
+
+#[test]
+fn the_encryption_of_a_tiered_storage_plugin_is_not_dropped_silently() {
+    let plugin = || Given::new().file("aiven", "rsm.config.encryption.enabled=true\nrsm.config.chunk.size=4194304\n");
+    assert!(plugin().read().notes.concat().contains("rsm.config.chunk.size (for Kafka's tiered storage plugins"));
+    let problems = plugin().set("vltava.remote.storage.url=file://bucket").problems();
+    assert!(problems.contains("Vltava does not encrypt objects"), "{problems}");
+}

@@ -1,7 +1,7 @@
 //! Validates constraints between broker settings, at startup and before a dynamic change. Each error names the
 //! settings, their values and a fix.
 
-use super::{ResourceKind, Settings, definitions, find};
+use super::{Overrides, ResourceKind, Settings, TopicConfig, definitions, find};
 use crate::acl;
 
 /// Fewest bytes that one compaction gets of `log.cleaner.dedupe.buffer.size`.
@@ -24,6 +24,21 @@ pub(super) fn problems(settings: &Settings) -> Vec<String> {
     let checks = [ids, cordoned, retention, cleaner, memory, idle, addresses, protocols, authorizer, super_users];
     problems.extend(checks.iter().filter_map(|check| check(settings)));
     problems
+}
+
+/// Kafka starts with the additional ones, but discards all dynamic configs of a broker that have one.
+pub(super) fn dynamic_problems(settings: &Settings) -> Vec<String> {
+    let topic = TopicConfig::effective(settings, &Overrides::new());
+    let limits = [
+        ("ms", topic.local_retention_ms, topic.retention_ms),
+        ("bytes", topic.local_retention_bytes, topic.retention_bytes),
+    ];
+    let exceeded =
+        limits.into_iter().filter(|(_, local, total)| *local != -2 && *total >= 0 && !(0..=*total).contains(local));
+    let describe = |(unit, local, total)| {
+        format!("log.local.retention.{unit}={local} must not exceed log.retention.{unit}={total}")
+    };
+    problems(settings).into_iter().chain(exceeded.map(describe)).collect()
 }
 
 fn ids(settings: &Settings) -> Option<String> {

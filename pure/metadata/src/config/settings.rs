@@ -128,8 +128,8 @@ impl Settings {
     /// of all brokers, are `values`.
     pub(super) fn problem_after(&self, resource: &Resource, values: &Overrides) -> Option<String> {
         let next = self.with_overrides(resource, values);
-        let before = consistency::problems(self);
-        consistency::problems(&next).into_iter().find(|problem| !before.contains(problem))
+        let before = consistency::dynamic_problems(self);
+        consistency::dynamic_problems(&next).into_iter().find(|problem| !before.contains(problem))
     }
 
     /// What was given and has no effect, with the reason: to be said once at the start.

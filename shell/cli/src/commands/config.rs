@@ -265,6 +265,9 @@ pub async fn alter_settings(
     let names: Vec<Text> = changes.iter().map(|(name, _)| name.clone()).collect();
     let altered = session.client.alter_configs(resource.clone(), changes, is_dry_run);
     session.request(format!("altering {kind} `{name}`"), altered).await?;
+    // The cluster-wide defaults are described only once they are set.
+    let is_default = *resource == Resource::Broker(Text::default());
+    let known = if is_default { session.client.configs(resource.clone()).await.unwrap_or(known) } else { known };
     for config in known.iter().filter(|config| names.iter().any(|name| **name == config.name)) {
         if let Some(why) = config.documentation.as_ref().and_then(|text| text.strip_prefix("Not active: ")) {
             eprintln!("note: {} is accepted but has no effect: {why}", config.name);

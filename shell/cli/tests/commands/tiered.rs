@@ -76,3 +76,10 @@ fn a_node_that_has_uploaded_does_not_create_its_bucket_directory_again() {
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(errors.contains("this cluster has uploaded to a bucket before") && !bucket.exists(), "{errors}");
 }
+
+#[test]
+fn a_cluster_default_without_effect_gets_a_note() {
+    let output = World::start().feed("config alter --broker default remote.log.reader.threads=12", b"");
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(errors.contains("remote.log.reader.threads is accepted but has no effect"), "{errors}");
+}

@@ -77,6 +77,7 @@ pub fn gather(
         problems.extend(wrong);
         ListenerOverrides::default()
     });
+    problems.extend(plugin_encryption(&[&given[..], &elsewhere[..]].concat()));
     // Kafka's own files have names that are of its plug-ins or of older versions.
     let mut foreign = Vec::new();
     given.retain(|given| match ignore_reason(given) {
@@ -98,6 +99,17 @@ pub fn gather(
     }
 }
 
+/// Aiven's tiered storage plugin encrypts what it uploads. Ignoring that setting would store the same records in plain text.
+fn plugin_encryption(settings: &[RawSetting]) -> Option<String> {
+    let last = |name: &str| settings.iter().rfind(|setting| setting.name == name);
+    last("vltava.remote.storage.url").filter(|url| !url.value.is_empty())?;
+    let enabled = last("rsm.config.encryption.enabled").filter(|it| it.value.trim().eq_ignore_ascii_case("true"))?;
+    Some(format!(
+        "{}: {}=true, but Vltava does not encrypt objects. Enable the bucket's own encryption, and remove that setting",
+        enabled.place, enabled.name
+    ))
+}
+
 /// The reason for ignoring a setting in a file. A name that resembles a known setting is an error instead.
 fn ignore_reason(given: &RawSetting) -> Option<&'static str> {
     let name = &given.name;
@@ -106,6 +118,9 @@ fn ignore_reason(given: &RawSetting) -> Option<&'static str> {
     }
     if name.starts_with("confluent.") {
         return Some("specific to Confluent Platform");
+    }
+    if name.starts_with("rsm.config.") || name.starts_with("rlmm.config.") {
+        return Some("for Kafka's tiered storage plugins; Vltava uses vltava.remote.storage.url");
     }
     if name == "logs.dir" {
         return Some("written by Bitnami's Helm chart, and ignored by Kafka too");
