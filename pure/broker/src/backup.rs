@@ -22,7 +22,7 @@ pub(crate) struct Backups {
     storage: Option<Arc<remote::Storage>>,
     /// The controller epoch in which this node writes backups.
     active_epoch: Option<LeaderEpoch>,
-    /// Since when this node has waited for a controller to begin using the bucket.
+    /// Since when this node has waited for the active controller to begin using the bucket.
     unclaimed_since: Option<Instant>,
     /// The time of the activation, because two clusters with one id do not activate a controller in the same millisecond.
     writer: i64,
@@ -51,7 +51,7 @@ impl Backups {
         let interval_ms = tuning.task_interval_ms.min(tuning.upload_interval_ms);
         context.set_timer(now.at.plus_ms(interval_ms.min(CHECK_MS)), Deadline::Backup);
         let may_write = !context.is_bucket_read_only() && context.image.allows_remote_storage();
-        let is_unclaimed = may_write && !context.image.has_used_bucket();
+        let is_unclaimed = may_write && context.image.backup_writer().is_none();
         self.unclaimed_since = is_unclaimed.then(|| self.unclaimed_since.unwrap_or(now.at));
         let epoch = controller_epoch.filter(|_| may_write);
         let is_new = std::mem::replace(&mut self.active_epoch, epoch) != epoch;
@@ -75,8 +75,10 @@ impl Backups {
         }
     }
 
-    pub fn job_done<D: Disk>(&mut self, context: &Context<D>, result: remote::Result<BackedUp>) {
+    /// Returns whether backups are failing, if the other nodes are to know. One failure is not reported.
+    pub fn job_done<D: Disk>(&mut self, context: &Context<D>, result: remote::Result<BackedUp>) -> Option<bool> {
         let has_deleted = self.running.take() == Some(true);
+        let (has_failed_before, is_done) = (self.failure.is_some(), matches!(result, Ok(BackedUp::Done { .. })));
         self.failure = match result {
             Err(error) => Some(error.message),
             Ok(BackedUp::Unclaimed { newest, .. }) if newest.is_none_or(|it| context.image.owns_backup(it)) => {
@@ -100,6 +102,10 @@ impl Backups {
                 None
             }
         };
+        match self.failure {
+            Some(_) => has_failed_before.then_some(true),
+            None => is_done.then_some(false),
+        }
     }
 
     /// For shard 0.
@@ -135,16 +141,28 @@ impl Backups {
                      copy uses it. `vltava restore` shows what the bucket holds"
                 ),
             ),
+            (Some(_), Some(failure)) => {
+                note("remote_backup_failing", format!("the metadata is not backed up: {failure}"))
+            }
             (Some(_), None) if self.unclaimed_since.is_some_and(|at| context.now.at.ms_since(at) >= UNCLAIMED_MS) => {
+                let effect = if context.image.has_used_bucket() {
+                    "the metadata is not backed up"
+                } else {
+                    "nothing is uploaded"
+                };
                 note(
                     "remote_storage_off",
                     format!(
-                        "nothing is uploaded, because the active controller does not use the bucket. Check its {url} and its warnings"
+                        "{effect}, because the active controller does not use the bucket. Check its {url} and its log"
                     ),
                 )
             }
-            (Some(_), failure) => {
-                note("remote_backup_failing", format!("the metadata is not backed up: {}", failure.as_ref()?))
+            (Some(_), None) => {
+                let node = context.image.failing_backup_node()?;
+                note(
+                    "remote_backup_failing",
+                    format!("the metadata is not backed up: see the log of controller {node}"),
+                )
             }
         }
     }

@@ -7,11 +7,14 @@
 use crate::config::Settings;
 use crate::{Image, Record, cluster_state, remote_storage};
 use bytes::Bytes;
+use types::NodeId;
 
 /// The recent writers, oldest first, as `ID:LAST_OFFSET,...`. The current one has `i64::MAX`.
 const WRITERS: &str = "vltava.remote.writers";
 /// Not counting the writer of the newest backup, which is always kept.
 const WRITERS_MAX: usize = 16;
+/// The controller whose backups fail. Brokers report it, because clients and `vltava doctor` may not reach that node.
+const FAILING: &str = "vltava.remote.backup.failing";
 /// Followed by a number from 0: the last metadata offset that each recovery or restore knew of its predecessor.
 const FORKED_AT: &str = "vltava.remote.forked.at";
 /// How far the metadata offsets skip ahead at such a fork.
@@ -31,7 +34,7 @@ pub struct Claim {
     pub writer: i64,
     /// What it has found in the bucket.
     pub newest: Option<BackupId>,
-    /// The highest offset that a backup of an earlier writer can have.
+    /// The last committed offset.
     pub offset: i64,
 }
 
@@ -52,6 +55,12 @@ impl Image {
     #[must_use]
     pub fn backup_writer(&self) -> Option<i64> {
         self.writers().last().filter(|writer| writer.last_offset == i64::MAX).map(|writer| writer.id)
+    }
+
+    /// The controller whose backups have failed, until any controller has written one.
+    #[must_use]
+    pub fn failing_backup_node(&self) -> Option<NodeId> {
+        cluster_state::get_long(self, FAILING)?.try_into().ok().map(NodeId)
     }
 
     /// Whether this cluster has written the backup, or has replaced its writer by a recovery or restore.
@@ -124,6 +133,10 @@ fn ended_writers(image: &Image, offset: i64) -> impl Iterator<Item = Writer> {
 fn writers_record(writers: impl Iterator<Item = Writer>) -> Record {
     let entries = Vec::from_iter(writers.map(|writer| format!("{}:{}", writer.id, writer.last_offset)));
     cluster_state::text_record(WRITERS, Some(entries.join(",").into()))
+}
+
+pub(crate) fn failing_record(image: &Image, node: Option<NodeId>) -> Option<Record> {
+    (image.failing_backup_node() != node).then(|| cluster_state::long_record(FAILING, node.map(|node| node.0.into())))
 }
 
 /// Records that the metadata after `offset` is lost, so that the objects of topics created then are never deleted.

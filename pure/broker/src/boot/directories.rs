@@ -63,8 +63,8 @@ pub(super) fn open_directories<D: Disk>(
         );
         notes.push((Level::Warn, text));
         if bucket.is_some() {
-            let text = "if no other voter has kept its disk, this node waits until `vltava restore` has rebuilt one from the bucket. \
-                        For a new cluster, empty the directories and use another prefix";
+            let text = "only if no other voter has kept its disk: this node waits until `vltava restore` has rebuilt one from the \
+                        bucket, and a new cluster needs empty directories and another prefix";
             notes.push((Level::Warn, text.to_owned()));
         }
     }

@@ -33,6 +33,14 @@ const LOGGED_KINDS: &[(&str, &str)] = &[
     ("dead_letters", "share groups can write their dead letters again"),
     ("share_state", "share groups can load and store their state again"),
     ("share_memory", "share partitions are below their memory limit again"),
+    ("remote_unreachable", "the manifests in the bucket can be read again"),
+    ("remote_upload_failing", "uploads to the bucket no longer fail"),
+    ("remote_upload_lag", "uploads to the bucket have caught up"),
+    ("remote_download_failing", "downloads from the bucket no longer fail"),
+    ("remote_catch_up", "no elected leader waits for the bucket any more"),
+    ("remote_backup_failing", "metadata backups no longer fail"),
+    ("remote_read_only", "the bucket is no longer read-only"),
+    ("remote_storage_off", "remote storage is no longer off"),
 ];
 
 #[derive(Default)]

@@ -51,7 +51,9 @@ impl<D: Disk> Shard<D> {
                 if let Ok(BackedUp::Unclaimed { writer, newest }) = result {
                     self.membership.claim_backups(&mut self.context, writer, newest);
                 }
-                self.backups.job_done(&self.context, result);
+                if let Some(are_failing) = self.backups.job_done(&self.context, result) {
+                    self.membership.report_backups(&mut self.context, are_failing);
+                }
             }
             (JobFor::Nobody, JobDone::Removed(Err(error))) => {
                 self.context

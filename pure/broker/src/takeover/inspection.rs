@@ -132,7 +132,7 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
         own_configs: own_configs(image),
         old_formats: BTreeSet::new(),
         tiered: tiered::topics(image),
-        remote: tiered::own_topics(image),
+        remote: tiered::remote_topics(image),
         encrypted_passwords: passwords(image, true),
         unmirrored: Vec::new(),
     };

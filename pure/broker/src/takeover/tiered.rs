@@ -18,8 +18,16 @@ pub(super) fn topics(image: &Image) -> BTreeSet<String> {
 }
 
 /// The topics that may have records only in Vltava's bucket.
-pub(super) fn own_topics(image: &Image) -> BTreeSet<String> {
+fn own_topics(image: &Image) -> BTreeSet<String> {
     image.tiered_topics().filter(|_| image.owns_tiered_topics()).map(ToString::to_string).collect()
+}
+
+/// Those, or all topics of a restored cluster that has not started.
+pub(super) fn remote_topics(image: &Image) -> BTreeSet<String> {
+    match image.is_newly_restored() {
+        true => image.topics().map(|topic| topic.name.to_string()).collect(),
+        false => own_topics(image),
+    }
 }
 
 /// Checks the records of a starting node's metadata log, or the reason why they cannot be read.

@@ -42,7 +42,15 @@ pub enum Command {
     FenceAll,
     /// This cluster may be a copy of one that still uses the bucket.
     ProtectBucket,
+    /// No backup of an earlier controller is beyond this offset.
+    EndBackupWriter {
+        offset: i64,
+    },
     ClaimBackups(crate::backup_history::Claim),
+    /// The controller whose backups fail, or `None` after one has succeeded.
+    ReportBackups {
+        failing: Option<NodeId>,
+    },
     /// The only broker of its cluster stops. What it leads it goes on leading.
     Rest {
         broker: NodeId,

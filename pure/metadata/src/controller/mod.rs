@@ -155,6 +155,12 @@ impl Controller {
             }
             Command::FenceAll => (brokers::fence_all(image, settings), Reply::FenceBroker),
             Command::ProtectBucket => (Vec::from_iter(remote_storage::protect(image, settings)), Reply::FenceBroker),
+            Command::EndBackupWriter { offset } => {
+                (Vec::from_iter(crate::backup_history::end_writer_record(image, *offset)), Reply::FenceBroker)
+            }
+            Command::ReportBackups { failing } => {
+                (Vec::from_iter(crate::backup_history::failing_record(image, *failing)), Reply::FenceBroker)
+            }
             Command::ClaimBackups(claim) => (crate::backup_history::claim(image, settings, *claim), Reply::FenceBroker),
             Command::Rest { broker, epoch } => {
                 let current = image.broker(*broker).filter(|broker| broker.epoch == *epoch && !broker.fenced);

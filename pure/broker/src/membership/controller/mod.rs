@@ -71,8 +71,6 @@ pub(crate) struct Active {
     /// When a registration was last logged as too old. Such a broker retries twice a second.
     refusal_logged_at: Option<Instant>,
     appended_at: Instant,
-    /// The last offset of earlier controllers, until this one has claimed the bucket. None of their backups is newer.
-    inherited_offset: Option<Offset>,
 }
 
 /// What was decided and is not committed yet.
@@ -173,8 +171,15 @@ impl<D: Disk> ControllerHost<D> {
             lost: BTreeSet::new(),
             refusal_logged_at: None,
             appended_at: now.at,
-            inherited_offset: Some(self.applied_offset()),
         }));
+        if self.image.backup_writer().is_some() {
+            // First of all: after a rollback, this controller's own records would soon pass the offset of the newest backup.
+            let command = Command::EndBackupWriter { offset: self.applied_offset().0 };
+            // It draws no random number. If the append fails, the claim of the bucket ends that writer.
+            if self.decide(now, &command, None, &mut Rng::new(0)).1.is_err() {
+                self.rebuild(given);
+            }
+        }
     }
 
     /// What is committed of what was decided: who asked is told now.

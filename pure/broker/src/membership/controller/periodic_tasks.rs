@@ -55,17 +55,16 @@ impl<D: Disk> Membership<D> {
     }
 
     pub(crate) fn claim_backups(&mut self, context: &mut Context<D>, writer: i64, newest: Option<BackupId>) {
-        let Some((host, active)) = self.controller_host.as_ref().and_then(|host| Some((host, host.active.as_ref()?)))
-        else {
-            return;
-        };
-        // After a rollback, this controller's own records soon pass the offset of the backup.
-        let offset = active.inherited_offset.unwrap_or(host.applied_offset()).0;
-        self.decide(context, &Command::ClaimBackups(Claim { writer, newest, offset }), None);
-        if let Some(active) = self.controller_host.as_mut().and_then(|host| host.active.as_mut())
-            && active.machine.image().backup_writer() == Some(writer)
-        {
-            active.inherited_offset = None;
+        if let Some(host) = self.controller_host.as_ref().filter(|host| host.active.is_some()) {
+            let offset = host.applied_offset().0;
+            self.decide(context, &Command::ClaimBackups(Claim { writer, newest, offset }), None);
+        }
+    }
+
+    pub(crate) fn report_backups(&mut self, context: &mut Context<D>, are_failing: bool) {
+        if self.active_epoch().is_some() {
+            let failing = are_failing.then_some(context.node.id);
+            self.decide(context, &Command::ReportBackups { failing }, None);
         }
     }
 

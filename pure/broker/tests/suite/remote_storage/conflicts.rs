@@ -80,7 +80,7 @@ fn older_disks_stay_in_conflict_after_they_pass_the_uploaded_offsets() {
 
 #[test]
 fn rolled_back_disks_delete_neither_newer_topics_nor_backups() {
-    for is_snapshot_of_running_node in [false, true] {
+    for (is_snapshot_of_running_node, starts_in_outage) in [(false, false), (true, false), (true, true)] {
         let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
         // A restart writes more records for these partitions than the bucket is ahead.
         create_topic(&mut brokers, "wide", &[&[1][..]; 60], &[]);
@@ -97,6 +97,12 @@ fn rolled_back_disks_delete_neither_newer_topics_nor_backups() {
         brokers.offload(0).offload(0).stop(1);
         let before = [".log", ".metadata"].map(|suffix| brokers.bucket.keys(suffix));
         brokers.disks[0] = vec![older];
+        if starts_in_outage {
+            brokers.bucket.set_down(true);
+            brokers.reboot();
+            brokers.stop(1);
+            brokers.bucket.set_down(false);
+        }
         brokers.reboot();
         // The metadata offset passes that of the backup, and the operator ignores the warning.
         create_topic(&mut brokers, "other", &[&[1][..]; 100], &[]);
@@ -253,6 +259,39 @@ fn records_deleted_from_the_bucket_stay_deleted_after_an_unclean_election() {
     brokers.offload(0).offload(0);
     let offsets = [EARLIEST, LATEST].map(|at| brokers.ask(2, 11, &list_request(at)).topics[0].partitions[0].offset);
     assert_eq!(offsets, [2, 3]);
+}
+
+#[test]
+fn a_leader_that_lost_power_waits_for_the_bucket_across_another_restart() {
+    let mut brokers = cluster(3, &[URL, FREQUENT_UPLOADS[0]]);
+    create_topic(&mut brokers, "t", &[&[1, 2]], &[("min.insync.replicas", "1")]);
+    brokers.offload(3).kill(2);
+    brokers.offload(0).offload(3).kill(1);
+    brokers.bucket.set_down(true);
+    brokers.disks[0][0].lose_power();
+    for _ in 0..2 {
+        brokers.restart(1, &[0]);
+        assert_ne!(brokers.offload(0).warning("remote_catch_up"), "");
+    }
+    brokers.bucket.set_down(false);
+    assert_eq!(brokers.offload(0).offload(0).consume(), Vec::from_iter(0..6));
+
+    brokers.bucket.set_down(true);
+    brokers.reboot();
+    assert_eq!((brokers.warning("remote_catch_up"), brokers.offset(LATEST)), (String::new(), 6));
+}
+
+#[test]
+fn the_leader_epochs_of_remote_records_return_from_the_manifest() {
+    let mut brokers = start(&[], &[TIERED, KEEPS_NOTHING]);
+    let (disk, path) = (brokers.disks[0][0].clone(), "t-0/leader-epoch-checkpoint");
+    brokers.offload(4).reboot();
+    brokers.offload(4).offload(0).kill(1);
+    let before = disk.read_small(path, 100).unwrap();
+    assert_eq!(before, b"0\n2\n0 0\n1 4\n");
+    disk.write_small(path, b"", true).unwrap();
+    brokers.reboot();
+    assert_eq!(disk.read_small(path, 100).unwrap(), before);
 }
 
 #[test]

@@ -38,6 +38,26 @@ fn invalid_combinations_are_refused() {
 }
 
 #[test]
+fn a_default_local_retention_must_not_exceed_the_total() {
+    let mut brokers = start(&[("log.retention.hours", "1"), ("log.retention.bytes", "100")], &[]);
+    for resource in ["", "1"] {
+        for config in [
+            ("log.local.retention.ms", "3600001"),
+            ("log.local.retention.ms", "-1"),
+            ("log.local.retention.bytes", "101"),
+        ] {
+            let error = brokers.try_alter(Broker, resource, &[config]).unwrap_err();
+            assert!(
+                error.starts_with("INVALID_REQUEST") && error.contains("must not exceed log.retention."),
+                "{error}"
+            );
+        }
+    }
+    brokers.try_alter(Broker, "", &[("log.local.retention.ms", "3600000")]).unwrap();
+    brokers.offload(0).try_alter(Broker, "", &[("log.retention.ms", "1000")]).unwrap_err();
+}
+
+#[test]
 fn tiering_needs_a_bucket() {
     let mut brokers = Brokers::start(1, 1, 1, &[]);
     create_topic(&mut brokers, "t", &[&[1]], &[]);
@@ -136,4 +156,39 @@ fn a_broker_warns_while_its_controller_has_no_bucket() {
     let mut brokers = crate::brokers::Brokers::start_with(2, 1, 2, &[], &[(2, URL.0, URL.1)]);
     let issues = brokers.offload(0).offload(0).ailments(2);
     assert!(issues.iter().any(|issue| issue.text.contains("controller does not use the bucket")), "{issues:?}");
+}
+
+#[test]
+fn a_broker_warns_while_its_controller_writes_no_backups() {
+    let own = [(1, URL.0, URL.1), (2, URL.0, URL.1)];
+    let mut brokers =
+        crate::brokers::Brokers::start_with(2, 1, 2, &[("remote.log.manager.task.interval.ms", "2000")], &own);
+    let warnings = |brokers: &mut crate::brokers::Brokers| {
+        let issues = brokers.offload(0).offload(0).ailments(2).into_iter();
+        Vec::from_iter(issues.filter(|issue| issue.kind.starts_with("remote")).map(|issue| issue.text)).join("; ")
+    };
+    assert_eq!(warnings(&mut brokers), "");
+    brokers.bucket.set_down(true);
+    brokers.try_alter(Broker, "", &[("log.retention.ms", "1000000")]).unwrap();
+    assert_eq!(warnings(&mut brokers), "the metadata is not backed up: see the log of controller 1");
+    assert!(
+        format!("{:?}", brokers.lines).contains("the metadata is not backed up: the bucket"),
+        "{:#?}",
+        brokers.lines
+    );
+    brokers.bucket.set_down(false);
+    assert_eq!(warnings(&mut brokers), "");
+
+    brokers.own.retain(|(node, ..)| *node != 1);
+    brokers.restart(1, &[0]);
+    assert!(warnings(&mut brokers).contains("not backed up, because the active controller does not use the bucket"));
+}
+
+#[test]
+fn a_restored_node_blocks_a_rollback_before_its_first_start() {
+    let mut brokers = start(super::restore::FREQUENT_UPLOADS, &[]);
+    brokers.offload(3).offload(0);
+    super::restore::restore_disk(&mut brokers, Default::default(), broker::restore::Mode::Replace);
+    let error = broker::takeover::inspect(&brokers.disks[0]).unwrap().refuse_remote().unwrap_err();
+    assert!(error.contains("only in the bucket, which Kafka cannot read: t."), "{error}");
 }
