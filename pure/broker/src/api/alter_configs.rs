@@ -93,7 +93,12 @@ fn check_locally<D: Disk>(
             ::metadata::check_defaults_for_kafka(settings, &settings.with_overrides(resource, next))?;
         }
     }
-    next.map_or(Ok(()), |next| check_listeners(shard, request, resource, (&current, &next)))
+    match next {
+        Ok(next) => check_listeners(shard, request, resource, (&current, &next)),
+        // Only this broker knows the static settings that its change must fit.
+        Err(refused) if resource.name.parse() == Ok(shard.context.node.id.0) => Err(refused),
+        Err(_) => Ok(()),
+    }
 }
 
 /// Only the broker itself can read its key and trust stores.

@@ -275,10 +275,11 @@ impl<D: Disk> Replicas<D> {
     /// Once nothing of the last run is left unread, what it left may be trusted.
     pub(super) fn note_recovered(&mut self, context: &mut Context<D>) {
         let is_loading = !self.has_image || self.is_opening || self.opening > 0 || !self.unrecovered.is_empty();
-        if self.recovered || is_loading || self.may_yet_catch_up(context) {
+        self.recovered |= !is_loading;
+        if self.has_reported_recovery || !self.recovered || self.may_yet_catch_up(context) {
             return;
         }
-        self.recovered = true;
+        self.has_reported_recovery = true;
         if context.me == ShardId(0) {
             self.shard_recovered(context);
         } else {

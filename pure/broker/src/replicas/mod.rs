@@ -87,6 +87,8 @@ pub(crate) struct Replicas<D: Disk> {
     unrecovered: BTreeSet<TopicPartition>,
     /// All that was found at the start has been recovered.
     recovered: bool,
+    /// Shard 0 knows that the next start need not assume a power loss for this shard's replicas.
+    has_reported_recovery: bool,
     /// On shard 0: how many shards have recovered all of theirs.
     recovered_shards: u16,
     /// Partitions that a full disk kept from being opened.
@@ -155,6 +157,7 @@ impl<D: Disk> Replicas<D> {
             offline: BTreeSet::new(),
             unrecovered: BTreeSet::new(),
             recovered: false,
+            has_reported_recovery: false,
             recovered_shards: 0,
             reopen: BTreeSet::new(),
             deleting: BTreeMap::new(),

@@ -269,9 +269,13 @@ fn a_leader_that_lost_power_waits_for_the_bucket_across_another_restart() {
     brokers.offload(0).offload(3).kill(1);
     brokers.bucket.set_down(true);
     brokers.disks[0][0].lose_power();
-    for _ in 0..2 {
+    for stops_cleanly in [false, true, false] {
         brokers.restart(1, &[0]);
         assert_ne!(brokers.offload(0).warning("remote_catch_up"), "");
+        assert_eq!(brokers.warning("starting"), "");
+        if stops_cleanly {
+            brokers.stop(1);
+        }
     }
     brokers.bucket.set_down(false);
     assert_eq!(brokers.offload(0).offload(0).consume(), Vec::from_iter(0..6));

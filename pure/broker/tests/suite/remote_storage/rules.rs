@@ -2,7 +2,7 @@
 
 use super::fixture::*;
 use crate::brokers::Brokers;
-use crate::share_partitions::queue::{Queue, create_topic, message};
+use crate::share_partitions::queue::{Queue, alter_configs, cluster, create_topic, message};
 use crate::world::World;
 use metadata::config::ResourceKind::{Broker, Topic};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -39,14 +39,14 @@ fn invalid_combinations_are_refused() {
 
 #[test]
 fn a_default_local_retention_must_not_exceed_the_total() {
-    let mut brokers = start(&[("log.retention.hours", "1"), ("log.retention.bytes", "100")], &[]);
-    for resource in ["", "1"] {
+    let mut brokers = cluster(2, &[("log.retention.hours", "1"), ("log.retention.bytes", "100")]);
+    for (node, resource) in [(1, ""), (1, "1"), (2, "2")] {
         for config in [
             ("log.local.retention.ms", "3600001"),
             ("log.local.retention.ms", "-1"),
             ("log.local.retention.bytes", "101"),
         ] {
-            let error = brokers.try_alter(Broker, resource, &[config]).unwrap_err();
+            let error = alter_configs(&mut brokers, node, (Broker, resource), &[config]).unwrap_err();
             assert!(
                 error.starts_with("INVALID_REQUEST") && error.contains("must not exceed log.retention."),
                 "{error}"

@@ -11,8 +11,6 @@ const OURS: &[(&str, &str)] = &[
     ("own cordoned.log.dirs=x", "the directories of these settings are not known here"),
     ("own config.providers=", "Kafka refuses it at the next start"),
     ("all config.providers=", "Kafka refuses it at the next start"),
-    ("own log.local.retention.ms=", "it is compared with the total retention of each tiered topic"),
-    ("all log.local.retention.ms=", "it is compared with the total retention of each tiered topic"),
 ];
 
 /// Kafka resizes its pools of threads by a factor of two at the most; there are none here.
