@@ -7,7 +7,7 @@ use crate::interface::metrics::HealthIssue;
 use log::Disk;
 use metadata::remote_storage::READ_ONLY;
 use std::sync::Arc;
-use types::{Instant, LeaderEpoch};
+use types::{Instant, LeaderEpoch, NodeId};
 
 /// How often the controller checks whether a backup is due.
 const CHECK_MS: u64 = 1000;
@@ -45,13 +45,19 @@ impl Backups {
         self.deletion_passes = DELETION_PASSES + u8::from(self.running == Some(true));
     }
 
-    pub fn tick<D: Disk>(&mut self, context: &mut Context<D>, controller_epoch: Option<LeaderEpoch>) {
+    pub fn tick<D: Disk>(
+        &mut self,
+        context: &mut Context<D>,
+        controller: Option<NodeId>,
+        controller_epoch: Option<LeaderEpoch>,
+    ) {
         let Some(storage) = self.storage.clone() else { return };
         let (now, tuning) = (context.now, context.remote_tuning());
         let interval_ms = tuning.task_interval_ms.min(tuning.upload_interval_ms);
         context.set_timer(now.at.plus_ms(interval_ms.min(CHECK_MS)), Deadline::Backup);
         let may_write = !context.is_bucket_read_only() && context.image.allows_remote_storage();
-        let is_unclaimed = may_write && context.image.backup_writer().is_none();
+        let is_kafka = controller.is_some_and(|id| context.image.is_kafka_controller(id));
+        let is_unclaimed = may_write && (is_kafka || context.image.backup_writer().is_none());
         self.unclaimed_since = is_unclaimed.then(|| self.unclaimed_since.unwrap_or(now.at));
         let epoch = controller_epoch.filter(|_| may_write);
         let is_new = std::mem::replace(&mut self.active_epoch, epoch) != epoch;
@@ -60,7 +66,7 @@ impl Backups {
             return;
         }
         if is_new {
-            self.writer = now.wall.0.max(0);
+            (self.writer, self.started_at) = (now.wall.0.max(0), None);
         }
         if is_new || now.at.ms_since(self.deleted_at) >= tuning.sweep_interval_ms {
             self.deletion_passes = self.deletion_passes.max(1);
@@ -144,6 +150,13 @@ impl Backups {
             (Some(_), Some(failure)) => {
                 note("remote_backup_failing", format!("the metadata is not backed up: {failure}"))
             }
+            (Some(_), None) if context.image.failing_backup_node().is_some() => {
+                let node = context.image.failing_backup_node()?;
+                note(
+                    "remote_backup_failing",
+                    format!("the metadata is not backed up: see the log of controller {node}"),
+                )
+            }
             (Some(_), None) if self.unclaimed_since.is_some_and(|at| context.now.at.ms_since(at) >= UNCLAIMED_MS) => {
                 let effect = if context.image.has_used_bucket() {
                     "the metadata is not backed up"
@@ -153,17 +166,11 @@ impl Backups {
                 note(
                     "remote_storage_off",
                     format!(
-                        "{effect}, because the active controller does not use the bucket. Check its {url} and its log"
+                        "{effect}, because the active controller does not use the bucket. Check that it runs Vltava, its {url} and its log"
                     ),
                 )
             }
-            (Some(_), None) => {
-                let node = context.image.failing_backup_node()?;
-                note(
-                    "remote_backup_failing",
-                    format!("the metadata is not backed up: see the log of controller {node}"),
-                )
-            }
+            (Some(_), None) => None,
         }
     }
 }

@@ -254,7 +254,8 @@ impl<D: Disk> Shard<D> {
                 Deadline::Backup => {
                     let is_active =
                         self.membership.knows_image() && self.membership.is_active_controller(&self.context);
-                    self.backups.tick(&mut self.context, self.membership.active_epoch().filter(|_| is_active));
+                    let epoch = self.membership.active_epoch().filter(|_| is_active);
+                    self.backups.tick(&mut self.context, self.membership.controller(), epoch);
                 }
                 Deadline::Health => self.check_health(),
                 Deadline::Moves => self.replicas.retry_moves(&mut self.context),

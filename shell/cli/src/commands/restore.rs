@@ -216,7 +216,7 @@ impl Report {
         }
         let others: Vec<NodeId> = self.plan.brokers().into_iter().filter(|id| *id != self.node).collect();
         let join = format!(
-            "Then start these brokers with the same bucket, empty directories and --join: {}.\n",
+            "Then start these brokers with the same bucket, empty directories, --join and no zookeeper.connect: {}.\n",
             list(&others)
         );
         format!(

@@ -151,11 +151,15 @@ pub fn refuse_unsupported_cluster(config: &Config) -> Result<(), String> {
 
 /// Refuses `--join` for a broker that is about to use ZooKeeper, if the cluster that it names does not. The broker would otherwise
 /// start a second cluster, which after a restore has the same id and bucket.
-pub fn refuse_joining_from_zookeeper(config: &Config) -> Result<(), String> {
+pub fn refuse_joining_from_zookeeper(config: &Config, own: &[SocketAddr]) -> Result<(), String> {
     if !config.must_join {
         return Ok(());
     }
-    let security = config.join_security.clone();
+    let (nodes, security) = (others(&config.join, own), config.join_security.clone());
+    if !nodes.is_empty() {
+        // A restored node may still be starting. If none responds, ZooKeeper decides, as it does without the flag.
+        drop(cluster_id(&nodes, &security));
+    }
     let has_only_quorum = move |node: &Address| {
         let defaults = with_client(node, &security, async |client, _| {
             client.quorum().await?;
@@ -164,7 +168,7 @@ pub fn refuse_joining_from_zookeeper(config: &Config) -> Result<(), String> {
         // A cluster that has moved its metadata from ZooKeeper is still found through it.
         defaults.ok()?.iter().all(|it| it.name != METADATA_HOME).then(|| node.clone())
     };
-    match in_parallel(config.join.clone(), 2 * TIMEOUT, has_only_quorum).pop() {
+    match in_parallel(nodes, 2 * TIMEOUT, has_only_quorum).pop() {
         Some(node) => Err(format!(
             "cannot join {node}: its cluster has its metadata in a quorum, but this node has zookeeper.connect. Remove that setting"
         )),

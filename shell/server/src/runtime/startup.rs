@@ -62,7 +62,7 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     let has_metadata = broker::has_metadata(&present);
     let zookeeper = config.zookeeper.as_ref().filter(|_| !has_metadata);
     if zookeeper.is_some() && broker::is_new(&disks) {
-        discovery::refuse_joining_from_zookeeper(config)?;
+        discovery::refuse_joining_from_zookeeper(config, &addresses)?;
     }
     let zookeeper_id = zookeeper.map(|to| metadata_store::prepare(to, &config.settings)).transpose()?;
     let clock = Clock::start();

@@ -176,6 +176,8 @@ fn a_broker_warns_while_its_controller_writes_no_backups() {
         "{:#?}",
         brokers.lines
     );
+    brokers.restart(1, &[0]);
+    assert_eq!(warnings(&mut brokers), "the metadata is not backed up: see the log of controller 1");
     brokers.bucket.set_down(false);
     assert_eq!(warnings(&mut brokers), "");
 
