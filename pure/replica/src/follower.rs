@@ -144,6 +144,11 @@ impl<D: Disk> Replica<D> {
             Some((_, end)) => end,
             None => log.end_offset(),
         };
+        if own == log.end_offset() && own == log.start_offset() && log.latest_epoch() > Some(divergence.epoch) {
+            // The diverging records are all deleted, so no truncation would remove their epoch, and the fetch would repeat.
+            let restarted = log.truncate_fully_and_start_at(now, own);
+            self.truncated(restarted)?;
+        }
         self.truncate(now, own.min(divergence.end_offset))
     }
 

@@ -710,6 +710,26 @@ fn after_an_unclean_election_it_is_cut_off() {
 }
 
 #[test]
+fn a_follower_forgets_a_diverging_epoch_whose_records_are_all_deleted() {
+    for leader_end in [1, 2, 9].map(Offset) {
+        let mut fixture = Fixture::new();
+        let (two, now) = (fixture.node(2), Now { at: Instant(1000), wall: Timestamp(1) });
+        two.become_leader(now.at, &Leadership::alone(NodeId(2), LeaderEpoch(2)));
+        for _ in 0..2 {
+            two.append(now, one_record(), Origin::Client, Acks::All).unwrap();
+        }
+        two.set_config(Arc::new(Config { retention_bytes: Some(0), ..Config::default() }));
+        two.tick(now, &mut Vec::new());
+        assert_eq!(two.log().unwrap().epoch_end_offset(LeaderEpoch(1)), Some((LeaderEpoch(1), Offset(2))));
+        let (leader, leader_epoch, partition_epoch) = (Some(NodeId(1)), LeaderEpoch(3), PartitionEpoch(1));
+        two.become_follower(Following { leader, leader_epoch, partition_epoch, unclean_epoch: leader_epoch });
+        two.diverged(now, &Divergence { leader_epoch, epoch: LeaderEpoch(1), end_offset: leader_end }).unwrap();
+        let at = two.fetch_position().unwrap();
+        assert_eq!((at.offset, at.last_fetched_epoch), (leader_end.min(Offset(2)), LeaderEpoch::NONE));
+    }
+}
+
+#[test]
 fn a_leader_does_not_know_how_long_a_deleted_epoch_was() {
     let mut fixture = Fixture::new();
     let (one, now) = (fixture.node(1), Now::default());
