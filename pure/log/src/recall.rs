@@ -36,6 +36,9 @@ impl<D: Disk> Recall<D> {
         self.prepare(now)?;
         if self.log.active_ref().bytes > 0 {
             self.log.roll(now.wall)?;
+        } else if self.log.segments.len() == 1 {
+            // Compaction has left no record. An empty segment keeps the log start offset, so that no consumer is out of range.
+            self.log.roll_across_gap(now.wall, self.target)?;
         }
         self.sync_sealed()
     }
@@ -78,14 +81,15 @@ impl<D: Disk> Log<D> {
     /// Moves one segment of a sealed recall in front of the first local one.
     pub fn adopt_segment(&mut self, recall: &mut Recall<D>) -> Result<(), Error> {
         assert!(self.fits(recall), "a recall is discarded when its log changes");
-        let Some(at) = recall.log.segments.len().checked_sub(2) else {
-            // Compaction had left no record there.
-            self.start = self.local_start_offset();
-            return self.mark_remote_start(None);
-        };
+        let at = recall
+            .log
+            .segments
+            .len()
+            .checked_sub(2)
+            .expect("the first segment is at the log start, and ends the recall");
         let (from, to) = (recall.log.identity.folder.clone(), self.identity.folder.clone());
         let base = recall.log.segments[at].base;
-        if recall.log.end < recall.target {
+        if recall.log.end < recall.target || recall.log.segments[at].bytes == 0 {
             self.disk.open(&names::path(&to, recall.target, names::GAP), Open::Create)?;
         }
         self.prepend_epochs(recall.log.epochs.entries())?;
@@ -112,5 +116,32 @@ impl<D: Disk> Log<D> {
     #[must_use]
     pub fn recall_folder(&self) -> String {
         format!("{}/{}", self.identity.folder, names::RECALL)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Identity, Log, MemoryDisk, Recovery, Resume, Trust};
+    use std::sync::Arc;
+    use types::{Now, Offset, Uuid};
+
+    #[test]
+    fn a_recall_without_records_keeps_the_log_start_offset() {
+        let (disk, now) = (MemoryDisk::new(1), Now::default());
+        let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
+        let mut log = Log::create(disk.clone(), identity.clone(), Arc::default(), now);
+        log.resume(now, &Resume { start: Offset(3), end: Offset(47), producers: &[], epochs: &[] }).unwrap();
+        let mut recall = log.begin_recall(now);
+        recall.seal(now).unwrap();
+        log.adopt_segment(&mut recall).unwrap();
+        let state = |log: &Log<MemoryDisk>| (log.start_offset().0, log.end_offset().0, log.has_remote_records());
+        assert_eq!(state(&log), (3, 47, false));
+
+        drop((log, recall));
+        disk.lose_power();
+        let (config, trust, zero) = (Arc::default(), Trust::PowerLost, Offset::ZERO);
+        let recovery =
+            Recovery { disk, identity, config, now, trust, recovery_point: zero, start_offset: zero, cleaned_to: zero };
+        assert_eq!(state(&recovery.run().unwrap().0), (3, 47, false));
     }
 }
