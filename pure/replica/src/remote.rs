@@ -18,7 +18,7 @@ impl<D: Disk> Replica<D> {
         let (start, local_start, end) = (log.start_offset(), log.local_start_offset(), log.end_offset());
         if (start, end) != before {
             self.high_watermark = self.high_watermark.min(end);
-            self.raise_high_watermark(local_start);
+            self.raise_high_watermark(start.max(local_start));
             self.unsynced_since.get_or_insert(now.at);
             self.waiters.change();
         }

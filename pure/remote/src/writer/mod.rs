@@ -184,6 +184,10 @@ impl<F: log::DiskFile> Writer<F> {
         match (base, next) {
             (Some(base), _) if self.phase == Phase::Adopt => {
                 (self.phase, reader.loader.is_own) = (Phase::Write, true);
+                if agreement == Some(Agreement::Agrees) && !base.extents.is_empty() {
+                    // This replica may have missed a DeleteRecords. An empty manifest does not prove that it had the same records.
+                    log.set_start_offset(base.start);
+                }
                 self.schedule = Schedule::after(context, &base);
                 self.begin_commit(context, log, base, leader);
                 self.garbage.request_sweep();

@@ -5,7 +5,7 @@ use super::fixture::*;
 use super::restore::{FREQUENT_UPLOADS, plan, restore, restore_disk};
 use crate::brokers::{Brokers, ROOTS};
 use crate::directories::{delete_records, produce};
-use crate::share_partitions::queue::{cluster, create_topic};
+use crate::share_partitions::queue::{cluster, create_topic, message};
 use broker::restore::{Mode, Selection};
 use log::{Disk, MemoryDisk};
 use metadata::config::ResourceKind::{Broker, Topic};
@@ -258,6 +258,26 @@ fn records_deleted_from_the_bucket_stay_deleted_after_an_unclean_election() {
     brokers.restart(2, &[0]);
     brokers.offload(0).offload(0);
     let offsets = [EARLIEST, LATEST].map(|at| brokers.ask(2, 11, &list_request(at)).topics[0].partitions[0].offset);
+    assert_eq!(offsets, [2, 3]);
+}
+
+#[test]
+fn an_eligible_replica_that_missed_a_delete_records_takes_the_log_start_offset_of_the_bucket() {
+    let mut brokers = cluster(3, &[URL, FREQUENT_UPLOADS[0]]);
+    create_topic(&mut brokers, "t", &[&[2, 3]], &[("min.insync.replicas", "2")]);
+    for _ in 0..3 {
+        let mut builder = record::Builder::new(Default::default());
+        builder.append(brokers.now.wall, None, Some(b"value"), &[]);
+        brokers.ask(2, 9, &crate::requests::produce("t", 0, -1, builder.finish()));
+    }
+    brokers.offload(0).stop(3);
+    let partitions = vec![message!(delete_records_request::DeleteRecordsPartition { offset: 2 })];
+    let topics = vec![message!(delete_records_request::DeleteRecordsTopic { name: "t".into(), partitions })];
+    brokers.offload(0).ask(2, 2, &message!(DeleteRecordsRequest { topics, timeout_ms: 1000 }));
+    brokers.offload(0).kill(2);
+    brokers.restart(3, &[0]);
+    brokers.offload(0).offload(0);
+    let offsets = [EARLIEST, LATEST].map(|at| brokers.ask(3, 11, &list_request(at)).topics[0].partitions[0].offset);
     assert_eq!(offsets, [2, 3]);
 }
 
