@@ -107,11 +107,17 @@ impl Restore {
             return Ok(());
         };
         if config.zookeeper.is_some() {
-            return Err(CliError::failed(
+            let advice = match mode {
+                Mode::Replace => {
+                    "of every node. If ZooKeeper has kept its data, you need no restore: start the brokers, and run \
+                     `vltava cluster elect-leaders --unclean TOPIC...`"
+                }
+                Mode::ReadOnly => "of the copy, and leave the original cluster as it is",
+            };
+            return Err(CliError::failed(format!(
                 "a restored cluster has its metadata in a quorum; nothing was changed. Remove zookeeper.connect from the configuration \
-                 of every node. If ZooKeeper has kept its data, you need no restore: start the brokers, and run \
-                 `vltava cluster elect-leaders --unclean TOPIC...`",
-            ));
+                 {advice}"
+            )));
         }
         let running =
             if mode == Mode::Replace && !self.force { restore::running_brokers(&report.plan) } else { Vec::new() };

@@ -77,7 +77,7 @@ pub fn gather(
         problems.extend(wrong);
         ListenerOverrides::default()
     });
-    problems.extend(plugin_encryption(&[&given[..], &elsewhere[..]].concat()));
+    problems.extend(plugin_encryption(&given, &elsewhere));
     // Kafka's own files have names that are of its plug-ins or of older versions.
     let mut foreign = Vec::new();
     given.retain(|given| match ignore_reason(given) {
@@ -100,8 +100,8 @@ pub fn gather(
 }
 
 /// Aiven's tiered storage plugin encrypts what it uploads. Ignoring that setting would store the same records in plain text.
-fn plugin_encryption(settings: &[RawSetting]) -> Option<String> {
-    let last = |name: &str| settings.iter().rfind(|setting| setting.name == name);
+fn plugin_encryption(in_files: &[RawSetting], overrides: &[RawSetting]) -> Option<String> {
+    let last = |name: &str| in_files.iter().chain(overrides).rfind(|setting| setting.name == name);
     last("vltava.remote.storage.url").filter(|url| !url.value.is_empty())?;
     let enabled = last("rsm.config.encryption.enabled").filter(|it| it.value.trim().eq_ignore_ascii_case("true"))?;
     Some(format!(

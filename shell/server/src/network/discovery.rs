@@ -52,6 +52,11 @@ fn is_own(node: &Address, own: &[SocketAddr]) -> bool {
 /// The cluster's id, from the first node that tells it; waits for one to come up. `security` has the options of a client
 /// that is let in; none where nobody is asked for anything.
 pub fn cluster_id(nodes: &[Address], security: &[(String, Secret)]) -> Result<Text, String> {
+    wait_for_cluster_id(nodes, security, NEW_CLUSTER)
+}
+
+/// `advice` is logged if the first node does not respond.
+fn wait_for_cluster_id(nodes: &[Address], security: &[(String, Secret)], advice: &str) -> Result<Text, String> {
     let mut last = String::new();
     let deadline = Instant::now() + WAIT_MAX;
     while Instant::now() < deadline {
@@ -62,7 +67,7 @@ pub fn cluster_id(nodes: &[Address], security: &[(String, Secret)]) -> Result<Te
                 Err(why) => last = format!("{node}: {why}"),
             }
             if is_first {
-                tracing::warn!("waiting for a bootstrap server to respond: {last}. {NEW_CLUSTER}");
+                tracing::warn!("waiting for a bootstrap server to respond: {last}. {advice}");
             }
         }
         thread::sleep(PAUSE);
@@ -149,16 +154,14 @@ pub fn refuse_unsupported_cluster(config: &Config) -> Result<(), String> {
     in_parallel(peers(config), TIMEOUT, refusal).pop().map_or(Ok(()), Err)
 }
 
-/// Refuses `--join` for a broker that is about to use ZooKeeper, if the cluster that it names does not. The broker would otherwise
+/// Refuses a broker that is about to use ZooKeeper, if the cluster of its bootstrap servers does not. The broker would otherwise
 /// start a second cluster, which after a restore has the same id and bucket.
 pub fn refuse_joining_from_zookeeper(config: &Config, own: &[SocketAddr]) -> Result<(), String> {
-    if !config.must_join {
-        return Ok(());
-    }
     let (nodes, security) = (others(&config.join, own), config.join_security.clone());
-    if !nodes.is_empty() {
+    // A file may list bootstrap servers for a later move to a quorum, so only the flag is a reason to wait.
+    if config.must_join && !nodes.is_empty() {
         // A restored node may still be starting. If none responds, ZooKeeper decides, as it does without the flag.
-        drop(cluster_id(&nodes, &security));
+        drop(wait_for_cluster_id(&nodes, &security, "A broker with zookeeper.connect needs no --join"));
     }
     let has_only_quorum = move |node: &Address| {
         let defaults = with_client(node, &security, async |client, _| {
@@ -173,7 +176,9 @@ pub fn refuse_joining_from_zookeeper(config: &Config, own: &[SocketAddr]) -> Res
             "cannot join {node}: its cluster has its metadata in a quorum, but this node has zookeeper.connect. Remove that setting"
         )),
         None => {
-            tracing::warn!("--join has no effect, because this broker finds its cluster through zookeeper.connect");
+            if config.must_join {
+                tracing::warn!("--join has no effect, because this broker finds its cluster through zookeeper.connect");
+            }
             Ok(())
         }
     }

@@ -31,16 +31,22 @@ pub(super) fn wait_for(wanted: &str, read: impl Fn() -> String) -> String {
 /// Starts a broker whose log is next to its configuration file, and waits for a message.
 #[track_caller]
 pub(super) fn serve_until(file: &str, message: &str) -> Node {
+    serve_with(file, &[], message)
+}
+
+#[track_caller]
+pub(super) fn serve_with(file: &str, flags: &[&str], message: &str) -> Node {
     let log = File::create(format!("{file}.log")).expect("our own directory");
     let mut command = vltava();
-    command.args(["serve", "--config", file]).stdout(log.try_clone().expect("a file can be shared")).stderr(log);
+    command.args(["serve", "--config", file]).args(flags);
+    command.stdout(log.try_clone().expect("a file can be shared")).stderr(log);
     let node = Node(Some(command.spawn().expect("the binary is built")));
     wait_log(file, message);
     node
 }
 
 #[track_caller]
-fn wait_log(file: &str, message: &str) {
+pub(super) fn wait_log(file: &str, message: &str) {
     wait_for(message, || fs::read_to_string(format!("{file}.log")).unwrap_or_default());
 }
 

@@ -1,6 +1,6 @@
 //! Tiered storage and restore in a cluster whose metadata is in a real ZooKeeper.
 
-use super::mistakes::{expect, serve_until, wait_for};
+use super::mistakes::{expect, serve_until, serve_with, wait_for, wait_log};
 use super::{Node, ZooKeeper, say_until};
 use conform_suite::broker::binary;
 
@@ -60,10 +60,22 @@ fn a_restored_cluster_admits_no_broker_that_still_uses_zookeeper() {
     node.kill();
     zookeeper.shell("rm -r one");
     let restore = ["restore", "--config", &file, "--replace"];
-    expect(&restore, "Remove zookeeper.connect");
+    expect(&restore, "Remove zookeeper.connect from the configuration of every node");
+    expect(
+        &["restore", "--config", &file, "--read-only"],
+        "Remove zookeeper.connect from the configuration of the copy",
+    );
     zookeeper.shell(&format!("sed -i /^zookeeper.connect/d '{file}'"));
     expect(&restore, "Restored node 1");
+    let _early = serve_with(&second, &["--node-id", "2", "--join", &address], "waiting for a bootstrap server");
     let _node = serve_until(&file, "is ready");
+    wait_log(&second, "this node has zookeeper.connect");
     wait_for_record(&address);
-    expect(&["serve", "--config", &second, "--node-id", "2", "--join", &address], "this node has zookeeper.connect");
+    let servers = format!("controller.quorum.bootstrap.servers={address}");
+    for flag in [["--join", &address], ["--set", &servers]] {
+        expect(
+            &[&["serve", "--config", &second, "--node-id", "2"][..], &flag].concat(),
+            "this node has zookeeper.connect",
+        );
+    }
 }
