@@ -17,9 +17,19 @@ const BACKUP_ENABLE: &str = "vltava.log.remote.backup.enable";
 /// A leader may still be uploading when its topic is deleted, so a second pass follows the first.
 const DELETION_PASSES: u8 = 2;
 
+/// What the controller publishes about its backups.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BackupStatus {
+    Written,
+    /// At least twice in a row.
+    Failing,
+}
+
 #[derive(Default)]
 pub(crate) struct Backups {
     storage: Option<Arc<remote::Storage>>,
+    /// The last active controller that this node knew.
+    controller: Option<NodeId>,
     /// The controller epoch in which this node writes backups.
     active_epoch: Option<LeaderEpoch>,
     /// Since when this node has waited for the active controller to begin using the bucket.
@@ -55,9 +65,9 @@ impl Backups {
         let (now, tuning) = (context.now, context.remote_tuning());
         let interval_ms = tuning.task_interval_ms.min(tuning.upload_interval_ms);
         context.set_timer(now.at.plus_ms(interval_ms.min(CHECK_MS)), Deadline::Backup);
+        self.controller = controller.or(self.controller);
         let may_write = !context.is_bucket_read_only() && context.image.allows_remote_storage();
-        let is_kafka = controller.is_some_and(|id| context.image.is_kafka_controller(id));
-        let is_unclaimed = may_write && (is_kafka || context.image.backup_writer().is_none());
+        let is_unclaimed = may_write && context.image.lacks_backup_writer(controller);
         self.unclaimed_since = is_unclaimed.then(|| self.unclaimed_since.unwrap_or(now.at));
         let epoch = controller_epoch.filter(|_| may_write);
         let is_new = std::mem::replace(&mut self.active_epoch, epoch) != epoch;
@@ -81,8 +91,12 @@ impl Backups {
         }
     }
 
-    /// Returns whether backups are failing, if the other nodes are to know. One failure is not reported.
-    pub fn job_done<D: Disk>(&mut self, context: &Context<D>, result: remote::Result<BackedUp>) -> Option<bool> {
+    /// Returns the status to publish, if the result settles it.
+    pub fn job_done<D: Disk>(
+        &mut self,
+        context: &Context<D>,
+        result: remote::Result<BackedUp>,
+    ) -> Option<BackupStatus> {
         let has_deleted = self.running.take() == Some(true);
         let (has_failed_before, is_done) = (self.failure.is_some(), matches!(result, Ok(BackedUp::Done { .. })));
         self.failure = match result {
@@ -109,8 +123,8 @@ impl Backups {
             }
         };
         match self.failure {
-            Some(_) => has_failed_before.then_some(true),
-            None => is_done.then_some(false),
+            Some(_) => has_failed_before.then_some(BackupStatus::Failing),
+            None => is_done.then_some(BackupStatus::Written),
         }
     }
 
@@ -118,6 +132,8 @@ impl Backups {
     pub fn health_issues<D: Disk>(&self, context: &Context<D>) -> Option<HealthIssue> {
         let note = |kind, text: String| Some(HealthIssue::note(kind, text));
         let url = metadata::remote_storage::URL;
+        // A former controller's failure stays in the metadata until a backup succeeds.
+        let failing = context.image.failing_backup_node().filter(|node| self.controller == Some(*node));
         match (&self.storage, &self.failure) {
             (None, _) if context.image.owns_tiered_topics() => {
                 note("remote_storage_off", format!("the cluster has tiered topics, but this node has no {url}"))
@@ -150,8 +166,8 @@ impl Backups {
             (Some(_), Some(failure)) => {
                 note("remote_backup_failing", format!("the metadata is not backed up: {failure}"))
             }
-            (Some(_), None) if context.image.failing_backup_node().is_some() => {
-                let node = context.image.failing_backup_node()?;
+            (Some(_), None) if failing.is_some() => {
+                let node = failing?;
                 note(
                     "remote_backup_failing",
                     format!("the metadata is not backed up: see the log of controller {node}"),
@@ -166,7 +182,8 @@ impl Backups {
                 note(
                     "remote_storage_off",
                     format!(
-                        "{effect}, because the active controller does not use the bucket. Check that it runs Vltava, its {url} and its log"
+                        "{effect}, because the active controller does not use the bucket or cannot reach it. Check that it runs \
+                         Vltava, its {url} and its log"
                     ),
                 )
             }

@@ -57,6 +57,12 @@ impl Image {
         self.writers().last().filter(|writer| writer.last_offset == i64::MAX).map(|writer| writer.id)
     }
 
+    /// Whether the active controller has yet to begin writing backups. A Kafka controller leaves the previous writer in place.
+    #[must_use]
+    pub fn lacks_backup_writer(&self, controller: Option<NodeId>) -> bool {
+        self.backup_writer().is_none() || controller.is_some_and(|id| self.is_kafka_controller(id))
+    }
+
     /// The controller whose backups have failed, until any controller has written one.
     #[must_use]
     pub fn failing_backup_node(&self) -> Option<NodeId> {
@@ -154,7 +160,18 @@ pub fn names_writer(record: &Bytes) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{BackupId, Claim, Image, Settings, claim, end_writer_record};
+    use super::{BackupId, Claim, Image, NodeId, Record, Settings, claim, end_writer_record};
+
+    #[test]
+    fn a_kafka_controller_is_no_backup_writer() {
+        let (mut image, kafka) = (Image::default(), crate::RegisterControllerRecord::default());
+        let controllers = [None, Some(NodeId(1)), Some(NodeId(kafka.controller_id))];
+        assert_eq!(controllers.map(|id| image.lacks_backup_writer(id)), [true; 3]);
+        let mut records = claim(&image, &Settings::default(), Claim { writer: 7, newest: None, offset: 0 });
+        records.push(Record::RegisterController(kafka));
+        image.apply_all(&records).unwrap();
+        assert_eq!(controllers.map(|id| image.lacks_backup_writer(id)), [false, false, true]);
+    }
 
     #[test]
     fn metadata_from_an_older_copy_does_not_own_later_backups_of_its_writer() {

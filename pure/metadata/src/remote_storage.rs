@@ -109,12 +109,9 @@ pub(crate) fn validate_topic(settings: &Settings, config: &TopicConfig) -> Resul
             "A compacted topic cannot be tiered: {ENABLE} needs cleanup.policy=delete. It is still backed up in the bucket."
         );
     }
-    let limits = [
-        ("bytes", config.local_retention_bytes, config.retention_bytes),
-        ("ms", config.local_retention_ms, config.retention_ms),
-    ];
-    for (unit, local, total) in limits.into_iter().filter(|(_, local, _)| *local != -2) {
-        if total >= 0 && !(0..=total).contains(&local) {
+    for limit in config.local_retentions() {
+        let (unit, local, total) = (limit.unit, limit.local, limit.total);
+        if limit.exceeds_total() {
             return refuse!(INVALID_CONFIG, "local.retention.{unit}={local} must not exceed retention.{unit}={total}.");
         }
         if config.remote_copy_disable && local != total {

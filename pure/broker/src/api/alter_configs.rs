@@ -79,11 +79,12 @@ fn check_locally<D: Disk>(
     }
     let (image, settings) = (&shard.context.image, &shard.context.settings.values);
     let current = image.overrides(resource).cloned().unwrap_or_default();
-    let next = match change {
+    let apply = |resource: &Resource| match change {
         ConfigChange::Replace(given) => config::replace(settings, resource, given),
         ConfigChange::Incremental(operations) => config::alter(settings, resource, &current, operations),
         ConfigChange::Refused(refused) => Err(refused.clone()),
     };
+    let next = apply(resource);
     // Kafka's controller stores broker configs unchecked: it relies on the forwarding broker.
     if let Some(kafka) = image.oldest_kafka(shard.membership.controller()) {
         let next = next.as_ref().map_err(Refused::clone)?;
@@ -93,10 +94,14 @@ fn check_locally<D: Disk>(
             ::metadata::check_defaults_for_kafka(settings, &settings.with_overrides(resource, next))?;
         }
     }
+    let id = shard.context.node.id.0;
+    let is_own = resource.name.parse() == Ok(id);
+    let another_broker = Resource::new(ResourceKind::Broker, Text::from((id ^ 1).to_string()));
     match next {
         Ok(next) => check_listeners(shard, request, resource, (&current, &next)),
-        // Only this broker knows the static settings that its change must fit.
-        Err(refused) if resource.name.parse() == Ok(shard.context.node.id.0) => Err(refused),
+        // The change conflicts with static settings, which the controller does not know. What is invalid for any broker is
+        // forwarded, so that the other resources of the request are still changed.
+        Err(refused) if apply(&another_broker).is_ok() && (resource.name.is_empty() || is_own) => Err(refused),
         Err(_) => Ok(()),
     }
 }

@@ -51,8 +51,8 @@ impl<D: Disk> Shard<D> {
                 if let Ok(BackedUp::Unclaimed { writer, newest }) = result {
                     self.membership.claim_backups(&mut self.context, writer, newest);
                 }
-                if let Some(are_failing) = self.backups.job_done(&self.context, result) {
-                    self.membership.report_backups(&mut self.context, are_failing);
+                if let Some(status) = self.backups.job_done(&self.context, result) {
+                    self.membership.report_backups(&mut self.context, status);
                 }
             }
             (JobFor::Nobody, JobDone::Removed(Err(error))) => {

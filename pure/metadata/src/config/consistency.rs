@@ -1,6 +1,7 @@
 //! Validates constraints between broker settings, at startup and before a dynamic change. Each error names the
 //! settings, their values and a fix.
 
+use super::topic::LocalRetention;
 use super::{Overrides, ResourceKind, Settings, TopicConfig, definitions, find};
 use crate::acl;
 
@@ -28,14 +29,9 @@ pub(super) fn problems(settings: &Settings) -> Vec<String> {
 
 /// Kafka starts with the additional ones, but discards all dynamic configs of a broker that have one.
 pub(super) fn dynamic_problems(settings: &Settings) -> Vec<String> {
-    let topic = TopicConfig::effective(settings, &Overrides::new());
-    let limits = [
-        ("ms", topic.local_retention_ms, topic.retention_ms),
-        ("bytes", topic.local_retention_bytes, topic.retention_bytes),
-    ];
-    let exceeded =
-        limits.into_iter().filter(|(_, local, total)| *local != -2 && *total >= 0 && !(0..=*total).contains(local));
-    let describe = |(unit, local, total)| {
+    let limits = TopicConfig::effective(settings, &Overrides::new()).local_retentions();
+    let exceeded = limits.filter(LocalRetention::exceeds_total);
+    let describe = |LocalRetention { unit, local, total }| {
         format!("log.local.retention.{unit}={local} must not exceed log.retention.{unit}={total}")
     };
     problems(settings).into_iter().chain(exceeded.map(describe)).collect()

@@ -207,7 +207,29 @@ topic_config! {
     }
 }
 
+/// A local retention other than the default (-2, which means the total), and the total retention in the same unit.
+pub(crate) struct LocalRetention {
+    pub unit: &'static str,
+    pub local: i64,
+    pub total: i64,
+}
+
+impl LocalRetention {
+    /// -1 is unlimited.
+    pub fn exceeds_total(&self) -> bool {
+        self.total >= 0 && !(0..=self.total).contains(&self.local)
+    }
+}
+
 impl TopicConfig {
+    pub(crate) fn local_retentions(&self) -> impl Iterator<Item = LocalRetention> + use<> {
+        let limits = [
+            LocalRetention { unit: "bytes", local: self.local_retention_bytes, total: self.retention_bytes },
+            LocalRetention { unit: "ms", local: self.local_retention_ms, total: self.retention_ms },
+        ];
+        limits.into_iter().filter(|limit| limit.local != -2)
+    }
+
     /// `effective` of this value alone.
     #[must_use]
     pub fn min_insync_replicas(settings: &Settings, set: &Overrides) -> i32 {

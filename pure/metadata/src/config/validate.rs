@@ -116,7 +116,9 @@ fn validate_broker(settings: &Settings, resource: &Resource, values: &Overrides)
             );
         }
     }
-    let is_known = resource.name.is_empty() || resource.name.parse() == Ok(settings.node_id().0);
+    // A dedicated controller lacks the brokers' static settings. The broker that forwards a change of the defaults checks it.
+    let is_broker = !matches!(settings.list("process.roles"), [role] if *role == "controller");
+    let is_known = resource.name.is_empty() && is_broker || resource.name.parse() == Ok(settings.node_id().0);
     match settings.problem_after(resource, values).filter(|_| is_known) {
         Some(problem) => Err(Refused::new(ErrorCode::INVALID_REQUEST, problem)),
         None => Ok(()),

@@ -1,5 +1,6 @@
 //! The active controller's timers: fencing on session expiry, preferred leader election and delegation token expiry.
 
+use crate::backup::BackupStatus;
 use crate::context::{Context, Deadline};
 use crate::interface::{Level, LogFields};
 use crate::membership::Membership;
@@ -61,9 +62,9 @@ impl<D: Disk> Membership<D> {
         }
     }
 
-    pub(crate) fn report_backups(&mut self, context: &mut Context<D>, are_failing: bool) {
+    pub(crate) fn report_backups(&mut self, context: &mut Context<D>, status: BackupStatus) {
         if self.active_epoch().is_some() {
-            let failing = are_failing.then_some(context.node.id);
+            let failing = (status == BackupStatus::Failing).then_some(context.node.id);
             self.decide(context, &Command::ReportBackups { failing }, None);
         }
     }

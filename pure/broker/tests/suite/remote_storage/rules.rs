@@ -58,6 +58,37 @@ fn a_default_local_retention_must_not_exceed_the_total() {
 }
 
 #[test]
+fn a_default_local_retention_must_fit_the_broker_and_not_a_dedicated_controller() {
+    let own = [(1, "process.roles", "controller"), (2, "log.retention.hours", "1000")];
+    let mut brokers = Brokers::start_with(2, 1, 1, &[URL], &own);
+    let mut alter = |ms| alter_configs(&mut brokers, 2, (Broker, ""), &[("log.local.retention.ms", ms)]);
+    assert!(alter("3600000001").unwrap_err().contains("must not exceed log.retention.ms=3600000000"));
+    alter("3600000000").unwrap();
+}
+
+#[test]
+fn an_invalid_broker_config_does_not_fail_the_other_resources_of_its_request() {
+    let mut brokers = cluster(2, &[]);
+    create_topic(&mut brokers, "t", &[&[1]], &[]);
+    for broker in ["", "2"] {
+        let changes = [(Broker, broker, "log.retention.ms", "abc"), (Topic, "t", "retention.ms", "1000")];
+        let resources = changes.map(|(kind, resource, name, value)| {
+            message!(incremental_alter_configs_request::AlterConfigsResource {
+                resource_type: kind.code(),
+                resource_name: resource.into(),
+                configs: vec![message!(incremental_alter_configs_request::AlterableConfig {
+                    name: name.into(),
+                    value: Some(value.into())
+                })]
+            })
+        });
+        let response = brokers.ask(2, 1, &message!(IncrementalAlterConfigsRequest { resources: resources.into() }));
+        let codes = Vec::from_iter(response.responses.iter().map(|response| response.error_code));
+        assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE]);
+    }
+}
+
+#[test]
 fn tiering_needs_a_bucket() {
     let mut brokers = Brokers::start(1, 1, 1, &[]);
     create_topic(&mut brokers, "t", &[&[1]], &[]);
@@ -184,6 +215,17 @@ fn a_broker_warns_while_its_controller_writes_no_backups() {
     brokers.own.retain(|(node, ..)| *node != 1);
     brokers.restart(1, &[0]);
     assert!(warnings(&mut brokers).contains("not backed up, because the active controller does not use the bucket"));
+}
+
+#[test]
+fn a_controller_writes_its_first_backup_without_waiting_for_the_interval() {
+    let mut brokers = start(&[("remote.log.manager.task.interval.ms", "300000")], &[]);
+    let newest = |brokers: &mut Brokers| brokers.offload(0).bucket.keys(".metadata").pop();
+    let before = newest(&mut brokers);
+    brokers.try_alter(Broker, "", &[("vltava.remote.read.only", "true")]).unwrap();
+    assert_eq!(newest(&mut brokers), before);
+    brokers.try_alter(Broker, "", &[("vltava.remote.read.only", "false")]).unwrap();
+    assert!(newest(&mut brokers) > before);
 }
 
 #[test]
