@@ -38,6 +38,7 @@ impl<D: Disk> Recall<D> {
             self.log.roll(now.wall)?;
         } else if self.log.segments.len() == 1 {
             // Compaction has left no record. An empty segment keeps the log start offset, so that no consumer is out of range.
+            self.log.make()?;
             self.log.roll_across_gap(now.wall, self.target)?;
         }
         self.sync_sealed()
@@ -127,21 +128,25 @@ mod tests {
 
     #[test]
     fn a_recall_without_records_keeps_the_log_start_offset() {
+        [0, 3].into_iter().for_each(check_empty_recall);
+    }
+
+    fn check_empty_recall(start: i64) {
         let (disk, now) = (MemoryDisk::new(1), Now::default());
         let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
         let mut log = Log::create(disk.clone(), identity.clone(), Arc::default(), now);
-        log.resume(now, &Resume { start: Offset(3), end: Offset(47), producers: &[], epochs: &[] }).unwrap();
+        log.resume(now, &Resume { start: Offset(start), end: Offset(47), producers: &[], epochs: &[] }).unwrap();
         let mut recall = log.begin_recall(now);
         recall.seal(now).unwrap();
         log.adopt_segment(&mut recall).unwrap();
         let state = |log: &Log<MemoryDisk>| (log.start_offset().0, log.end_offset().0, log.has_remote_records());
-        assert_eq!(state(&log), (3, 47, false));
+        assert_eq!(state(&log), (start, 47, false));
 
         drop((log, recall));
         disk.lose_power();
         let (config, trust, zero) = (Arc::default(), Trust::PowerLost, Offset::ZERO);
         let recovery =
             Recovery { disk, identity, config, now, trust, recovery_point: zero, start_offset: zero, cleaned_to: zero };
-        assert_eq!(state(&recovery.run().unwrap().0), (3, 47, false));
+        assert_eq!(state(&recovery.run().unwrap().0), (start, 47, false));
     }
 }
