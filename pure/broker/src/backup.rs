@@ -1,7 +1,7 @@
 //! Schedules the active controller's work in the bucket: backups of the metadata, and the deletion of deleted topics' objects.
 
 use crate::context::{Context, Deadline};
-use crate::interface::backup::{BackedUp, BackupJob};
+use crate::interface::backup::{BackedUp, BackupJob, BackupStatus};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::metrics::HealthIssue;
 use log::Disk;
@@ -16,14 +16,6 @@ const UNCLAIMED_MS: u64 = 30_000;
 const BACKUP_ENABLE: &str = "vltava.log.remote.backup.enable";
 /// A leader may still be uploading when its topic is deleted, so a second pass follows the first.
 const DELETION_PASSES: u8 = 2;
-
-/// What the controller publishes about its backups.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BackupStatus {
-    Written,
-    /// At least twice in a row.
-    Failing,
-}
 
 #[derive(Default)]
 pub(crate) struct Backups {

@@ -26,6 +26,14 @@ pub enum BackedUp {
     },
 }
 
+/// What the controller publishes about its backups.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BackupStatus {
+    Written,
+    /// At least twice in a row.
+    Failing,
+}
+
 impl BackupJob {
     /// The backup comes first, so that a restore never finds a topic whose objects are gone.
     pub(crate) fn run(self) -> remote::Result<BackedUp> {

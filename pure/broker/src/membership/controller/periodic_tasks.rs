@@ -1,7 +1,7 @@
 //! The active controller's timers: fencing on session expiry, preferred leader election and delegation token expiry.
 
-use crate::backup::BackupStatus;
 use crate::context::{Context, Deadline};
+use crate::interface::backup::BackupStatus;
 use crate::interface::{Level, LogFields};
 use crate::membership::Membership;
 use log::Disk;
