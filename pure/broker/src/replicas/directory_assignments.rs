@@ -38,7 +38,8 @@ impl<D: Disk> Replicas<D> {
         // Where there is no choice, nobody has to be told.
         let is_known = id == assigned || (assigned.is_zero() && self.directories.len() == 1 && !is_lost);
         let is_ours = context.image.partition(partition)?.replicas.contains(&context.node.id);
-        (!is_known && is_ours && !id.is_zero() && tracks_directories(context)).then_some(id)
+        let is_needed = !is_known || !is_lost && self.awaits_confirmation(partition);
+        (is_needed && is_ours && !id.is_zero() && tracks_directories(context)).then_some(id)
     }
 
     /// Whether a replica serves nothing until the next start though its directory is well.
@@ -52,7 +53,8 @@ impl<D: Disk> Replicas<D> {
     /// Whether the cluster knows that a replica is or comes there.
     pub(crate) fn is_assigned_to(&self, context: &Context<D>, partition: TopicPartition, directory: usize) -> bool {
         let id = self.directories[directory].id;
-        id.is_zero() || !tracks_directories(context) || self.assigned(context, partition) == id
+        let is_assigned = self.assigned(context, partition) == id && !self.awaits_confirmation(partition);
+        id.is_zero() || !tracks_directories(context) || is_assigned
     }
 
     /// What the controller is to be told now, if anything.
@@ -81,8 +83,12 @@ impl<D: Disk> Replicas<D> {
             Outcome::Controller(Reply::AssignReplicasToDirs(Ok(answers))) => {
                 // What was refused is told again, later, where the image still asks for it; the others need not wait.
                 self.assignments.asking = answers.iter().any(|(_, _, code)| !code.is_ok());
-                for (partition, ..) in answers.iter().filter(|(_, _, code)| code.is_ok()) {
-                    self.assignments.standing.remove(partition);
+                for (partition, id, _) in answers.into_iter().filter(|(_, _, code)| code.is_ok()) {
+                    self.confirm_move(partition, id);
+                    // The replica may have moved or failed since the request.
+                    if self.wanted_assignment(context, partition).is_none_or(|wanted| wanted == id) {
+                        self.assignments.standing.remove(&partition);
+                    }
                 }
             }
             other => {

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use log::{Disk, DiskError, Identity, Log, Synced};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use types::{ErrorCode, Offset, PartitionIndex, TopicPartition};
+use types::{ErrorCode, Offset, PartitionIndex, TopicPartition, Uuid};
 
 /// How a folder ends that holds a replica that is to take the place of another (Kafka's name).
 const FUTURE_FOLDER: &str = "-future";
@@ -50,6 +50,9 @@ pub(crate) struct Move<D: Disk> {
     /// It has everything: the controller is told of the new place before it is one. A start that lacks the old directory
     /// then knows that the replica may be there, and one that lacks the new one still finds all of it in the old.
     is_ready: bool,
+    /// The controller has confirmed the new directory. The image alone does not prove that: after a restart or a cancelled move,
+    /// a request for the old directory may be in flight.
+    is_confirmed: bool,
     /// The last step is under way; what is asked meanwhile.
     held: Option<Vec<(PartitionOp, ReplyTo)>>,
 }
@@ -132,7 +135,8 @@ impl<D: Disk> Replicas<D> {
     ) -> u64 {
         let id = context.next_id();
         let busy = log.is_none();
-        let entry = Move { id, directory, folder, log, busy, synced: false, is_ready: false, held: None };
+        let entry =
+            Move { id, directory, folder, log, busy, synced: false, is_ready: false, is_confirmed: false, held: None };
         self.moves.insert(partition, entry);
         id
     }
@@ -227,6 +231,18 @@ impl<D: Disk> Replicas<D> {
     pub(crate) fn target_directory(&self, partition: TopicPartition) -> Option<usize> {
         let coming = self.moves.get(&partition).filter(|entry| entry.is_ready).map(|entry| entry.directory);
         coming.or(self.partitions.hosted.get(&partition).map(|hosted| hosted.directory))
+    }
+
+    pub(super) fn awaits_confirmation(&self, partition: TopicPartition) -> bool {
+        self.moves.get(&partition).is_some_and(|entry| entry.is_ready && !entry.is_confirmed)
+    }
+
+    /// The controller has assigned the replica to the directory `id`.
+    pub(super) fn confirm_move(&mut self, partition: TopicPartition, id: Uuid) {
+        if let Some(entry) = self.moves.get_mut(&partition).filter(|entry| entry.is_ready) {
+            entry.is_confirmed = self.directories[entry.directory].id == id;
+            self.touch(partition);
+        }
     }
 
     fn begin_swap(&mut self, context: &mut Context<D>, partition: TopicPartition) {
