@@ -17,7 +17,7 @@ use log::Disk;
 use replica::FetchPosition;
 use std::collections::{BTreeMap, BTreeSet};
 use types::codec::TaggedFields;
-use types::{Instant, NodeId, Offset, PartitionIndex, TopicId, TopicPartition};
+use types::{ErrorCode, Instant, NodeId, Offset, PartitionIndex, TopicId, TopicPartition};
 use wire::FetchRequest;
 use wire::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 
@@ -46,6 +46,9 @@ pub(crate) struct Fetcher {
     /// What the session must be told anew.
     changed: BTreeSet<TopicPartition>,
     forgotten: BTreeSet<TopicPartition>,
+    /// The partitions whose part of the last response was discarded. A session reports each high watermark and log start
+    /// offset only once, so they leave it for one request.
+    discarded: BTreeSet<TopicPartition>,
     busy: bool,
     /// How many fetches had no session, each of which begins with another partition: a leader's answer may be full before
     /// it comes to the last.
@@ -90,6 +93,7 @@ impl Fetcher {
         self.session = None;
         self.changed = self.parts.keys().copied().collect();
         self.forgotten.clear();
+        self.discarded.clear();
         self.parts.values_mut().for_each(|part| part.asked = None);
     }
 }
@@ -106,7 +110,6 @@ impl Replication {
             return;
         }
         fetcher.changed.insert(partition);
-        fetcher.forgotten.remove(&partition);
         self.wake_fetchers.insert(leader);
     }
 
@@ -208,6 +211,10 @@ impl Replication {
             fetcher.changed = changed.split_off(PROBE_PARTITIONS).into_iter().collect();
             wait_ms = 0;
         }
+        let discarded = std::mem::take(&mut fetcher.discarded);
+        if !discarded.is_empty() {
+            wait_ms = 0;
+        }
         for partition in changed {
             let Some(part) = fetcher.parts.get_mut(&partition) else { continue };
             let position = replicas.get(partition).and_then(|replica| {
@@ -222,7 +229,7 @@ impl Replication {
                 left.and_then(|left| i32::try_from(left).ok()).map_or(max_bytes, |left| left.min(max_bytes));
             // One batch is enough to see whether there is room.
             let max_bytes = if position.is_some_and(|position| position.is_full) { 1 } else { max_bytes };
-            match position.filter(|_| !paused) {
+            match position.filter(|_| !paused && !discarded.contains(&partition)) {
                 Some(position) => {
                     part.asked = Some(position);
                     fetcher.forgotten.remove(&partition);
@@ -248,7 +255,7 @@ impl Replication {
                 }
             }
         }
-        let asks = fetcher.parts.values().any(|part| part.asked.is_some());
+        let asks = !discarded.is_empty() || fetcher.parts.values().any(|part| part.asked.is_some());
         let forgotten = match fetcher.session.filter(|_| asks) {
             Some(_) => forgotten_topics(&std::mem::take(&mut fetcher.forgotten)),
             None => Vec::new(),
@@ -279,6 +286,15 @@ impl Replication {
             forgotten_topics_data: forgotten,
             ..Default::default()
         })
+    }
+
+    fn discard_response(&mut self, leader: NodeId, partition: TopicPartition, code: ErrorCode) {
+        // After an error, the leader repeats the offsets anyway.
+        if let Some(fetcher) = self.fetchers.get_mut(&leader).filter(|it| it.session.is_some() && code.is_ok()) {
+            fetcher.discarded.insert(partition);
+            fetcher.forgotten.insert(partition);
+        }
+        self.ask_again(leader, partition);
     }
 
     fn ask_again(&mut self, leader: NodeId, partition: TopicPartition) {

@@ -89,6 +89,7 @@ impl Replication {
         let Some(replica) = replicas.get(partition) else { return };
         let position = replica.fetch_position();
         if is_held {
+            self.discard_response(leader, partition, data.error_code);
             return self.pause_part(context, leader, partition);
         }
         // Local retention may have moved the log start offset meanwhile, which does not invalidate the response.
@@ -96,7 +97,7 @@ impl Replication {
             FetchPosition { log_start_offset: asked.log_start_offset, ..position } == asked
         };
         if !position.zip(asked).is_some_and(is_current) {
-            return self.ask_again(leader, partition);
+            return self.discard_response(leader, partition, data.error_code);
         }
         match data.error_code {
             ErrorCode::NONE => {}
