@@ -205,8 +205,12 @@ impl State {
 
     fn sync_folder(&mut self, folder: &str) {
         let (mut kept, mut durable, mut newer) = (Vec::new(), Vec::new(), BTreeSet::new());
+        // Earlier changes inside a renamed or removed directory go with it. Otherwise its old files would appear in the next
+        // directory of that name.
+        let mut removed = BTreeSet::new();
         for mut change in std::mem::take(&mut self.pending).into_iter().rev() {
-            if change.after.iter().any(|(path, _)| parent(path) == folder) {
+            if change.after.iter().any(|(path, _)| parent(path) == folder || removed.contains(parent(path))) {
+                removed.extend(change.after.iter().filter(|(_, name)| name.is_none()).map(|(path, _)| path.clone()));
                 newer.extend(change.after.iter().map(|(path, _)| path.clone()));
                 durable.push(change);
             } else {
@@ -665,5 +669,24 @@ impl DiskFile for MemoryFile {
             state.file(self.id).sync();
             Ok(())
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Disk, MemoryDisk};
+
+    #[test]
+    fn a_power_loss_puts_no_file_of_a_renamed_directory_into_its_successor() {
+        for disk in (0..20).map(MemoryDisk::new) {
+            disk.create_folder("a").unwrap();
+            disk.write_small("a/old", b"x", true).unwrap();
+            disk.remove("a/old").unwrap();
+            disk.rename("a", "b").unwrap();
+            disk.create_folder("a").unwrap();
+            disk.sync_folder("").unwrap();
+            disk.lose_power();
+            assert_eq!(disk.list("a").unwrap(), [""; 0]);
+        }
     }
 }

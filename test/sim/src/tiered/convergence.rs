@@ -18,7 +18,9 @@ impl History {
             let Some(topic) = self.live.get(partition) else { continue };
             let manifest = state.partitions.get(partition).map(|it| it.manifest.clone()).unwrap_or_default();
             let is_behind = manifest.next_offset() < scan.end && !scan.records.is_empty();
-            if is_behind || !manifest.extents.is_empty() && manifest.start < scan.start {
+            // The marker of a transaction that has timed out can be written and uploaded after the scan.
+            let is_ahead = manifest.end > scan.high_watermark && topic == TIERED;
+            if is_behind || is_ahead || !manifest.extents.is_empty() && manifest.start < scan.start {
                 problems
                     .push(format!("{topic}-{} has {}..{}: {manifest:?}", partition.partition, scan.start, scan.end));
             }
