@@ -160,8 +160,11 @@ impl<D: Disk> CleanJob<D> {
         let map = self.build_map()?;
         let mut transactions = self.transactions(Offset::ZERO)?;
         let mut groups = Vec::new();
-        for group in self.groups(&map) {
-            groups.push(self.clean_group(group, &map, &mut transactions)?);
+        let mut rest = &self.sources[..self.sources.partition_point(|source| source.base < map.end)];
+        while !rest.is_empty() {
+            let group = self.clean_group(rest, &map, &mut transactions)?;
+            rest = &rest[group.sources.len()..];
+            groups.push(group);
         }
         if !groups.is_empty() {
             self.disk.sync_folder(&self.identity.folder)?;
@@ -266,52 +269,41 @@ impl<D: Disk> CleanJob<D> {
         reader.next().map_err(|stop| stop.into_error(|| log_path(self.place(), base)))
     }
 
-    /// Segments that become one: as many as fit `segment.bytes` and an index.
-    fn groups(&self, map: &Map) -> Vec<&[Source]> {
-        let count = self.sources.partition_point(|source| source.base < map.end);
-        let mut groups = Vec::new();
-        let mut rest = &self.sources[..count];
-        while let Some(first) = rest.first() {
-            let (mut bytes, mut index_bytes, mut take) = (0_u64, 0, 0);
-            for (at, source) in rest.iter().enumerate() {
-                bytes += u64::from(source.bytes);
-                index_bytes += source.index_bytes;
-                let end = rest.get(at + 1).map_or(self.end, |next| next.base);
-                let fits = bytes <= u64::from(self.config.segment_bytes)
-                    && index_bytes <= u64::from(self.config.segment_index_bytes)
-                    && end.minus(first.base) <= i64::from(i32::MAX);
-                if at > 0 && !fits {
-                    break;
-                }
-                take = at + 1;
-            }
-            let (group, others) = rest.split_at(take);
-            groups.push(group);
-            rest = others;
-        }
-        groups
-    }
-
+    /// Cleans the first of `sources` into one segment: as many as fit `segment.bytes` and an index.
+    ///
+    /// Leading segments of which no record stays count only with their output. Each would otherwise become a segment of empty
+    /// batches, and librdkafka fails with `MSG_SIZE_TOO_LARGE` after about ten responses without a record.
     fn clean_group(&self, sources: &[Source], map: &Map, transactions: &mut Transactions) -> Result<Group, Error> {
         let base = sources[0].base;
         let mut output = Output::create(self, base)?;
+        let (mut bytes, mut index_bytes, mut count) = (0_u64, 0, 0);
         let mut last_batch = None;
         for source in sources {
+            if !output.has_records {
+                let segment = &output.segment;
+                (bytes, index_bytes) = (segment.bytes.into(), segment.offsets.bytes().max(segment.times.bytes()));
+            }
+            let is_empty = bytes == 0;
+            bytes += u64::from(source.bytes);
+            index_bytes += source.index_bytes;
+            let fits = bytes <= u64::from(self.config.segment_bytes)
+                && index_bytes <= u64::from(self.config.segment_index_bytes);
+            let end = sources.get(count + 1).map_or(self.end, |next| next.base);
+            if count > 0 && (!fits && !is_empty || end.minus(base) > i64::from(i32::MAX)) {
+                break;
+            }
+            count += 1;
             let file = self.open(source.base)?;
             let mut reader = BatchReader::new(&file, source.bytes);
             while let Some((header, batch)) = self.next(&mut reader, source.base)? {
-                // Whether it is the group's last batch, which must stay for the sake of its offset, shows with the next.
-                if let Some(dropped) = self.clean_batch(&header, batch, map, transactions, &mut output)? {
-                    last_batch = Some(dropped);
-                } else {
-                    last_batch = None;
-                }
+                // The group's last batch must stay for the sake of its offset.
+                last_batch = self.clean_batch(&header, batch, map, transactions, &mut output)?;
             }
         }
         if let Some(header) = last_batch {
             output.append(&record::empty_batch(&header), &header)?;
         }
-        output.finish(sources)
+        output.finish(&sources[..count])
     }
 
     /// Writes what stays of a batch; returns its header where nothing does.
@@ -383,6 +375,7 @@ struct Output<'a, D: Disk> {
     file: D::File,
     buffer: Vec<u8>,
     written: u64,
+    has_records: bool,
     aborted: Vec<Aborted>,
 }
 
@@ -391,7 +384,7 @@ impl<'a, D: Disk> Output<'a, D> {
         let file = job.disk.open(&Self::path(job, base, names::LOG), Open::Create)?;
         file.truncate(0)?;
         let segment = Segment::new(base, job.now);
-        Ok(Output { job, segment, file, buffer: Vec::new(), written: 0, aborted: Vec::new() })
+        Ok(Output { job, segment, file, buffer: Vec::new(), written: 0, has_records: false, aborted: Vec::new() })
     }
 
     fn path(job: &CleanJob<D>, base: Offset, suffix: &str) -> String {
@@ -402,6 +395,7 @@ impl<'a, D: Disk> Output<'a, D> {
     fn append(&mut self, batch: &[u8], source: &Header) -> Result<(), Error> {
         let header = Header::parse(batch).map_err(|why| self.job.corrupt(source, why))?;
         self.segment.note(&header, self.job.config.index_interval_bytes, self.job.now);
+        self.has_records |= header.record_count > 0;
         self.buffer.extend_from_slice(batch);
         if self.buffer.len() >= WRITE_BYTES { self.flush() } else { Ok(()) }
     }

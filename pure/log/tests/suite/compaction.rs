@@ -333,3 +333,15 @@ fn an_aborted_transaction_does_not_hide_a_later_one() {
     let keys: Vec<u8> = world.read_table().into_keys().collect();
     assert_eq!(keys, [4, 5]);
 }
+
+#[test]
+fn segments_without_a_remaining_record_join_the_next_one() {
+    for clean in [Step::Clean, Step::CleanAndLosePower].into_iter().chain((0..100).map(Step::CleanAndKill)) {
+        let mut world = World::new(1);
+        (0..16).for_each(|_| world.step(&Step::Put(vec![(1, Some(1400))])));
+        world.step(&clean);
+        world.step(&Step::Clean);
+        let first = world.log.header_at(Offset::ZERO).unwrap().unwrap();
+        assert_eq!((world.log.start_offset().0, first.base_offset.0, first.record_count), (0, 14, 1), "{clean:?}");
+    }
+}
