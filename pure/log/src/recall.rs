@@ -39,6 +39,11 @@ impl<D: Disk> Recall<D> {
         } else if self.log.segments.len() == 1 {
             // Compaction has left no record. An empty segment keeps the log start offset, so that no consumer is out of range.
             self.log.make()?;
+            // Kafka logs an error for a segment without index files.
+            for suffix in [names::INDEX, names::TIMEINDEX] {
+                let path = names::path(&self.log.identity.folder, self.log.active_ref().base, suffix);
+                self.log.disk.open(&path, Open::Create)?;
+            }
             self.log.roll_across_gap(now.wall, self.target)?;
         }
         self.sync_sealed()
@@ -122,7 +127,7 @@ impl<D: Disk> Log<D> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Identity, Log, MemoryDisk, Recovery, Resume, Trust};
+    use crate::{Disk, Identity, Log, MemoryDisk, Recovery, Resume, Trust, names};
     use std::sync::Arc;
     use types::{Now, Offset, Uuid};
 
@@ -141,6 +146,7 @@ mod tests {
         log.adopt_segment(&mut recall).unwrap();
         let state = |log: &Log<MemoryDisk>| (log.start_offset().0, log.end_offset().0, log.has_remote_records());
         assert_eq!(state(&log), (start, 47, false));
+        assert!(disk.exists(&names::path("t-0", Offset(start), names::INDEX)));
 
         drop((log, recall));
         disk.lose_power();
