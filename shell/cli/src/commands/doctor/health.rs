@@ -28,8 +28,8 @@ const KNOWN: [&str; 8] = [
     "failed_directory",
     "open_transactions",
 ];
-/// Warnings that leave a broker ready, but never end without an operator.
-const SEVERE: [&str; 2] = ["remote_conflict", "remote_object_damaged"];
+/// Warnings that leave a broker ready, but need an operator or mean that a partition is unavailable.
+const SEVERE: [&str; 3] = ["remote_catch_up", "remote_conflict", "remote_object_damaged"];
 
 /// Asks each broker that has such a page.
 pub async fn examine(session: &Session, overview: &Overview, time_limit: Duration) -> Vec<Finding> {
@@ -125,5 +125,7 @@ mod tests {
         assert_eq!(found, [Finding::note("broker 1", "the disk of /data is slow: 10 calls")]);
         let found = read("broker 1", StatusCode::OK, "ready, with warnings:\nremote_conflict: uploads are stopped\n");
         assert_eq!(found, [Finding::problem("broker 1", "uploads are stopped")]);
+        let found = read("broker 1", StatusCode::OK, "ready, with warnings:\nremote_catch_up: t-0 has no leader\n");
+        assert_eq!(found, [Finding::problem("broker 1", "t-0 has no leader")]);
     }
 }
