@@ -3,10 +3,12 @@
 
 use super::authorization::Caller;
 use super::{Disk, Outcome, Request, Shard, ShardOp, Step, error_fields, loggers};
+use crate::requests::forwarding::{Remainder, Route};
 use ::metadata::Refused;
 use ::metadata::acl;
 use ::metadata::config::{self, Operation, Overrides, Resource, ResourceKind};
 use ::metadata::controller::{Command, ConfigChange, Reply};
+use std::collections::BTreeMap;
 use types::codec::Reader;
 use types::{ErrorCode, Text};
 use wire::{
@@ -43,28 +45,76 @@ macro_rules! responses {
     }};
 }
 
-/// Whether this broker responds itself instead of forwarding: to a change of its log levels, or to one that it rejects.
-pub(super) fn is_local<D: Disk>(shard: &Shard<D>, request: &Request, body: &Reader) -> bool {
-    let is_incremental = request.key == ApiKey::IncrementalAlterConfigs;
-    let changes = match request.key {
-        ApiKey::AlterConfigs => request.decode(body.clone()).map(replacements),
-        ApiKey::IncrementalAlterConfigs => request.decode(body.clone()).map(operations),
-        _ => return false,
+/// As in Kafka, a broker changes its log levels and rejects invalid broker configs itself, and forwards the other resources.
+pub(super) fn route<D: Disk>(shard: &Shard<D>, request: &Request, body: &Reader) -> Route {
+    macro_rules! split {
+        ($request:ident, $response:ident, $module:ident, $changes:ident) => {{
+            let Ok(mut remainder) = request.decode::<$request>(body.clone()) else { return Route::Controller(None) };
+            let (mut local, mut forwarded) = (Vec::new(), Vec::new());
+            let changes = $changes(remainder.clone());
+            let position = positions(&changes);
+            for (asked, resource) in changes.into_iter().zip(remainder.resources) {
+                if is_local(shard, request, &asked) { local.push(asked) } else { forwarded.push(resource) }
+            }
+            if local.is_empty() {
+                return Route::Controller(None);
+            } else if forwarded.is_empty() {
+                return Route::Local;
+            }
+            remainder.resources = forwarded;
+            let (done, _) = preprocess(shard, request, local, remainder.validate_only);
+            let responses: Vec<_> = responses!(done, $module);
+            forward_remainder(request, &remainder, move |response: &mut $response| {
+                response.responses.extend(responses);
+                response.responses.sort_by_key(|it| position(it.resource_type, &it.resource_name));
+            })
+        }};
+    }
+    match request.key {
+        ApiKey::AlterConfigs => split!(AlterConfigsRequest, AlterConfigsResponse, alter_configs_response, replacements),
+        ApiKey::IncrementalAlterConfigs => split!(
+            IncrementalAlterConfigsRequest,
+            IncrementalAlterConfigsResponse,
+            incremental_alter_configs_response,
+            operations
+        ),
+        _ => Route::Controller(None),
+    }
+}
+
+/// A response lists the resources in the order of its request.
+fn positions(asked: &[Asked]) -> impl Fn(i8, &Text) -> Option<usize> + use<> {
+    let positions = BTreeMap::from_iter(asked.iter().map(|it| (it.kind, it.name.clone())).zip(0..));
+    move |kind, name| positions.get(&(kind, name.clone())).copied()
+}
+
+fn forward_remainder<C: wire::Call>(
+    request: &Request,
+    remainder: &C,
+    add_local: impl FnOnce(&mut C::Response) + Send + 'static,
+) -> Route {
+    let (id, version) = (request.correlation_id, request.version);
+    let frame = wire::encode_request(id, request.client_id.as_ref(), version, remainder).slice(wire::LENGTH_BYTES..);
+    let merge = move |data| {
+        let mut reader = Reader::new(data);
+        wire::ResponseHeader::decode(&mut reader, C::KEY.response_header_version(version))?;
+        let mut response = C::decode_response(&mut reader, version)?;
+        add_local(&mut response);
+        Ok(wire::encode_response(id, version, &response).buffer.freeze())
     };
-    changes.iter().flatten().any(|asked| match ResourceKind::from_code(asked.kind) {
-        Some(ResourceKind::BrokerLogger) => is_incremental,
+    Route::Controller(Some(Remainder { frame, merge: Box::new(merge) }))
+}
+
+fn is_local<D: Disk>(shard: &Shard<D>, request: &Request, asked: &Asked) -> bool {
+    match ResourceKind::from_code(asked.kind) {
+        Some(ResourceKind::BrokerLogger) => request.key == ApiKey::IncrementalAlterConfigs,
         Some(ResourceKind::Broker) => {
+            let resource = Resource::new(ResourceKind::Broker, asked.name.clone());
             Caller::of(shard, request).runs(shard, acl::Operation::AlterConfigs)
-                && check_locally(
-                    shard,
-                    request,
-                    &Resource::new(ResourceKind::Broker, asked.name.clone()),
-                    &asked.change,
-                )
-                .is_err()
+                && check_locally(shard, request, &resource, &asked.change).is_err()
         }
         _ => false,
-    })
+    }
 }
 
 /// Validates what the active controller cannot or may not. Other faults of the change are left to it.
@@ -79,12 +129,11 @@ fn check_locally<D: Disk>(
     }
     let (image, settings) = (&shard.context.image, &shard.context.settings.values);
     let current = image.overrides(resource).cloned().unwrap_or_default();
-    let apply = |resource: &Resource| match change {
+    let next = match change {
         ConfigChange::Replace(given) => config::replace(settings, resource, given),
         ConfigChange::Incremental(operations) => config::alter(settings, resource, &current, operations),
         ConfigChange::Refused(refused) => Err(refused.clone()),
     };
-    let next = apply(resource);
     // Kafka's controller stores broker configs unchecked: it relies on the forwarding broker.
     if let Some(kafka) = image.oldest_kafka(shard.membership.controller()) {
         let next = next.as_ref().map_err(Refused::clone)?;
@@ -94,14 +143,13 @@ fn check_locally<D: Disk>(
             ::metadata::check_defaults_for_kafka(settings, &settings.with_overrides(resource, next))?;
         }
     }
-    let id = shard.context.node.id.0;
-    let is_own = resource.name.parse() == Ok(id);
-    let another_broker = Resource::new(ResourceKind::Broker, Text::from((id ^ 1).to_string()));
+    // The controller does not know the static settings that these changes must fit.
+    let is_default = resource.name.is_empty() && request.envelope.is_none();
+    let is_own = resource.name.parse() == Ok(shard.context.node.id.0);
     match next {
+        Ok(next) if is_default => config::check_consistency(settings, resource, &next),
         Ok(next) => check_listeners(shard, request, resource, (&current, &next)),
-        // The change conflicts with static settings, which the controller does not know. What is invalid for any broker is
-        // forwarded, so that the other resources of the request are still changed.
-        Err(refused) if apply(&another_broker).is_ok() && (resource.name.is_empty() || is_own) => Err(refused),
+        Err(refused) if is_default || is_own => Err(refused),
         Err(_) => Ok(()),
     }
 }
@@ -178,8 +226,41 @@ fn alter<D: Disk>(
     validate_only: bool,
     reply: fn(&Request, Vec<Answered>) -> Step<D>,
 ) -> Step<D> {
+    let position = positions(&asked);
+    let (done, changes) = preprocess(shard, &request, asked, validate_only);
+    let tell = move |shard: &mut Shard<D>, mut answered: Vec<Answered>| {
+        answered.sort_by_key(|it| position(it.kind, &it.name));
+        for entry in &answered {
+            shard.context.metrics.error(request.key, entry.error_code);
+        }
+        reply(&request, answered)
+    };
+    let resources: Vec<Resource> = changes.iter().map(|(resource, _)| resource.clone()).collect();
+    if resources.is_empty() {
+        return tell(shard, done);
+    }
+    let alter = ShardOp::controller(Command::AlterConfigs { changes, validate_only });
+    Step::one(alter, move |shard: &mut Shard<D>, outcome| {
+        let results = match outcome {
+            Outcome::Controller(Reply::AlterConfigs(results)) => results,
+            other => other.refuse_all(resources),
+        };
+        let mut answered: Vec<Answered> =
+            results.into_iter().map(|(resource, result)| answer(resource, result)).collect();
+        answered.extend(done);
+        tell(shard, answered)
+    })
+}
+
+/// Returns the results that need no controller, and the changes that do.
+fn preprocess<D: Disk>(
+    shard: &Shard<D>,
+    request: &Request,
+    asked: Vec<Asked>,
+    validate_only: bool,
+) -> (Vec<Answered>, Vec<(Resource, ConfigChange)>) {
     let (mut done, mut changes) = (Vec::new(), Vec::with_capacity(asked.len()));
-    let (caller, mut refused) = (Caller::of(shard, &request), Vec::new());
+    let (caller, mut refused) = (Caller::of(shard, request), Vec::new());
     let may = |resource: &Resource| {
         let may = caller.may_with_configs(shard, acl::Operation::AlterConfigs, resource);
         may.map_err(|code| Refused::new(code, code.to_string()))
@@ -187,7 +268,7 @@ fn alter<D: Disk>(
     for Asked { kind, name, change } in asked {
         let resource = ResourceKind::from_code(kind).map(|kind| Resource::new(kind, name.clone()));
         if let Some(resource) = resource
-            && let Err(may_not) = may(&resource).and_then(|()| check_locally(shard, &request, &resource, &change))
+            && let Err(may_not) = may(&resource).and_then(|()| check_locally(shard, request, &resource, &change))
         {
             refused.push(answer(resource, Err(may_not)));
             continue;
@@ -214,34 +295,8 @@ fn alter<D: Disk>(
             }
         }
     }
-    let tell = move |shard: &mut Shard<D>, answered: Vec<Answered>| {
-        for entry in &answered {
-            shard.context.metrics.error(request.key, entry.error_code);
-        }
-        reply(&request, answered)
-    };
-    let resources: Vec<Resource> = changes.iter().map(|(resource, _)| resource.clone()).collect();
     done.extend(refused);
-    if resources.is_empty() {
-        return tell(shard, done);
-    }
-    if !shard.membership.is_active_controller(&shard.context) {
-        let message = "Not applied: send changes of a broker's log levels or configs in a request of their own";
-        let refuse = |resource| answer(resource, Err(Refused::new(ErrorCode::INVALID_REQUEST, message)));
-        done.extend(resources.into_iter().map(refuse));
-        return tell(shard, done);
-    }
-    let alter = ShardOp::controller(Command::AlterConfigs { changes, validate_only });
-    Step::one(alter, move |shard: &mut Shard<D>, outcome| {
-        let results = match outcome {
-            Outcome::Controller(Reply::AlterConfigs(results)) => results,
-            other => other.refuse_all(resources),
-        };
-        let mut answered: Vec<Answered> =
-            results.into_iter().map(|(resource, result)| answer(resource, result)).collect();
-        answered.extend(done);
-        tell(shard, answered)
-    })
+    (done, changes)
 }
 
 fn answer(resource: Resource, result: Result<(), Refused>) -> Answered {

@@ -250,7 +250,7 @@ pub(crate) fn api<D: Disk>() -> Api<D> {
         open,
         start: start::<D>,
         is_served_early,
-        is_for_this_node: alter_configs::is_local,
+        route: alter_configs::route,
         refuse_envelope: envelope::refuse_envelope::<D>,
         on_raw_sasl: sasl::on_raw_sasl::<D>,
     }

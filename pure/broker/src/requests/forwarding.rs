@@ -7,6 +7,7 @@ use bytes::Bytes;
 use log::Disk;
 use metadata::upgrade::{self, Capability};
 use metadata::{Image, MetadataVersion};
+use types::codec::DecodeError;
 use types::{Instant, NodeId};
 use wire::ApiKey;
 
@@ -20,6 +21,21 @@ pub(crate) struct Forwarding {
     pub slot: SlotId,
     pub frame: Bytes,
     pub until: Instant,
+    pub remainder: Option<Remainder>,
+}
+
+/// Where a node that is not the active controller handles a request for it.
+pub(crate) enum Route {
+    Local,
+    /// The whole request, or what this node has not handled itself.
+    Controller(Option<Remainder>),
+}
+
+/// The controller's part of a request. Neither its frame nor the controller's response has a length prefix.
+pub(crate) struct Remainder {
+    pub frame: Bytes,
+    /// Adds the local results to that response, and returns a whole frame.
+    pub merge: Box<dyn FnOnce(Bytes) -> Result<Bytes, DecodeError> + Send>,
 }
 
 /// Those that wait for one.

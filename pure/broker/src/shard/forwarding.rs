@@ -1,10 +1,10 @@
-//! Forwards requests to the active controller in an Envelope (KIP-590), and relays its responses unchanged.
+//! Forwards requests to the active controller in an Envelope (KIP-590), and relays its responses.
 
 use crate::interface::Frame;
 use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
 use crate::requests::SlotId;
 use crate::requests::connections::RetainedRequest;
-use crate::requests::forwarding::{Forwarding, PATIENCE_MS, required_by};
+use crate::requests::forwarding::{Forwarding, PATIENCE_MS, Remainder, Route, required_by};
 use crate::shard::Shard;
 use bytes::{BufMut, Bytes, BytesMut};
 use log::Disk;
@@ -17,9 +17,9 @@ const VERSION: i16 = 0;
 
 impl<D: Disk> Shard<D> {
     /// Sends a request on to the controller, now or as soon as there is one.
-    pub(crate) fn forward(&mut self, slot: SlotId, frame: Bytes) {
+    pub(crate) fn forward(&mut self, slot: SlotId, frame: Bytes, remainder: Option<Remainder>) {
         let until = self.context.now.at.plus_ms(PATIENCE_MS);
-        self.try_forward(Forwarding { slot, frame, until });
+        self.try_forward(Forwarding { slot, frame, until, remainder });
     }
 
     fn try_forward(&mut self, forwarding: Forwarding) {
@@ -32,7 +32,7 @@ impl<D: Disk> Shard<D> {
             return self.forwardings.try_later(&mut self.context, forwarding);
         };
         let request = EnvelopeRequest {
-            request_data: forwarding.frame.clone(),
+            request_data: forwarding.remainder.as_ref().map_or(&forwarding.frame, |it| &it.frame).clone(),
             request_principal: self.connections.client_principal(forwarding.slot.connection),
             client_host_address: self.connections.client_address(forwarding.slot.connection),
             ..Default::default()
@@ -56,7 +56,13 @@ impl<D: Disk> Shard<D> {
                     None => return false,
                 }
             }
-            Some(RetainedRequest { frame, .. }) => self.forward(slot, frame),
+            Some(RetainedRequest { frame, .. }) => {
+                let opened = (self.api.open)(slot, frame.clone());
+                match opened.map(|(request, body)| (self.api.route)(self, &request, &body)) {
+                    Ok(Route::Controller(remainder)) => self.forward(slot, frame, remainder),
+                    Ok(Route::Local) | Err(_) => return false,
+                }
+            }
             None => return false,
         }
         true
@@ -65,21 +71,32 @@ impl<D: Disk> Shard<D> {
     fn forwarded(&mut self, forwarding: Forwarding, answer: Result<EnvelopeResponse, RpcError>) {
         match answer {
             Ok(EnvelopeResponse { error_code: ErrorCode::NONE, response_data: Some(data), .. }) => {
-                let mut frame = BytesMut::with_capacity(4 + data.len());
-                frame.put_i32(i32::try_from(data.len()).expect("a frame's length is an i32"));
-                frame.extend_from_slice(&data);
-                self.answer(forwarding.slot, Some(Frame::of(frame.freeze())));
+                let frame = match forwarding.remainder {
+                    Some(remainder) => (remainder.merge)(data),
+                    None => Ok(with_length(&data)),
+                };
+                match frame {
+                    Ok(frame) => self.answer(forwarding.slot, Some(Frame::of(frame))),
+                    Err(error) => self.drop_client(
+                        forwarding.slot,
+                        format!("malformed response from the active controller: {error}"),
+                    ),
+                }
             }
             // A client negotiates versions once per connection, and the controller may have changed since.
             Ok(EnvelopeResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, .. }) => {
-                if self.connections.is_open(forwarding.slot.connection) {
-                    let reason = "the active controller does not support the version of a forwarded request";
-                    self.drop_connection(forwarding.slot.connection, Some(reason.to_owned()));
-                }
+                let reason = "the active controller does not support the version of a forwarded request";
+                self.drop_client(forwarding.slot, reason.to_owned());
             }
             // It was not carried out, or nobody knows: asking again is what the client would do.
             Ok(_) | Err(RpcError::Closed(_)) => self.forwardings.try_later(&mut self.context, forwarding),
             Err(RpcError::TimedOut | RpcError::Malformed(_) | RpcError::Unsupported(_)) => self.answer_here(forwarding),
+        }
+    }
+
+    fn drop_client(&mut self, slot: SlotId, reason: String) {
+        if self.connections.is_open(slot.connection) {
+            self.drop_connection(slot.connection, Some(reason));
         }
     }
 
@@ -103,4 +120,11 @@ impl<D: Disk> Shard<D> {
             None => self.drop_connection(forwarding.slot.connection, Some("malformed request".to_owned())),
         }
     }
+}
+
+fn with_length(data: &[u8]) -> Bytes {
+    let mut frame = BytesMut::with_capacity(4 + data.len());
+    frame.put_i32(i32::try_from(data.len()).expect("a frame's length is an i32"));
+    frame.extend_from_slice(data);
+    frame.freeze()
 }

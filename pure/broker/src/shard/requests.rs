@@ -6,7 +6,7 @@
 use crate::interface::operation::{CallId, Outcome, ReplyTo, ShardOp};
 use crate::interface::{ConnId, Frame, Message, Outbox, Output};
 use crate::requests::connections::{ClosedConnection, Next};
-use crate::requests::forwarding::is_for_controller;
+use crate::requests::forwarding::{Route, is_for_controller};
 use crate::requests::quotas::Throttler;
 use crate::requests::{ReadHeader, Refused, Request, SlotId, calls};
 use crate::shard::Shard;
@@ -31,8 +31,8 @@ pub(crate) struct Api<D: Disk> {
     /// Whether a request of this key is answered before this node has seen the cluster's metadata; it depends on whether
     /// another node asks.
     pub is_served_early: fn(i16, bool) -> bool,
-    /// Whether a request that controllers answer is for this very node.
-    pub is_for_this_node: fn(&Shard<D>, &Request, &Reader) -> bool,
+    /// Decides how much of a request for the controller is forwarded.
+    pub route: fn(&Shard<D>, &Request, &Reader) -> Route,
     /// The answer to who sent a request on to a controller that is none any more.
     pub refuse_envelope: fn(&Request) -> Step<D>,
     /// Takes a message of a login that is no request.
@@ -134,8 +134,11 @@ impl<D: Disk> Shard<D> {
         self.context.metrics.request(key, request.bytes);
         self.throttler().count_time_of(&request);
         let is_here = self.membership.is_active_controller(&self.context);
-        if is_for_controller(key) && !is_here && !(self.api.is_for_this_node)(self, &request, &reader) {
-            return self.forward(slot, frame);
+        if is_for_controller(key)
+            && !is_here
+            && let Route::Controller(remainder) = (self.api.route)(self, &request, &reader)
+        {
+            return self.forward(slot, frame, remainder);
         }
         match (self.api.start)(self, request, reader) {
             Ok(step) => self.run(slot, step),

@@ -25,7 +25,7 @@ pub use resource::{Overrides, Resource, ResourceKind, Source};
 pub use settings::Settings;
 pub use throttled::ThrottledReplicas;
 pub use topic::{CleanupPolicy, Compression, TopicConfig};
-pub use validate::{Operation, alter, replace, validate};
+pub use validate::{Operation, alter, check_consistency, replace, validate};
 
 /// Where the cluster's metadata is. A broker cannot start with it: it is the cluster's.
 pub const METADATA_HOME: &str = "vltava.metadata.home";

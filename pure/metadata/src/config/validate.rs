@@ -116,10 +116,15 @@ fn validate_broker(settings: &Settings, resource: &Resource, values: &Overrides)
             );
         }
     }
-    // A dedicated controller lacks the brokers' static settings. The broker that forwards a change of the defaults checks it.
+    // A dedicated controller lacks the brokers' static settings. The node that receives a change of the defaults checks it.
     let is_broker = !matches!(settings.list("process.roles"), [role] if *role == "controller");
     let is_known = resource.name.is_empty() && is_broker || resource.name.parse() == Ok(settings.node_id().0);
-    match settings.problem_after(resource, values).filter(|_| is_known) {
+    if is_known { check_consistency(settings, resource, values) } else { Ok(()) }
+}
+
+/// Checks that the dynamic configs of a broker, or their defaults, fit the other settings of this node.
+pub fn check_consistency(settings: &Settings, resource: &Resource, values: &Overrides) -> Result<(), Refused> {
+    match settings.problem_after(resource, values) {
         Some(problem) => Err(Refused::new(ErrorCode::INVALID_REQUEST, problem)),
         None => Ok(()),
     }

@@ -67,11 +67,19 @@ fn a_default_local_retention_must_fit_the_broker_and_not_a_dedicated_controller(
 }
 
 #[test]
+fn a_dedicated_controller_checks_the_defaults_that_no_broker_has_forwarded() {
+    let mut brokers = Brokers::start_with(2, 1, 1, &[], &[(1, "process.roles", "controller")]);
+    let refused = alter_configs(&mut brokers, 1, (Broker, ""), &[("max.connections.per.ip", "0")]).unwrap_err();
+    assert!(refused.contains("max.connections.per.ip.overrides"), "{refused}");
+}
+
+#[test]
 fn an_invalid_broker_config_does_not_fail_the_other_resources_of_its_request() {
     let mut brokers = cluster(2, &[]);
     create_topic(&mut brokers, "t", &[&[1]], &[]);
-    for broker in ["", "2"] {
-        let changes = [(Broker, broker, "log.retention.ms", "abc"), (Topic, "t", "retention.ms", "1000")];
+    let invalid = [("log.retention.ms", "abc"), ("log.local.retention.ms", "99999999999")];
+    for (broker, (name, value)) in ["", "2"].into_iter().flat_map(|broker| invalid.map(|it| (broker, it))) {
+        let changes = [(Broker, broker, name, value), (Topic, "t", "retention.ms", "1000")];
         let resources = changes.map(|(kind, resource, name, value)| {
             message!(incremental_alter_configs_request::AlterConfigsResource {
                 resource_type: kind.code(),
