@@ -283,13 +283,17 @@ impl<D: Disk> CleanJob<D> {
                 let segment = &output.segment;
                 (bytes, index_bytes) = (segment.bytes.into(), segment.offsets.bytes().max(segment.times.bytes()));
             }
-            let is_empty = bytes == 0;
+            // The empty batches of idempotent producers must not keep a full segment out.
+            let segment_bytes = u64::from(self.config.segment_bytes);
+            let is_nearly_empty = !output.has_records && bytes <= segment_bytes / 2;
+            let bytes_max = if is_nearly_empty { i32::MAX.unsigned_abs().into() } else { segment_bytes };
             bytes += u64::from(source.bytes);
             index_bytes += source.index_bytes;
-            let fits = bytes <= u64::from(self.config.segment_bytes)
-                && index_bytes <= u64::from(self.config.segment_index_bytes);
             let end = sources.get(count + 1).map_or(self.end, |next| next.base);
-            if count > 0 && (!fits && !is_empty || end.minus(base) > i64::from(i32::MAX)) {
+            let fits = bytes <= bytes_max
+                && index_bytes <= u64::from(self.config.segment_index_bytes)
+                && end.minus(base) <= i64::from(i32::MAX);
+            if count > 0 && !fits {
                 break;
             }
             count += 1;

@@ -340,8 +340,21 @@ fn segments_without_a_remaining_record_join_the_next_one() {
         let mut world = World::new(1);
         (0..16).for_each(|_| world.step(&Step::Put(vec![(1, Some(1400))])));
         world.step(&clean);
-        world.step(&Step::Clean);
+        // After a kill, the first tick only verifies the log.
+        (0..2).for_each(|_| world.step(&Step::Clean));
         let first = world.log.header_at(Offset::ZERO).unwrap().unwrap();
         assert_eq!((world.log.start_offset().0, first.base_offset.0, first.record_count), (0, 14, 1), "{clean:?}");
     }
+}
+
+#[test]
+fn the_empty_batches_of_idempotent_producers_get_no_segments_of_their_own() {
+    let mut world = World::new(1);
+    for id in 0..12 {
+        let template = Template { transactional: false, base_sequence: Sequence(0), ..World::template(id) };
+        let entries = world.put(template, &[(1, Some(1400))]);
+        world.table.extend(entries);
+    }
+    world.step(&Step::Clean);
+    assert_eq!(world.log.sealed_end(Offset::ZERO), Some(Offset(11)));
 }
