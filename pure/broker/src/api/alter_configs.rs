@@ -2,8 +2,9 @@
 //! some (KIP-339). The last version of each is flexible.
 
 use super::authorization::Caller;
+use super::split_request::Split;
 use super::{Disk, Outcome, Request, Shard, ShardOp, Step, error_fields, loggers};
-use crate::requests::forwarding::{Remainder, Route};
+use crate::requests::forwarding::Route;
 use ::metadata::Refused;
 use ::metadata::acl;
 use ::metadata::config::{self, Operation, Overrides, Resource, ResourceKind};
@@ -46,38 +47,30 @@ macro_rules! responses {
 }
 
 /// As in Kafka, a broker changes its log levels and rejects invalid broker configs itself, and forwards the other resources.
-pub(super) fn route<D: Disk>(shard: &Shard<D>, request: &Request, body: &Reader) -> Route {
+pub(super) fn route<D: Disk>(shard: &mut Shard<D>, request: &Request, body: &Reader) -> Route {
     macro_rules! split {
-        ($request:ident, $response:ident, $module:ident, $changes:ident) => {{
-            let Ok(mut remainder) = request.decode::<$request>(body.clone()) else { return Route::Controller(None) };
-            let (mut local, mut forwarded) = (Vec::new(), Vec::new());
-            let changes = $changes(remainder.clone());
-            let position = positions(&changes);
-            for (asked, resource) in changes.into_iter().zip(remainder.resources) {
-                if is_local(shard, request, &asked) { local.push(asked) } else { forwarded.push(resource) }
+        ($request:ident, $changes:ident) => {{
+            let Ok(mut local) = request.decode::<$request>(body.clone()) else { return Route::Controller(None) };
+            let changes = $changes(local.clone());
+            let (resources, position) = (std::mem::take(&mut local.resources), positions(&changes));
+            let mut remainder = local.clone();
+            for (asked, resource) in changes.iter().zip(resources) {
+                let part = if is_local(shard, request, asked) { &mut local } else { &mut remainder };
+                part.resources.push(resource);
             }
-            if local.is_empty() {
-                return Route::Controller(None);
-            } else if forwarded.is_empty() {
-                return Route::Local;
+            match (local.resources.is_empty(), remainder.resources.is_empty()) {
+                (true, _) => Route::Controller(None),
+                (false, true) => Route::Local,
+                (false, false) => Split { local, remainder }.route(shard, request, move |response, local| {
+                    response.responses.extend(local.responses);
+                    response.responses.sort_by_key(|it| position(it.resource_type, &it.resource_name));
+                }),
             }
-            remainder.resources = forwarded;
-            let (done, _) = preprocess(shard, request, local, remainder.validate_only);
-            let responses: Vec<_> = responses!(done, $module);
-            forward_remainder(request, &remainder, move |response: &mut $response| {
-                response.responses.extend(responses);
-                response.responses.sort_by_key(|it| position(it.resource_type, &it.resource_name));
-            })
         }};
     }
     match request.key {
-        ApiKey::AlterConfigs => split!(AlterConfigsRequest, AlterConfigsResponse, alter_configs_response, replacements),
-        ApiKey::IncrementalAlterConfigs => split!(
-            IncrementalAlterConfigsRequest,
-            IncrementalAlterConfigsResponse,
-            incremental_alter_configs_response,
-            operations
-        ),
+        ApiKey::AlterConfigs => split!(AlterConfigsRequest, replacements),
+        ApiKey::IncrementalAlterConfigs => split!(IncrementalAlterConfigsRequest, operations),
         _ => Route::Controller(None),
     }
 }
@@ -86,23 +79,6 @@ pub(super) fn route<D: Disk>(shard: &Shard<D>, request: &Request, body: &Reader)
 fn positions(asked: &[Asked]) -> impl Fn(i8, &Text) -> Option<usize> + use<> {
     let positions = BTreeMap::from_iter(asked.iter().map(|it| (it.kind, it.name.clone())).zip(0..));
     move |kind, name| positions.get(&(kind, name.clone())).copied()
-}
-
-fn forward_remainder<C: wire::Call>(
-    request: &Request,
-    remainder: &C,
-    add_local: impl FnOnce(&mut C::Response) + Send + 'static,
-) -> Route {
-    let (id, version) = (request.correlation_id, request.version);
-    let frame = wire::encode_request(id, request.client_id.as_ref(), version, remainder).slice(wire::LENGTH_BYTES..);
-    let merge = move |data| {
-        let mut reader = Reader::new(data);
-        wire::ResponseHeader::decode(&mut reader, C::KEY.response_header_version(version))?;
-        let mut response = C::decode_response(&mut reader, version)?;
-        add_local(&mut response);
-        Ok(wire::encode_response(id, version, &response).buffer.freeze())
-    };
-    Route::Controller(Some(Remainder { frame, merge: Box::new(merge) }))
 }
 
 fn is_local<D: Disk>(shard: &Shard<D>, request: &Request, asked: &Asked) -> bool {
@@ -147,7 +123,11 @@ fn check_locally<D: Disk>(
     let is_default = resource.name.is_empty() && request.envelope.is_none();
     let is_own = resource.name.parse() == Ok(shard.context.node.id.0);
     match next {
-        Ok(next) if is_default => config::check_consistency(settings, resource, &next),
+        // Only a dedicated controller has skipped this check.
+        Ok(next) if is_default => config::check_consistency(settings, resource, &next).map_err(|refused| {
+            let advice = "by this controller's settings; if the brokers have others, send the change to a broker";
+            Refused::new(refused.code, format!("{} ({advice})", refused.message))
+        }),
         Ok(next) => check_listeners(shard, request, resource, (&current, &next)),
         Err(refused) if is_default || is_own => Err(refused),
         Err(_) => Ok(()),
@@ -183,7 +163,7 @@ fn replacements(asked: AlterConfigsRequest) -> Vec<Asked> {
         let change = ConfigChange::Replace(resource.configs.into_iter().map(pair).collect());
         Asked { kind: resource.resource_type, name: resource.resource_name.detached(), change }
     };
-    asked.resources.into_iter().map(resource).collect()
+    refuse_duplicates(asked.resources.into_iter().map(resource).collect())
 }
 
 pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: AlterConfigsRequest) -> Step<D> {
@@ -204,7 +184,7 @@ fn operations(asked: IncrementalAlterConfigsRequest) -> Vec<Asked> {
         let change = operations.map_or_else(ConfigChange::Refused, ConfigChange::Incremental);
         Asked { kind: resource.resource_type, name: resource.resource_name.detached(), change }
     };
-    asked.resources.into_iter().map(resource).collect()
+    refuse_duplicates(asked.resources.into_iter().map(resource).collect())
 }
 
 pub(crate) fn start_incremental<D: Disk>(
@@ -217,6 +197,19 @@ pub(crate) fn start_incremental<D: Disk>(
         let responses = responses!(answered, incremental_alter_configs_response);
         request.reply(&IncrementalAlterConfigsResponse { responses, ..Default::default() })
     })
+}
+
+/// The controller would not see a duplicate whose other entry is handled locally.
+fn refuse_duplicates(mut asked: Vec<Asked>) -> Vec<Asked> {
+    let position = positions(&asked);
+    for at in 0..asked.len() {
+        if let Some(other) = position(asked[at].kind, &asked[at].name).filter(|other| *other != at) {
+            let refused = Refused::new(ErrorCode::INVALID_REQUEST, "Each resource must appear at most once.");
+            asked[at].change = ConfigChange::Refused(refused.clone());
+            asked[other].change = ConfigChange::Refused(refused);
+        }
+    }
+    asked
 }
 
 fn alter<D: Disk>(

@@ -69,6 +69,7 @@ mod share_group_describe;
 mod share_group_heartbeat;
 mod share_offsets;
 mod share_state;
+mod split_request;
 mod streams_group_describe;
 mod streams_group_heartbeat;
 mod sync_group;

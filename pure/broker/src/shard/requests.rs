@@ -31,8 +31,8 @@ pub(crate) struct Api<D: Disk> {
     /// Whether a request of this key is answered before this node has seen the cluster's metadata; it depends on whether
     /// another node asks.
     pub is_served_early: fn(i16, bool) -> bool,
-    /// Decides how much of a request for the controller is forwarded.
-    pub route: fn(&Shard<D>, &Request, &Reader) -> Route,
+    /// Decides how much of a request for the controller is forwarded. It runs the local part of a split request.
+    pub route: fn(&mut Shard<D>, &Request, &Reader) -> Route,
     /// The answer to who sent a request on to a controller that is none any more.
     pub refuse_envelope: fn(&Request) -> Step<D>,
     /// Takes a message of a login that is no request.

@@ -32,7 +32,7 @@ fn changes_are_recorded_with_content_and_result_also_when_forwarded() {
     );
     let listeners = format!("listeners=SASL_PLAINTEXT://{},C://ADDRESS\n", free_address());
     controller.start(&[PLAIN, AUTHORIZER, AUDIT, &quorum, &listeners]);
-    let broker = Node::started(&[PLAIN, AUTHORIZER, &quorum, "node.id=2\nprocess.roles=broker\n"]);
+    let broker = Node::started(&[PLAIN, AUTHORIZER, AUDIT, &quorum, "node.id=2\nprocess.roles=broker\n"]);
     let acl = json!({ "principal": "User:bob", "resource": "TOPIC", "name": "orders", "operation": "WRITE", "permission": "ALLOW" });
     for (command, change, result) in [
         (
@@ -71,15 +71,21 @@ fn changes_are_recorded_with_content_and_result_also_when_forwarded() {
         "listener.name.c.plain.sasl.jaas.config",
     ]
     .map(|name| message!(alter_configs_request::AlterableConfig { name: name.into(), value: Some("hunter2".into()) }));
-    let resources =
-        vec![message!(alter_configs_request::AlterConfigsResource { resource_type: 4, configs: configs.into() })];
-    Connection::authenticated(&broker, "root").call(2, &message!(AlterConfigsRequest { resources }));
-    expect(
-        &controller,
-        &json!({ "client": "test", "changes": [{ "config": "ssl.key.password", "value": "[hidden]" }] }),
-    );
-    expect(&controller, &json!({ "principal": "User:root", "request": "AlterConfigs", "results": [{ "name": "" }] }));
-    assert!(!controller.read("audit.json").contains("hunter2"));
+    // The broker rejects the invalid defaults itself, and forwards the configs of another node.
+    let parts = [(&broker, ""), (&controller, "1")];
+    let resources = parts.map(|(_, name)| {
+        message!(alter_configs_request::AlterConfigsResource {
+            resource_type: 4,
+            resource_name: name.into(),
+            configs: configs.to_vec()
+        })
+    });
+    Connection::authenticated(&broker, "root").call(2, &message!(AlterConfigsRequest { resources: resources.into() }));
+    for (node, name) in parts {
+        expect(node, &json!({ "client": "test", "changes": [{ "config": "ssl.key.password", "value": "[hidden]" }] }));
+        expect(node, &json!({ "principal": "User:root", "request": "AlterConfigs", "results": [{ "name": name }] }));
+        assert!(!node.read("audit.json").contains("hunter2"));
+    }
 }
 
 #[test]

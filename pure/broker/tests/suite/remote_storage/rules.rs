@@ -80,20 +80,36 @@ fn an_invalid_broker_config_does_not_fail_the_other_resources_of_its_request() {
     let invalid = [("log.retention.ms", "abc"), ("log.local.retention.ms", "99999999999")];
     for (broker, (name, value)) in ["", "2"].into_iter().flat_map(|broker| invalid.map(|it| (broker, it))) {
         let changes = [(Broker, broker, name, value), (Topic, "t", "retention.ms", "1000")];
-        let resources = changes.map(|(kind, resource, name, value)| {
-            message!(incremental_alter_configs_request::AlterConfigsResource {
-                resource_type: kind.code(),
-                resource_name: resource.into(),
-                configs: vec![message!(incremental_alter_configs_request::AlterableConfig {
-                    name: name.into(),
-                    value: Some(value.into())
-                })]
-            })
-        });
-        let response = brokers.ask(2, 1, &message!(IncrementalAlterConfigsRequest { resources: resources.into() }));
-        let codes = Vec::from_iter(response.responses.iter().map(|response| response.error_code));
-        assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE]);
+        assert_eq!(alter_both(&mut brokers, 2, changes), [ErrorCode::INVALID_REQUEST, ErrorCode::NONE]);
     }
+}
+
+#[test]
+fn a_duplicate_resource_is_refused_although_only_one_entry_is_invalid() {
+    let mut brokers = cluster(2, &[]);
+    for node in [1, 2] {
+        let changes = ["abc", "1000"].map(|value| (Broker, "", "log.retention.ms", value));
+        assert_eq!(alter_both(&mut brokers, node, changes), [ErrorCode::INVALID_REQUEST; 2]);
+    }
+}
+
+fn alter_both(
+    brokers: &mut Brokers,
+    node: i32,
+    changes: [(metadata::config::ResourceKind, &str, &str, &str); 2],
+) -> Vec<ErrorCode> {
+    let resources = changes.map(|(kind, resource, name, value)| {
+        message!(incremental_alter_configs_request::AlterConfigsResource {
+            resource_type: kind.code(),
+            resource_name: resource.into(),
+            configs: vec![message!(incremental_alter_configs_request::AlterableConfig {
+                name: name.into(),
+                value: Some(value.into())
+            })]
+        })
+    });
+    let response = brokers.ask(node, 1, &message!(IncrementalAlterConfigsRequest { resources: resources.into() }));
+    response.responses.iter().map(|response| response.error_code).collect()
 }
 
 #[test]

@@ -1,0 +1,46 @@
+//! A request of which this node handles one part, and the active controller the rest.
+
+use super::{Disk, Request, Shard, Step};
+use crate::requests::forwarding::{Remainder, Route};
+use bytes::Bytes;
+use types::codec::{DecodeError, Reader};
+use wire::{Call, LENGTH_BYTES};
+
+pub(super) struct Split<C> {
+    /// Its handler must respond at once.
+    pub local: C,
+    pub remainder: C,
+}
+
+impl<C: Call> Split<C> {
+    /// Runs the local part as a request of its own, so that it is authorized and audited. `merge` adds its response to the
+    /// controller's.
+    pub fn route<D: Disk>(
+        self,
+        shard: &mut Shard<D>,
+        request: &Request,
+        merge: impl FnOnce(&mut C::Response, C::Response) + Send + 'static,
+    ) -> Route {
+        let (id, version) = (request.correlation_id, request.version);
+        let encode =
+            |part: &C| wire::encode_request(id, request.client_id.as_ref(), version, part).slice(LENGTH_BYTES..);
+        let opened = super::open(request.slot, encode(&self.local));
+        let Ok(Ok(Step::Reply(local))) = opened.map(|(_, body)| super::start(shard, request.clone(), body)) else {
+            // It exceeds a limit, and so does the whole request.
+            return Route::Local;
+        };
+        let local = local.head.slice(LENGTH_BYTES..);
+        let merge = move |forwarded| {
+            let mut response = decode::<C>(forwarded, version)?;
+            merge(&mut response, decode::<C>(local, version)?);
+            Ok(wire::encode_response(id, version, &response).buffer.freeze())
+        };
+        Route::Controller(Some(Remainder { frame: encode(&self.remainder), merge: Box::new(merge) }))
+    }
+}
+
+fn decode<C: Call>(response: Bytes, version: i16) -> Result<C::Response, DecodeError> {
+    let mut reader = Reader::new(response);
+    wire::ResponseHeader::decode(&mut reader, C::KEY.response_header_version(version))?;
+    C::decode_response(&mut reader, version)
+}
