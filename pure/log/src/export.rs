@@ -12,6 +12,7 @@ pub struct Export<F> {
     file: F,
     path: String,
     positions: std::ops::Range<u64>,
+    from: Offset,
     aborted: Vec<AbortedRange>,
     now: Timestamp,
     producer_id_expiration_ms: u64,
@@ -43,13 +44,18 @@ pub struct Exported<F> {
     pub producers: Vec<u8>,
     /// The `fingerprint` of the last batch.
     pub fingerprint: Option<u32>,
+    /// Compaction has removed a record of the range.
+    pub has_gaps: bool,
 }
 
 /// A batch's checksum, unless compaction has rewritten it. Every replica that has the batch intact gets the same value.
 #[must_use]
 pub fn fingerprint(header: &Header) -> Option<u32> {
-    let is_intact = header.record_count.checked_sub(1) == Some(header.last_offset_delta);
-    (is_intact && header.delete_horizon().is_none()).then_some(header.crc)
+    (has_all_records(header) && header.delete_horizon().is_none()).then_some(header.crc)
+}
+
+fn has_all_records(header: &Header) -> bool {
+    header.record_count.checked_sub(1) == Some(header.last_offset_delta)
 }
 
 impl<D: Disk> Log<D> {
@@ -62,6 +68,7 @@ impl<D: Disk> Log<D> {
             path: log_path(Self::place(&self.disk, &self.identity), self.segments[segment].base),
             positions: piece.position..piece.position + u64::from(piece.length),
             file: piece.file,
+            from: range.from,
             aborted: self.aborted_ranges(range.from, upper)?,
             now,
             producer_id_expiration_ms: self.config.producer_id_expiration_ms,
@@ -75,9 +82,13 @@ impl<F: DiskFile> Export<F> {
         let mut producers = producer_snapshot::decode(producers.to_vec()).unwrap_or_default();
         let (mut chunks, mut epochs, mut last) = (Vec::new(), Vec::new(), None);
         let (mut position, mut buffer) = (self.positions.start, Vec::new());
+        let (mut next, mut has_gaps) = (self.from, false);
         while self.read_chunk(position, chunk_bytes, &mut buffer)? {
             let chunk = self.summarize(position, &buffer, &mut producers, &mut epochs)?;
-            last = Batches::new(&buffer).map_while(Result::ok).last().map(|(header, _)| header);
+            for (header, _) in Batches::new(&buffer).map_while(Result::ok) {
+                has_gaps |= header.base_offset > next || !has_all_records(&header);
+                (next, last) = (header.next_offset(), Some(header));
+            }
             position += u64::from(chunk.bytes);
             chunks.push(chunk);
         }
@@ -94,6 +105,7 @@ impl<F: DiskFile> Export<F> {
             aborted: self.aborted,
             producers,
             fingerprint: last.as_ref().and_then(fingerprint),
+            has_gaps,
         })
     }
 

@@ -75,6 +75,9 @@ pub(crate) struct Writer<F> {
     rebuild: Option<Manifest>,
     /// Compaction has been told to keep the tombstones that are not uploaded.
     keeps_tombstones: bool,
+    /// The log end offset at that time, if there was a copy. Compaction may have removed any tombstone below it: the cleaner's
+    /// offset does not survive a crash, and a replica that copied a compacted log has none.
+    unprotected_end: Offset,
     garbage: Garbage,
 }
 
@@ -93,6 +96,7 @@ impl<F: log::DiskFile> Writer<F> {
             schedule: Schedule::default(),
             rebuild: None,
             keeps_tombstones: false,
+            unprotected_end: Offset::ZERO,
             garbage: Garbage::default(),
         }
     }

@@ -19,6 +19,8 @@ const LAG_MIN_MS: u64 = 30_000;
 pub(super) struct Upload<F> {
     id: ObjectId,
     base: Offset,
+    /// A gap in its range may be a tombstone that the bucket's copy needs.
+    is_unprotected: bool,
     /// `None` during the scan.
     transfer: Option<Transfer<F>>,
     _slot: Arc<()>,
@@ -101,7 +103,10 @@ impl<F: DiskFile> Writer<F> {
         self.plan_rebuild(context, log, current, stable);
         let base = self.rebuild.as_ref().unwrap_or(current);
         let from = base.next_offset().max(log.start_offset());
-        let due = self.rebuild.as_ref().map_or(due, |_| Some(required_end(log, current).max(from.next()).min(stable)));
+        let due = self
+            .rebuild
+            .as_ref()
+            .map_or(due, |_| Some(self.required_end(log, current, stable).max(from.next()).min(stable)));
         let upper = stable.min(log.synced_offset());
         let is_ready = |end: Offset| from < end && end <= upper;
         if !log.sealed_end(from).is_some_and(is_ready) && !due.is_some_and(is_ready) {
@@ -124,7 +129,9 @@ impl<F: DiskFile> Writer<F> {
         {
             Some(export) => {
                 let id = self.next_id();
-                self.upload = Some(Upload { id, base: from, transfer: None, _slot: slot });
+                let is_unprotected =
+                    from < self.unprotected_end && self.rebuild.is_none() && may_rebuild(log, current, stable);
+                self.upload = Some(Upload { id, base: from, is_unprotected, transfer: None, _slot: slot });
                 start(context, self.token, JobClass::Upload, move |_| {
                     Outcome::Scanned(id.number, export.run(&producers, layout.chunk_bytes))
                 });
@@ -146,8 +153,10 @@ impl<F: DiskFile> Writer<F> {
     ) {
         let (compacts, uploads) = (log.config().cleanup.compact, log.config().remote.uploads);
         let has_kept_tombstones = std::mem::replace(&mut self.keeps_tombstones, uploads);
-        let has_copy = (compacts || current.is_compacted) && !current.extents.is_empty();
-        if !has_copy || log.has_remote_records() || stable <= log.start_offset() {
+        if !has_kept_tombstones {
+            self.unprotected_end = if current.extents.is_empty() { Offset::ZERO } else { log.end_offset() };
+        }
+        if !may_rebuild(log, current, stable) {
             self.rebuild.take().into_iter().for_each(|_| self.garbage.request_sweep());
         } else if self.rebuild.is_none() {
             let is_stale = !has_kept_tombstones && log.cleaned_offset() > current.end;
@@ -170,6 +179,10 @@ impl<F: DiskFile> Writer<F> {
     ) -> std::result::Result<(), log::Error> {
         let Some(upload) = self.upload.as_mut().filter(|upload| upload.id.number == number) else { return Ok(()) };
         match scanned {
+            Ok(exported) if exported.has_gaps && upload.is_unprotected => {
+                (self.upload, self.rebuild) = (None, Some(Manifest::default()));
+                Ok(())
+            }
             Ok(exported) => {
                 let index = Arc::new(Index::of(&exported, context.storage.layout.part_chunks));
                 let segment = index.extent(upload.id, upload.base, context.now.wall);
@@ -230,7 +243,7 @@ impl<F: DiskFile> Writer<F> {
         let is_replacement = is_rebuild || manifest.extents.is_empty() && !current.extents.is_empty();
         manifest.push(segment, &exported.epochs);
         (manifest.uploaded_at, manifest.fingerprint) = (context.now.wall, exported.fingerprint);
-        if is_rebuild && manifest.end < required_end(log, current) {
+        if is_rebuild && manifest.end < self.required_end(log, current, leader.last_stable_offset) {
             self.rebuild = Some(manifest);
         } else if is_replacement {
             self.replace(context, log, manifest, leader);
@@ -238,11 +251,16 @@ impl<F: DiskFile> Writer<F> {
             self.begin_commit(context, log, manifest, Some(leader));
         }
     }
+
+    /// A copy of a compacted log has every key only if it reaches past all that compaction may have seen.
+    fn required_end<D: Disk>(&self, log: &Log<D>, current: &Manifest, stable: Offset) -> Offset {
+        current.end.max(log.cleaned_offset()).max(self.unprotected_end.min(stable))
+    }
 }
 
-/// A copy of a compacted log has every key only if it reaches past all that compaction has seen.
-fn required_end<D: Disk>(log: &Log<D>, current: &Manifest) -> Offset {
-    current.end.max(log.cleaned_offset())
+fn may_rebuild<D: Disk>(log: &Log<D>, current: &Manifest, stable: Offset) -> bool {
+    let has_copy = (log.config().cleanup.compact || current.is_compacted) && !current.extents.is_empty();
+    has_copy && !log.has_remote_records() && stable > log.start_offset()
 }
 
 impl<F: DiskFile> Transfer<F> {

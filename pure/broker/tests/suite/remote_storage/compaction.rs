@@ -71,6 +71,21 @@ fn a_tombstone_that_expires_during_an_outage_is_not_lost() {
 }
 
 #[test]
+fn a_removed_tombstone_is_noticed_without_the_checkpoint_of_the_cleaner() {
+    let mut brokers = start_with_secret();
+    brokers.bucket.set_down(true);
+    brokers.reboot();
+    delete_secret(&mut brokers);
+    // Another compaction would restore the cleaner's offset.
+    brokers.try_alter(Topic, "t", &[("min.cleanable.dirty.ratio", "1")]).unwrap();
+    log::Disk::remove(&brokers.disks[0][0], "cleaner-offset-checkpoint").unwrap();
+    brokers.reboot();
+    brokers.bucket.set_down(false);
+    restore(brokers.offload(0).offload(0).offload(0), Selection::default(), Mode::Replace);
+    assert!(!has_secret(&mut brokers));
+}
+
+#[test]
 fn tiering_a_formerly_compacted_topic_serves_only_what_compaction_left() {
     let mut brokers = start_with_secret();
     delete_secret(&mut brokers);
