@@ -168,7 +168,7 @@ impl FaultyBucket {
                 if manifest.topic != TEMPORARY && !uploads.keys.contains(&keys.document(segment)) {
                     let index = Index::decode(&read(&keys.document(segment))).expect("an index is valid");
                     let parts = (0..segment.parts).map(|part| read(&keys.part(segment, part)));
-                    parts.for_each(|part| uploads.add(&manifest.topic, segment.id.term.leader_epoch, &index, &part));
+                    parts.for_each(|part| uploads.add(&manifest, segment.id.term.leader_epoch, &index, &part));
                 }
                 live.extend(keys.all(segment));
             }
@@ -181,8 +181,10 @@ impl FaultyBucket {
 }
 
 impl Uploads {
-    fn add(&mut self, topic: &str, uploader_epoch: LeaderEpoch, index: &Index, batches: &[u8]) {
-        for (header, offset, entry) in entries(batches) {
+    fn add(&mut self, manifest: &Manifest, uploader_epoch: LeaderEpoch, index: &Index, batches: &[u8]) {
+        let topic = &manifest.topic;
+        // The log start offset can lie within a batch, whose deleted records an unclean election may have replaced.
+        for (header, offset, entry) in entries(batches).into_iter().filter(|(_, offset, _)| *offset >= manifest.start) {
             let aborts =
                 |it: &log::AbortedRange| it.producer_id == header.producer_id && it.overlaps(offset, offset.next());
             let is_aborted = entry.is_transactional && index.aborted.iter().any(aborts);
