@@ -318,6 +318,7 @@ impl Cluster {
             let audit = audit(world, history);
             let mut history = history.borrow_mut();
             let mut problems = history.bucket_problems(&audit);
+            problems.extend(history.backup_problem());
             problems.extend(history.is_tiered.is_none().then(|| "the topic cannot be changed".to_owned()));
             for process in world.processes.iter().filter(|_| problems.is_empty()).collect::<Vec<_>>() {
                 problems.extend(history.disk_problems(&audit, &process.program.disks));

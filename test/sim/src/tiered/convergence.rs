@@ -3,6 +3,7 @@
 use super::bucket::partition_of;
 use super::{Audit, BACKED_UP, History, Limit, Scan, TIERED, entries};
 use broker::remote::Manifest;
+use broker::restore::{Restore, Selection};
 use log::MemoryDisk;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Offset, TopicPartition};
@@ -44,6 +45,15 @@ impl History {
             problems.extend((!is_needed).then(|| format!("{key} leaks")));
         }
         problems
+    }
+
+    /// The newest metadata backup has every topic of the clients.
+    pub fn backup_problem(&self) -> Option<String> {
+        let restored =
+            Restore::plan(self.bucket.clone(), Selection::default()).map(|it| it.partitions()).unwrap_or_default();
+        let (_, topic) =
+            self.live.iter().find(|(partition, topic)| !topic.starts_with("__") && !restored.contains(partition))?;
+        Some(format!("no metadata backup has {topic}"))
     }
 
     /// Every replica has the audited records, as far as local retention leaves them.
