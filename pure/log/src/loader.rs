@@ -6,7 +6,9 @@ use crate::leftovers::Contents;
 use crate::scan::{Found, Scan, Stop};
 use crate::segment::{PartitionDir, Segment, log_path};
 use crate::timestamps::read_batch;
-use crate::{Disk, DiskFile, Error, Log, Open, Recovery, Report, Trust, gaps, kafka, quarantine, tail};
+use crate::{
+    Disk, DiskFile, Error, Log, Open, Recovery, Report, Trust, gaps, has_legacy_messages, kafka, quarantine, tail,
+};
 use record::Invalid;
 use types::{Offset, Timestamp};
 
@@ -235,7 +237,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         let Current { segment, file, length, later, .. } = current;
         let (position, length) = (segment.bytes, *length);
         let (path, end, synced) = (log_path(self.place, segment.base), self.log.end, self.recovery.recovery_point);
-        if tail::is_legacy_message(file, position, length)? && self.is_from_kafka()? {
+        if has_legacy_messages(file, position.into())? {
             let why =
                 "message formats 0 and 1 are not supported; start Kafka and copy the topic to a new one".to_owned();
             return Err(Error::Corrupt { path, position: u64::from(position), why });

@@ -6,8 +6,6 @@ use record::{HEADER_BYTES, Header};
 use types::Offset;
 
 const WINDOW_BYTES: usize = 1 << 20;
-/// The size field of the smallest message in format 0.
-const LEGACY_BYTES_MIN: u32 = 14;
 
 /// True where a whole batch that continues the log begins at or after `position`.
 pub(crate) fn batch_follows<F: DiskFile>(file: &F, position: u32, length: u32, end: Offset) -> Result<bool, Error> {
@@ -49,16 +47,6 @@ pub(crate) fn is_padding<F: DiskFile>(file: &F, position: u32, length: u32) -> R
         }
     }
     Ok(true)
-}
-
-/// Whether a message in format 0 or 1 begins at `position`: offset, size, checksum, magic.
-pub(crate) fn is_legacy_message<F: DiskFile>(file: &F, position: u32, length: u32) -> Result<bool, Error> {
-    let mut head = [0; 17];
-    if file.read_at(u64::from(position), &mut head)? < head.len() {
-        return Ok(false);
-    }
-    let size = u32::from_be_bytes([head[8], head[9], head[10], head[11]]);
-    Ok(head[16] < 2 && !all_zero(&head[12..16]) && (LEGACY_BYTES_MIN..length - position).contains(&size))
 }
 
 /// Copies the bytes from `position` to `length` to the start of `to`.

@@ -338,6 +338,26 @@ impl Crc32c {
     }
 }
 
+/// CRC-32, the checksum of message formats 0 and 1, of bytes that arrive in pieces.
+pub struct Crc32(crc_fast::Digest);
+
+impl Default for Crc32 {
+    fn default() -> Crc32 {
+        Crc32(crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32IsoHdlc))
+    }
+}
+
+impl Crc32 {
+    pub fn update(&mut self, piece: &[u8]) {
+        self.0.update(piece);
+    }
+
+    #[must_use]
+    pub fn finish(&self) -> u32 {
+        u32::try_from(self.0.finalize()).expect("a CRC-32 has 32 bits")
+    }
+}
+
 /// CRC-32C of two pieces that follow each other, without joining them.
 pub(crate) fn crc32c_of_two(first: &[u8], second: &[u8]) -> u32 {
     let mut crc = Crc32c::default();

@@ -40,7 +40,7 @@ pub use builder::{Builder, Template, halve, with_producer};
 pub use clean::{Cleaned, Cleaning, clean, empty_batch};
 pub use control::{ControlType, EndTransaction};
 pub use error::{Invalid, Rejected};
-pub use header::{Attributes, Codec, Crc32c, HEADER_BYTES, Header, TimestampType, crc_matches, crc32c};
+pub use header::{Attributes, Codec, Crc32, Crc32c, HEADER_BYTES, Header, TimestampType, crc_matches, crc32c};
 pub use record::{Headers, Record};
 pub use records::{Records, records, shared_records};
 pub use scan::{first_at, plain_bytes};

@@ -131,7 +131,7 @@ fn refuse_old_formats<D: Disk>(disks: &[Result<D, Missing>]) -> Result<Vec<Resul
     for disk in disks {
         answering.push(disk.clone().and_then(|disk| {
             let missing = |reason| Missing { path: Text::from(disk.describe("")), reason };
-            // What a crash has left may look like anything.
+            // After a crash, each log's recovery reports them.
             if was_kafka(&disk).map_err(|error| missing(error.message))? {
                 old.extend(takeover::old_formats(&disk).map_err(missing)?);
             }

@@ -9,12 +9,6 @@ use types::Text;
 use types::codec::Reader;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 
-/// Where a batch, and a message of any format, says its format.
-pub(super) const MAGIC_AT: usize = 16;
-/// Where its size is; nothing was written where that is zero.
-pub(super) const SIZE_AT: std::ops::Range<usize> = 8..12;
-/// What Kafka 0.11 and all since then write.
-pub(super) const MAGIC: u8 = 2;
 /// Segments of a topic of Kafka's own are not larger.
 const SEGMENT_BYTES_MAX: usize = 1 << 30;
 /// The record type that holds the epoch of each kind of group, and the name of its protocol.
@@ -55,14 +49,9 @@ pub(super) fn segments<D: Disk>(disk: &D, folder: &str) -> Result<Vec<Segment>, 
     for name in names.iter().filter(|name| name.ends_with(".log")) {
         let path = format!("{folder}/{name}");
         let file = disk.open(&path, Open::Read).map_err(|error| error.to_string())?;
-        let mut start = [0; MAGIC_AT + 1];
-        let read = file.read_at(0, &mut start).map_err(|error| error.to_string())?;
         let bytes = file.length().map_err(|error| error.to_string())?;
-        segments.push(Segment {
-            path,
-            bytes,
-            is_old: read > MAGIC_AT && start[SIZE_AT] != [0; 4] && start[MAGIC_AT] < MAGIC,
-        });
+        let is_old = log::has_legacy_messages(&file, 0).map_err(|error| error.to_string())?;
+        segments.push(Segment { path, bytes, is_old });
     }
     Ok(segments)
 }

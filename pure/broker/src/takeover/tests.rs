@@ -1,7 +1,6 @@
 //! Inspection, import and rollback on in-memory disks.
 
 use super::import::encoded;
-use super::log_scan::{MAGIC, MAGIC_AT, SIZE_AT};
 use super::*;
 use crate::replicas::META_PROPERTIES;
 use log::{DiskFile, MemoryDisk, Open};
@@ -11,15 +10,19 @@ use std::collections::BTreeSet;
 use types::{Rng, Uuid};
 use zookeeper_log::Change;
 
+const MAGIC: u8 = 2;
+
 fn disk(format: u8) -> MemoryDisk {
     let disk = MemoryDisk::new(1);
-    for (folder, magic) in [("new-0", MAGIC), ("old-times-3", format), ("empty-0", 0), ("old-0.x-stray", 0)] {
+    let folders = [("new-0", MAGIC), ("old-times-3", format), ("empty-0", 0), ("torn-0", 0), ("old-0.x-stray", 0)];
+    for (folder, magic) in folders {
         disk.create_folder(folder).expect("there is room");
         let file = disk.open(&format!("{folder}/00000000000000000000.log"), Open::Create).expect("there is room");
         if folder != "empty-0" {
-            let mut message = [0; 40];
-            (message[SIZE_AT.end - 1], message[MAGIC_AT]) = (28, magic);
-            file.write_at(0, &[&message]).expect("there is room");
+            let (body, mut crc) = ([&[magic][..], &[0; 23]].concat(), record::Crc32::default());
+            crc.update(&body);
+            let stored = if folder == "torn-0" { 5 } else { crc.finish() };
+            file.write_at(0, &[&[0; 11], &[28], &stored.to_be_bytes(), &body]).expect("there is room");
         }
     }
     disk

@@ -239,14 +239,45 @@ fn padded_and_missing_indexes_are_rebuilt() {
     }
 }
 
+/// A message in format 1 without a key.
+fn legacy_message(value_bytes: u32, crc: u32) -> Vec<u8> {
+    let (size, value) = ((22 + value_bytes).to_be_bytes(), vec![b'v'; value_bytes as usize]);
+    [&[0; 8][..], &size, &crc.to_be_bytes(), &[1], &[0; 9], &[0xff; 4], &value_bytes.to_be_bytes(), &value].concat()
+}
+
 #[test]
 fn legacy_messages_are_not_cut_as_a_torn_tail() {
-    let directory = Directory::new(&[]);
-    let message = [&[0; 11][..], &[22], &[9; 4], &[1], &[0; 9], &[0xff; 8]].concat();
-    directory.write(0, "log", &message);
-    directory.pad(0);
-    assert!(directory.try_open(Trust::PowerLost, 0).err().unwrap().to_string().contains("formats 0 and 1"));
-    assert_eq!(directory.read(0, "log"), message);
+    // The checksums are zlib's.
+    let (small, large) = (legacy_message(0, 0x1294_593a), legacy_message(100_000, 0xcc91_eafb));
+    let after = |first: Vec<u8>| [first, small.clone()].concat();
+    for bytes in [after(Vec::new()), large, after(legacy_message(0, 9)), after(batches(&[0]))] {
+        for is_padded in [true, false] {
+            let directory = Directory::new(&[]);
+            directory.write(0, "log", &bytes);
+            if is_padded {
+                directory.pad(0);
+            }
+            assert!(directory.try_open(Trust::PowerLost, 0).err().unwrap().to_string().contains("formats 0 and 1"));
+            assert_eq!(directory.read(0, "log"), bytes);
+        }
+    }
+}
+
+#[test]
+fn a_batch_that_is_torn_at_any_byte_is_not_taken_for_a_legacy_message() {
+    let whole = batch(Template { leader_epoch: LeaderEpoch(0x0101_0101), ..at(1) });
+    let mut rng = Rng::new(1);
+    // The last byte is zero already.
+    for torn_at in 0..whole.len() - 1 {
+        for garbage_below in [1, 2, 256] {
+            let mut torn = whole.clone();
+            torn[torn_at..].fill_with(|| u8::try_from(rng.below(garbage_below)).unwrap());
+            let directory = Directory::new(&[]);
+            directory.write(0, "log", &[batches(&[0]), torn].concat());
+            directory.pad(0);
+            assert_eq!(offsets(&mut directory.open(Trust::PowerLost)), [0], "torn at {torn_at}");
+        }
+    }
 }
 
 #[test]
