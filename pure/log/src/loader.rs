@@ -20,6 +20,8 @@ pub(crate) struct Loader<'a, D: Disk> {
     report: &'a mut Report,
     /// The offset after the last batch seen. Behind a gap it is below the current segment's base offset.
     after: Offset,
+    /// The result of [`kafka::inherited_to`], once a gap has needed it.
+    inherited_to: Option<Offset>,
 }
 
 /// The segment that is being loaded.
@@ -40,7 +42,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         report: &'a mut Report,
     ) -> Loader<'a, D> {
         let after = contents.segments.first().copied().unwrap_or(recovery.start_offset);
-        Loader { recovery, place: recovery.place(), contents, log, report, after }
+        Loader { recovery, place: recovery.place(), contents, log, report, after, inherited_to: None }
     }
 
     pub(crate) fn run(mut self) -> Result<(), Error> {
@@ -186,14 +188,21 @@ impl<'a, D: Disk> Loader<'a, D> {
     fn is_preallocated(&self, current: &Current<'_, D::File>) -> Result<bool, Error> {
         let nothing_missing = match current.later.first() {
             Some(next) => self.log.end == *next,
-            None => self.log.end >= self.recovery.recovery_point && self.is_from_kafka()?,
+            None => self.log.end >= self.recovery.recovery_point && self.is_takeover()?,
         };
         Ok(nothing_missing && tail::is_padding(&current.file, current.segment.bytes, current.length)?)
     }
 
-    fn is_from_kafka(&self) -> Result<bool, Error> {
+    fn is_takeover(&self) -> Result<bool, Error> {
         let PartitionDir { disk, folder } = self.place;
         Ok(disk.exists(kafka::TAKEOVER_MARKER) || kafka::has_padded_indexes(disk, folder)?)
+    }
+
+    fn inherited_to(&mut self) -> Result<Offset, Error> {
+        match self.inherited_to {
+            Some(offset) => Ok(offset),
+            None => Ok(*self.inherited_to.insert(kafka::inherited_to(self.place.disk, self.place.folder)?)),
+        }
     }
 
     /// Handles a segment that ends with a whole batch below `next`. Returns false if its tail was lost.
@@ -203,7 +212,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         let marked = self.contents.gaps.contains(&next);
         let durable = marked || trust != Trust::PowerLost || next <= recovery_point.max(cleaned_to);
         let was_longer = current.indexes.reach(base, end);
-        if !was_longer && (durable || self.is_from_kafka()?) {
+        if !was_longer && (durable || next <= self.inherited_to()?) {
             if !marked && !self.recovery.config.cleanup.compact && next > self.recovery.start_offset.max(cleaned_to) {
                 self.report.notes.push(format!(
                     "offsets {end} to {} are missing after {}; unless the topic was once compacted, a segment file is lost",

@@ -51,7 +51,7 @@ pub struct Report {
 
 /// A checkpoint of leader epochs larger than this is not one.
 const EPOCHS_BYTES_MAX: usize = 16 << 20;
-const METADATA_BYTES_MAX: usize = 4096;
+pub(crate) const METADATA_BYTES_MAX: usize = 4096;
 
 impl<D: Disk> Recovery<D> {
     pub fn run(self) -> Result<(Log<D>, Report), Error> {

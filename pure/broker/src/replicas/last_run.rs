@@ -126,7 +126,10 @@ pub(crate) fn last_run<D: Disk>(disk: &D) -> Result<LastRun, log::DiskError> {
 
 /// From here on a crash is a crash: the mark of a clean stop goes before anything is written.
 pub(crate) fn mark_running<D: Disk>(disk: &D) -> Result<(), log::DiskError> {
-    disk.remove(CLEAN_SHUTDOWN)
+    // Kafka's marker is trusted even after a reboot, so a power loss must not bring it back.
+    let must_sync = was_kafka(disk)?;
+    disk.remove(CLEAN_SHUTDOWN)?;
+    if must_sync { disk.sync_folder("") } else { Ok(()) }
 }
 
 /// What a power loss left is recovered and durable: from here on the page cache is trusted. Before, a start that comes
@@ -163,5 +166,17 @@ mod tests {
         assert_eq!(marked_epoch(br#"{"version":0,"brokerEpoch":1207}"#), Some(1207));
         assert_eq!(marked_epoch(&clean_mark(9)), Some(9));
         assert_eq!([&clean_mark(-1)[..], CLEAN, b"", b"\"brokerEpoch\":"].map(marked_epoch), [None; 4]);
+    }
+
+    #[test]
+    fn a_power_loss_does_not_bring_back_kafkas_clean_shutdown_marker() {
+        for seed in 0..20 {
+            let disk = log::MemoryDisk::new(seed);
+            disk.write_small(CLEAN_SHUTDOWN, br#"{"version":0,"brokerEpoch":1}"#, true).unwrap();
+            assert_eq!(last_run(&disk).unwrap().trust, Trust::Stopped);
+            mark_running(&disk).unwrap();
+            disk.lose_power();
+            assert_eq!(last_run(&disk).unwrap().trust, Trust::PowerLost, "seed {seed}");
+        }
     }
 }

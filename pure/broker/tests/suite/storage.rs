@@ -79,6 +79,46 @@ fn a_log_that_kafka_compacted_survives_restarts_and_reboots() {
     }
 }
 
+/// An offline partition keeps the takeover from ending, while the others are served.
+#[test]
+fn a_tail_that_is_lost_during_an_unfinished_takeover_is_not_taken_for_compaction() {
+    let segment = |topic: &str, base: i64, suffix: &str| format!("{topic}-0/{base:020}.{suffix}");
+    for is_clean in [true, false] {
+        let (mut brokers, disk) = stopped();
+        restart(&mut brokers, 1);
+        create(&mut brokers, "bad", 1, 1);
+        assert_eq!(produce(&mut brokers, 1, "bad", 0, "a"), ErrorCode::NONE);
+        brokers.stop(1);
+        write(&disk, &segment("bad", 0, "log"), &[vec![0xff; 100], batch(Template::default(), 1)].concat());
+        write(&disk, "recovery-point-offset-checkpoint", b"0\n1\nbad 0 2\n");
+        write(&disk, &segment("t", 20, "log"), &batch(Template::default(), 20));
+        mark_created_by_kafka(&disk);
+        if is_clean {
+            stop_as_kafka(&disk);
+        } else {
+            remove(&disk, &[".kafka_cleanshutdown"]);
+            for suffix in ["index", "timeindex"] {
+                write(&disk, &segment("bad", 0, suffix), &vec![0; 120_000]);
+            }
+        }
+        restart(&mut brokers, 1);
+        create(&mut brokers, "new", 1, 1);
+        assert_eq!(produce(&mut brokers, 1, "new", 0, "a"), ErrorCode::NONE);
+        brokers.stop(1);
+        assert!(disk.exists(".vltava_takeover"));
+
+        // A power loss kept a new segment, but not the end of the one before it.
+        for topic in ["t", "new"] {
+            write(&disk, &segment(topic, 30, "log"), &batch(Template::default(), 30));
+        }
+        restart(&mut brokers, 1);
+        for topic in ["t", "new"] {
+            assert!(disk.exists(&segment(topic, 30, "log.1.quarantined")), "{topic}, clean: {is_clean}");
+        }
+        assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 3), Ok(vec!["z".to_owned()]));
+    }
+}
+
 #[test]
 fn records_that_kafka_deleted_before_it_was_killed_stay_deleted() {
     for is_padded in [true, false] {

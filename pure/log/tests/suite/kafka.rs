@@ -198,6 +198,25 @@ fn a_lost_tail_ends_the_log_and_quarantines_the_later_segments() {
 }
 
 #[test]
+fn the_takeover_marker_covers_only_the_gaps_between_kafkas_segments() {
+    let kafka = "version: 0\ntopic_id: AQEBAQEBAQEBAQEBAQEBAQ";
+    let vltava = &*format!("{kafka}\n");
+    for (marker, metadata, kept) in [
+        ("0\n1\nt 0 8\n", vltava, &[0, 4, 8][..]),
+        ("0\n1\nt 0 4\n", kafka, &[0, 4]),
+        ("0\n1\nt 1 8\n", vltava, &[0]),
+        ("0\n1\nt 1 8\n", "", &[0]),
+        ("0\n0\n", kafka, &[0, 4, 8]),
+        ("", vltava, &[0, 4, 8]),
+    ] {
+        let directory = Directory::new(&[(0, &[0]), (4, &[4]), (8, &[8])]);
+        directory.disk.write_small(log::kafka::TAKEOVER_MARKER, marker.as_bytes(), true).unwrap();
+        directory.disk.write_small("t-0/partition.metadata", metadata.as_bytes(), true).unwrap();
+        assert_eq!(offsets(&mut directory.open(Trust::PowerLost)), kept, "{marker:?}, {metadata:?}");
+    }
+}
+
+#[test]
 fn indexes_expose_a_lost_tail_among_gaps() {
     let directory = Directory::new(&[(0, &[0, 1, 2, 3]), (4, &[4])]);
     directory.open(Trust::Stopped);
