@@ -35,6 +35,17 @@ pub(crate) struct Found {
     pub folder: String,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Copying,
+    /// The copy has caught up, and the new directory is assigned before the swap. A start that lacks the old directory then knows
+    /// that the replica may be in the new one, and a start that lacks the new one still finds all of it in the old.
+    Assigning,
+    /// The controller has confirmed the new directory. The image alone does not prove that: after a restart or a cancelled move,
+    /// a request for the old directory may be in flight.
+    Confirmed,
+}
+
 pub(crate) struct Move<D: Disk> {
     /// Which of the moves of this partition it is: what was read for an earlier one is thrown away.
     id: u64,
@@ -47,12 +58,7 @@ pub(crate) struct Move<D: Disk> {
     busy: bool,
     /// Most of it was made durable, so that the last sync is a short one.
     synced: bool,
-    /// It has everything: the controller is told of the new place before it is one. A start that lacks the old directory
-    /// then knows that the replica may be there, and one that lacks the new one still finds all of it in the old.
-    is_ready: bool,
-    /// The controller has confirmed the new directory. The image alone does not prove that: after a restart or a cancelled move,
-    /// a request for the old directory may be in flight.
-    is_confirmed: bool,
+    stage: Stage,
     /// The last step is under way; what is asked meanwhile.
     held: Option<Vec<(PartitionOp, ReplyTo)>>,
 }
@@ -135,8 +141,7 @@ impl<D: Disk> Replicas<D> {
     ) -> u64 {
         let id = context.next_id();
         let busy = log.is_none();
-        let entry =
-            Move { id, directory, folder, log, busy, synced: false, is_ready: false, is_confirmed: false, held: None };
+        let entry = Move { id, directory, folder, log, busy, synced: false, stage: Stage::Copying, held: None };
         self.moves.insert(partition, entry);
         id
     }
@@ -218,7 +223,9 @@ impl<D: Disk> Replicas<D> {
             let sync = log.start_sync();
             return context.start_job(JobFor::Move { partition, id }, Job::Log(log::Job::Sync(sync)));
         }
-        entry.is_ready = true;
+        if entry.stage == Stage::Copying {
+            entry.stage = Stage::Assigning;
+        }
         let to = entry.directory;
         if !self.is_assigned_to(context, partition, to) {
             self.consider_directory(context, partition);
@@ -229,18 +236,19 @@ impl<D: Disk> Replicas<D> {
 
     /// Where a replica is or, once a move of it has everything, is about to be.
     pub(crate) fn target_directory(&self, partition: TopicPartition) -> Option<usize> {
-        let coming = self.moves.get(&partition).filter(|entry| entry.is_ready).map(|entry| entry.directory);
+        let coming =
+            self.moves.get(&partition).filter(|entry| entry.stage != Stage::Copying).map(|entry| entry.directory);
         coming.or(self.partitions.hosted.get(&partition).map(|hosted| hosted.directory))
     }
 
     pub(super) fn awaits_confirmation(&self, partition: TopicPartition) -> bool {
-        self.moves.get(&partition).is_some_and(|entry| entry.is_ready && !entry.is_confirmed)
+        self.moves.get(&partition).is_some_and(|entry| entry.stage == Stage::Assigning)
     }
 
     /// The controller has assigned the replica to the directory `id`.
     pub(super) fn confirm_move(&mut self, partition: TopicPartition, id: Uuid) {
-        if let Some(entry) = self.moves.get_mut(&partition).filter(|entry| entry.is_ready) {
-            entry.is_confirmed = self.directories[entry.directory].id == id;
+        if let Some(entry) = self.moves.get_mut(&partition).filter(|entry| entry.stage != Stage::Copying) {
+            entry.stage = if self.directories[entry.directory].id == id { Stage::Confirmed } else { Stage::Assigning };
             self.touch(partition);
         }
     }
