@@ -253,7 +253,7 @@ fn preprocess<D: Disk>(
     validate_only: bool,
 ) -> (Vec<Answered>, Vec<(Resource, ConfigChange)>) {
     let (mut done, mut changes) = (Vec::new(), Vec::with_capacity(asked.len()));
-    let (caller, mut refused) = (Caller::of(shard, request), Vec::new());
+    let caller = Caller::of(shard, request);
     let may = |resource: &Resource| {
         let may = caller.may_with_configs(shard, acl::Operation::AlterConfigs, resource);
         may.map_err(|code| Refused::new(code, code.to_string()))
@@ -263,7 +263,7 @@ fn preprocess<D: Disk>(
         if let Some(resource) = resource
             && let Err(may_not) = may(&resource).and_then(|()| check_locally(shard, request, &resource, &change))
         {
-            refused.push(answer(resource, Err(may_not)));
+            done.push(answer(resource, Err(may_not)));
             continue;
         }
         match ResourceKind::from_code(kind) {
@@ -288,7 +288,6 @@ fn preprocess<D: Disk>(
             }
         }
     }
-    done.extend(refused);
     (done, changes)
 }
 
