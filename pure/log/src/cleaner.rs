@@ -283,14 +283,10 @@ impl<D: Disk> CleanJob<D> {
                 let segment = &output.segment;
                 (bytes, index_bytes) = (segment.bytes.into(), segment.offsets.bytes().max(segment.times.bytes()));
             }
-            // The empty batches of idempotent producers must not keep a full segment out.
-            let segment_bytes = u64::from(self.config.segment_bytes);
-            let is_nearly_empty = !output.has_records && bytes <= segment_bytes / 2;
-            let bytes_max = if is_nearly_empty { i32::MAX.unsigned_abs().into() } else { segment_bytes };
             bytes += u64::from(source.bytes);
             index_bytes += source.index_bytes;
             let end = sources.get(count + 1).map_or(self.end, |next| next.base);
-            let fits = bytes <= bytes_max
+            let fits = bytes <= output.bytes_max()
                 && index_bytes <= u64::from(self.config.segment_index_bytes)
                 && end.minus(base) <= i64::from(i32::MAX);
             if count > 0 && !fits {
@@ -389,6 +385,13 @@ impl<'a, D: Disk> Output<'a, D> {
         file.truncate(0)?;
         let segment = Segment::new(base, job.now);
         Ok(Output { job, segment, file, buffer: Vec::new(), written: 0, has_records: false, aborted: Vec::new() })
+    }
+
+    /// The size limit for adding another source. The empty batches of idempotent producers must not keep a full segment out.
+    fn bytes_max(&self) -> u64 {
+        let segment_bytes = self.job.config.segment_bytes;
+        let is_nearly_empty = !self.has_records && self.segment.bytes <= segment_bytes / 2;
+        u64::from(if is_nearly_empty { i32::MAX.unsigned_abs() } else { segment_bytes })
     }
 
     fn path(job: &CleanJob<D>, base: Offset, suffix: &str) -> String {
