@@ -8,6 +8,7 @@ mod console;
 mod consumer_groups;
 mod coordinator_records;
 mod damage;
+mod legacy_messages;
 mod local_copy;
 mod placeholders;
 mod properties;
@@ -44,6 +45,7 @@ impl Tally {
         if case.is_multiple_of(16) {
             sasl::run(&mut Rng::new(case));
             scram_users::run(&mut Rng::new(case));
+            legacy_messages::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
             console::run(&mut Rng::new(case));
             consumer_groups::run(&mut Rng::new(case));
