@@ -286,9 +286,10 @@ impl<D: Disk> CleanJob<D> {
             bytes += u64::from(source.bytes);
             index_bytes += source.index_bytes;
             let end = sources.get(count + 1).map_or(self.end, |next| next.base);
-            let fits = bytes <= output.bytes_max()
-                && index_bytes <= u64::from(self.config.segment_index_bytes)
-                && end.minus(base) <= i64::from(i32::MAX);
+            let is_within_config = bytes <= u64::from(self.config.segment_bytes)
+                && index_bytes <= u64::from(self.config.segment_index_bytes);
+            let is_addressable = i32::try_from(bytes).is_ok() && end.minus(base) <= i64::from(i32::MAX);
+            let fits = is_addressable && (is_within_config || output.is_nearly_empty());
             if count > 0 && !fits {
                 break;
             }
@@ -387,11 +388,9 @@ impl<'a, D: Disk> Output<'a, D> {
         Ok(Output { job, segment, file, buffer: Vec::new(), written: 0, has_records: false, aborted: Vec::new() })
     }
 
-    /// The size limit for adding another source. The empty batches of idempotent producers must not keep a full segment out.
-    fn bytes_max(&self) -> u64 {
-        let segment_bytes = self.job.config.segment_bytes;
-        let is_nearly_empty = !self.has_records && self.segment.bytes <= segment_bytes / 2;
-        u64::from(if is_nearly_empty { i32::MAX.unsigned_abs() } else { segment_bytes })
+    /// The empty batches of idempotent producers must not keep a full segment out.
+    fn is_nearly_empty(&self) -> bool {
+        !self.has_records && self.segment.bytes <= self.job.config.segment_bytes / 2
     }
 
     fn path(job: &CleanJob<D>, base: Offset, suffix: &str) -> String {

@@ -358,3 +358,12 @@ fn the_empty_batches_of_idempotent_producers_get_no_segments_of_their_own() {
     world.step(&Step::Clean);
     assert_eq!(world.log.sealed_end(Offset::ZERO), Some(Offset(11)));
 }
+
+#[test]
+fn a_lowered_index_size_does_not_keep_emptied_segments_apart() {
+    let mut world = World::new(1);
+    (0..16).for_each(|_| world.step(&Step::Put(vec![(1, Some(1400))])));
+    world.log.set_config(Arc::new(Config { segment_index_bytes: 4, ..Config::clone(world.log.config()) }));
+    world.step(&Step::Clean);
+    assert_eq!(world.log.sealed_end(Offset::ZERO), Some(Offset(15)));
+}
