@@ -19,7 +19,7 @@ const LAG_MIN_MS: u64 = 30_000;
 pub(super) struct Upload<F> {
     id: ObjectId,
     base: Offset,
-    /// A gap in its range may be a tombstone that the bucket's copy needs.
+    /// A gap in its range may be a tombstone that the bucket's copy needs, whatever the cleanup policy is now.
     is_unprotected: bool,
     /// `None` during the scan.
     transfer: Option<Transfer<F>>,
@@ -158,7 +158,7 @@ impl<F: DiskFile> Writer<F> {
         }
         if !may_rebuild(log, current, stable) {
             self.rebuild.take().into_iter().for_each(|_| self.garbage.request_sweep());
-        } else if self.rebuild.is_none() {
+        } else if self.rebuild.is_none() && (compacts || current.is_compacted) {
             let is_stale = !has_kept_tombstones && log.cleaned_offset() > current.end;
             let is_bloated = current.bytes() / 2 > log.size_bytes() + u64::from(context.storage.layout.chunk_bytes);
             self.rebuild = (is_stale || is_bloated || !compacts).then(Manifest::default);
@@ -259,8 +259,7 @@ impl<F: DiskFile> Writer<F> {
 }
 
 fn may_rebuild<D: Disk>(log: &Log<D>, current: &Manifest, stable: Offset) -> bool {
-    let has_copy = (log.config().cleanup.compact || current.is_compacted) && !current.extents.is_empty();
-    has_copy && !log.has_remote_records() && stable > log.start_offset()
+    !current.extents.is_empty() && !log.has_remote_records() && stable > log.start_offset()
 }
 
 impl<F: DiskFile> Transfer<F> {

@@ -18,9 +18,12 @@ fn write_key(brokers: &mut Brokers, key: &str, value: Option<&[u8]>) {
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
 }
 
-/// Enough other keys that the copy is not uploaded again for its size. The secret is at offset 0.
 fn start_with_secret() -> Brokers {
-    let mut brokers = start(FREQUENT_UPLOADS, COMPACTED);
+    with_secret(start(FREQUENT_UPLOADS, COMPACTED))
+}
+
+/// Enough other keys that the copy is not uploaded again for its size. The secret is at offset 0.
+fn with_secret(mut brokers: Brokers) -> Brokers {
     write_key(&mut brokers, "secret", Some(b"value"));
     (0..40).for_each(|number| write_key(&mut brokers, &number.to_string(), Some(&[b'x'; 400])));
     brokers.offload(0);
@@ -80,6 +83,19 @@ fn a_removed_tombstone_is_noticed_without_the_checkpoint_of_the_cleaner() {
     brokers.try_alter(Topic, "t", &[("min.cleanable.dirty.ratio", "1")]).unwrap();
     log::Disk::remove(&brokers.disks[0][0], "cleaner-offset-checkpoint").unwrap();
     brokers.reboot();
+    brokers.bucket.set_down(false);
+    restore(brokers.offload(0).offload(0).offload(0), Selection::default(), Mode::Replace);
+    assert!(!has_secret(&mut brokers));
+}
+
+#[test]
+fn a_removed_tombstone_is_noticed_if_the_topic_was_compacted_only_during_an_outage() {
+    let mut brokers = with_secret(start(FREQUENT_UPLOADS, &[]));
+    brokers.bucket.set_down(true);
+    brokers.reboot();
+    brokers.try_alter(Topic, "t", COMPACTED).unwrap();
+    delete_secret(&mut brokers);
+    brokers.try_alter(Topic, "t", &[("cleanup.policy", "delete")]).unwrap();
     brokers.bucket.set_down(false);
     restore(brokers.offload(0).offload(0).offload(0), Selection::default(), Mode::Replace);
     assert!(!has_secret(&mut brokers));
