@@ -9,7 +9,7 @@ use ::metadata::Refused;
 use ::metadata::acl;
 use ::metadata::config::{self, Operation, Overrides, Resource, ResourceKind};
 use ::metadata::controller::{Command, ConfigChange, Reply};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use types::codec::Reader;
 use types::{ErrorCode, Text};
 use wire::{
@@ -52,7 +52,7 @@ pub(super) fn route<D: Disk>(shard: &mut Shard<D>, request: &Request, body: &Rea
         ($request:ident, $changes:ident) => {{
             let Ok(mut local) = request.decode::<$request>(body.clone()) else { return Route::Controller(None) };
             let changes = $changes(local.clone());
-            let (resources, position) = (std::mem::take(&mut local.resources), positions(&changes));
+            let (resources, mut position) = (std::mem::take(&mut local.resources), positions(&changes));
             let mut remainder = local.clone();
             for (asked, resource) in changes.iter().zip(resources) {
                 let part = if is_local(shard, request, asked) { &mut local } else { &mut remainder };
@@ -63,7 +63,7 @@ pub(super) fn route<D: Disk>(shard: &mut Shard<D>, request: &Request, body: &Rea
                 (false, true) => Route::Local,
                 (false, false) => Split { local, remainder }.route(shard, request, move |response, local| {
                     response.responses.extend(local.responses);
-                    response.responses.sort_by_key(|it| position(it.resource_type, &it.resource_name));
+                    response.responses.sort_by_cached_key(|it| position(it.resource_type, &it.resource_name));
                 }),
             }
         }};
@@ -75,10 +75,18 @@ pub(super) fn route<D: Disk>(shard: &mut Shard<D>, request: &Request, body: &Rea
     }
 }
 
-/// A response lists the resources in the order of its request.
-fn positions(asked: &[Asked]) -> impl Fn(i8, &Text) -> Option<usize> + use<> {
-    let positions = BTreeMap::from_iter(asked.iter().map(|it| (it.kind, it.name.clone())).zip(0..));
-    move |kind, name| positions.get(&(kind, name.clone())).copied()
+/// A response lists the resources in the order of its request. Each position is returned once, so duplicates keep theirs.
+fn positions(asked: &[Asked]) -> impl FnMut(i8, &Text) -> Option<usize> + use<> {
+    let mut positions = positions_by_resource(asked);
+    move |kind, name| positions.get_mut(&(kind, name.clone()))?.pop_front()
+}
+
+fn positions_by_resource(asked: &[Asked]) -> BTreeMap<(i8, Text), VecDeque<usize>> {
+    let mut positions = BTreeMap::<_, VecDeque<_>>::new();
+    for (at, resource) in asked.iter().enumerate() {
+        positions.entry((resource.kind, resource.name.clone())).or_default().push_back(at);
+    }
+    positions
 }
 
 fn is_local<D: Disk>(shard: &Shard<D>, request: &Request, asked: &Asked) -> bool {
@@ -201,13 +209,9 @@ pub(crate) fn start_incremental<D: Disk>(
 
 /// The controller would not see a duplicate whose other entry is handled locally.
 fn refuse_duplicates(mut asked: Vec<Asked>) -> Vec<Asked> {
-    let position = positions(&asked);
-    for at in 0..asked.len() {
-        if let Some(other) = position(asked[at].kind, &asked[at].name).filter(|other| *other != at) {
-            let refused = Refused::new(ErrorCode::INVALID_REQUEST, "Each resource must appear at most once.");
-            asked[at].change = ConfigChange::Refused(refused.clone());
-            asked[other].change = ConfigChange::Refused(refused);
-        }
+    for at in positions_by_resource(&asked).into_values().filter(|positions| positions.len() > 1).flatten() {
+        let refused = Refused::new(ErrorCode::INVALID_REQUEST, "Each resource must appear at most once.");
+        asked[at].change = ConfigChange::Refused(refused);
     }
     asked
 }
@@ -219,10 +223,10 @@ fn alter<D: Disk>(
     validate_only: bool,
     reply: fn(&Request, Vec<Answered>) -> Step<D>,
 ) -> Step<D> {
-    let position = positions(&asked);
+    let mut position = positions(&asked);
     let (done, changes) = preprocess(shard, &request, asked, validate_only);
-    let tell = move |shard: &mut Shard<D>, mut answered: Vec<Answered>| {
-        answered.sort_by_key(|it| position(it.kind, &it.name));
+    let mut tell = move |shard: &mut Shard<D>, mut answered: Vec<Answered>| {
+        answered.sort_by_cached_key(|it| position(it.kind, &it.name));
         for entry in &answered {
             shard.context.metrics.error(request.key, entry.error_code);
         }

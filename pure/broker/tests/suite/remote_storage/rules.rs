@@ -80,7 +80,7 @@ fn an_invalid_broker_config_does_not_fail_the_other_resources_of_its_request() {
     let invalid = [("log.retention.ms", "abc"), ("log.local.retention.ms", "99999999999")];
     for (broker, (name, value)) in ["", "2"].into_iter().flat_map(|broker| invalid.map(|it| (broker, it))) {
         let changes = [(Broker, broker, name, value), (Topic, "t", "retention.ms", "1000")];
-        assert_eq!(alter_both(&mut brokers, 2, changes), [ErrorCode::INVALID_REQUEST, ErrorCode::NONE]);
+        assert_eq!(alter_all(&mut brokers, 2, changes), [ErrorCode::INVALID_REQUEST, ErrorCode::NONE]);
     }
 }
 
@@ -88,15 +88,19 @@ fn an_invalid_broker_config_does_not_fail_the_other_resources_of_its_request() {
 fn a_duplicate_resource_is_refused_although_only_one_entry_is_invalid() {
     let mut brokers = cluster(2, &[]);
     for node in [1, 2] {
-        let changes = ["abc", "1000"].map(|value| (Broker, "", "log.retention.ms", value));
-        assert_eq!(alter_both(&mut brokers, node, changes), [ErrorCode::INVALID_REQUEST; 2]);
+        let [invalid, valid] = ["abc", "1000"].map(|value| (Broker, "", "log.retention.ms", value));
+        assert_eq!(alter_all(&mut brokers, node, [invalid, valid]), [ErrorCode::INVALID_REQUEST; 2]);
+        assert_eq!(
+            alter_all(&mut brokers, node, [invalid, (Topic, "missing", "retention.ms", "1"), valid]),
+            [ErrorCode::INVALID_REQUEST, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::INVALID_REQUEST]
+        );
     }
 }
 
-fn alter_both(
+fn alter_all<const N: usize>(
     brokers: &mut Brokers,
     node: i32,
-    changes: [(metadata::config::ResourceKind, &str, &str, &str); 2],
+    changes: [(metadata::config::ResourceKind, &str, &str, &str); N],
 ) -> Vec<ErrorCode> {
     let resources = changes.map(|(kind, resource, name, value)| {
         message!(incremental_alter_configs_request::AlterConfigsResource {
