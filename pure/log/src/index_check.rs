@@ -2,7 +2,7 @@
 
 use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
 use crate::segment::{PartitionDir, Segment};
-use crate::{Disk, DiskFile, Error, ErrorKind, Open, names};
+use crate::{Disk, DiskFile, DiskResult, Error, ErrorKind, Open, names};
 use record::HEADER_BYTES;
 use types::{Offset, Timestamp};
 
@@ -21,6 +21,8 @@ struct Stored<E> {
     entries: u32,
     last: Option<E>,
     middle: Option<E>,
+    /// The last entry before Kafka's padding, which a power loss can bring back in a sealed segment.
+    last_used: Option<E>,
 }
 
 impl StoredIndexes {
@@ -53,8 +55,8 @@ impl StoredIndexes {
 
     /// Whether an entry names a record at or above `end`, which proves that the segment was longer once.
     pub(crate) fn reach(&self, base: Offset, end: Offset) -> bool {
-        let offset = self.offsets.last.filter(|entry| entry.position > 0).map(|entry| entry.relative);
-        let time = self.times.last.filter(|entry| entry.timestamp > Timestamp(0)).map(|entry| entry.relative);
+        let offset = self.offsets.last_used.filter(|entry| entry.position > 0).map(|entry| entry.relative);
+        let time = self.times.last_used.filter(|entry| entry.timestamp > Timestamp(0)).map(|entry| entry.relative);
         offset.max(time).is_some_and(|relative| base.plus(i64::from(relative)) >= end)
     }
 
@@ -69,7 +71,7 @@ impl<E: Entry> Stored<E> {
     fn read<D: Disk>(disk: &D, path: String) -> Result<Stored<E>, Error> {
         let file = match disk.open(&path, Open::Read) {
             Err(error) if error.kind == ErrorKind::NotFound => {
-                return Ok(Stored { path, bytes: 0, entries: 0, last: None, middle: None });
+                return Ok(Stored { path, bytes: 0, entries: 0, last: None, middle: None, last_used: None });
             }
             opened => opened?,
         };
@@ -78,7 +80,9 @@ impl<E: Entry> Stored<E> {
         let index = Index::in_file(entries, None);
         let last = index.get(Some(&file), entries.saturating_sub(1))?;
         let middle = if entries < PROBED_ENTRIES_MIN { None } else { index.get(Some(&file), entries / 2)? };
-        Ok(Stored { path, bytes, entries, last, middle })
+        let used = unpadded_entries(&file, E::BYTES)?;
+        let last_used = if used == entries { last } else { index.get(Some(&file), used.saturating_sub(1))? };
+        Ok(Stored { path, bytes, entries, last, middle, last_used })
     }
 
     fn probes(&self) -> impl Iterator<Item = E> {
@@ -92,4 +96,22 @@ impl<E: Entry> Stored<E> {
         }
         Ok(kept < self.bytes || !index.is_written())
     }
+}
+
+/// The number of entries before the zeros with which Kafka pads an index.
+pub(crate) fn unpadded_entries<F: DiskFile>(file: &F, entry_bytes: usize) -> DiskResult<u32> {
+    let mut entry = vec![0; entry_bytes];
+    let (mut low, mut high) = (0, u32::try_from(file.length()? / entry_bytes as u64).unwrap_or(u32::MAX));
+    // Most indexes have no padding, so the binary search begins at the end.
+    let mut probe = high.saturating_sub(1);
+    while low < high {
+        file.read_at(u64::from(probe) * entry_bytes as u64, &mut entry)?;
+        if entry.iter().all(|byte| *byte == 0) {
+            high = probe;
+        } else {
+            low = probe + 1;
+        }
+        probe = low.midpoint(high);
+    }
+    Ok(low)
 }

@@ -19,6 +19,7 @@ pub(crate) struct Contents {
     pub remote_start: Option<Offset>,
     pub has_metadata: bool,
     pub has_epochs: bool,
+    pub is_inherited: bool,
 }
 
 /// Finishes or undoes what was interrupted, and says what is there then.
@@ -124,6 +125,7 @@ fn contents<D: Disk>(place: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Res
             None => match name.as_str() {
                 names::PARTITION_METADATA => contents.has_metadata = true,
                 names::LEADER_EPOCH_CHECKPOINT => contents.has_epochs = true,
+                names::INHERITED => contents.is_inherited = true,
                 _ => {}
             },
         }

@@ -20,8 +20,6 @@ pub(crate) struct Loader<'a, D: Disk> {
     report: &'a mut Report,
     /// The offset after the last batch seen. Behind a gap it is below the current segment's base offset.
     after: Offset,
-    /// The result of [`kafka::inherited_to`], once a gap has needed it.
-    inherited_to: Option<Offset>,
 }
 
 /// The segment that is being loaded.
@@ -42,7 +40,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         report: &'a mut Report,
     ) -> Loader<'a, D> {
         let after = contents.segments.first().copied().unwrap_or(recovery.start_offset);
-        Loader { recovery, place: recovery.place(), contents, log, report, after, inherited_to: None }
+        Loader { recovery, place: recovery.place(), contents, log, report, after }
     }
 
     pub(crate) fn run(mut self) -> Result<(), Error> {
@@ -88,6 +86,9 @@ impl<'a, D: Disk> Loader<'a, D> {
         segment.sealed_synced = below_recovery_point;
         if let Ok(Some(first)) = Scan::new(&file, 0, length).next() {
             segment.first_timestamp = first.header.max_timestamp;
+        } else if length > 0 && self.is_takeover()? {
+            // With usable indexes, no scan would reach them.
+            self.refuse_legacy_messages(&file, base, 0)?;
         }
         let indexes = StoredIndexes::read(self.place, base)?;
         if self.recovery.trust != Trust::PowerLost || below_recovery_point {
@@ -194,15 +195,19 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     fn is_takeover(&self) -> Result<bool, Error> {
-        let PartitionDir { disk, folder } = self.place;
-        Ok(disk.exists(kafka::TAKEOVER_MARKER) || kafka::has_padded_indexes(disk, folder)?)
+        Ok(self.place.disk.exists(kafka::TAKEOVER_MARKER) || self.is_from_kafka()?)
     }
 
-    fn inherited_to(&mut self) -> Result<Offset, Error> {
-        match self.inherited_to {
-            Some(offset) => Ok(offset),
-            None => Ok(*self.inherited_to.insert(kafka::inherited_to(self.place.disk, self.place.folder)?)),
+    fn is_from_kafka(&self) -> Result<bool, Error> {
+        Ok(self.contents.is_inherited || kafka::has_padded_indexes(self.place.disk, self.place.folder)?)
+    }
+
+    fn refuse_legacy_messages(&self, file: &D::File, base: Offset, position: u64) -> Result<(), Error> {
+        if !has_legacy_messages(file, position)? {
+            return Ok(());
         }
+        let why = "message formats 0 and 1 are not supported; start Kafka and copy the topic to a new one".to_owned();
+        Err(Error::Corrupt { path: log_path(self.place, base), position, why })
     }
 
     /// Handles a segment that ends with a whole batch below `next`. Returns false if its tail was lost.
@@ -212,7 +217,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         let marked = self.contents.gaps.contains(&next);
         let durable = marked || trust != Trust::PowerLost || next <= recovery_point.max(cleaned_to);
         let was_longer = current.indexes.reach(base, end);
-        if !was_longer && (durable || next <= self.inherited_to()?) {
+        if !was_longer && (durable || self.is_from_kafka()?) {
             if !marked && !self.recovery.config.cleanup.compact && next > self.recovery.start_offset.max(cleaned_to) {
                 self.report.notes.push(format!(
                     "offsets {end} to {} are missing after {}; unless the topic was once compacted, a segment file is lost",
@@ -246,11 +251,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         let Current { segment, file, length, later, .. } = current;
         let (position, length) = (segment.bytes, *length);
         let (path, end, synced) = (log_path(self.place, segment.base), self.log.end, self.recovery.recovery_point);
-        if has_legacy_messages(file, position.into())? {
-            let why =
-                "message formats 0 and 1 are not supported; start Kafka and copy the topic to a new one".to_owned();
-            return Err(Error::Corrupt { path, position: u64::from(position), why });
-        }
+        self.refuse_legacy_messages(file, segment.base, position.into())?;
         let promised = self.recovery.trust != Trust::PowerLost || end < synced;
         let has_batches = tail::batch_follows(file, position + 1, length, end)?;
         if promised && (has_batches || !later.is_empty()) {

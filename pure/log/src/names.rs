@@ -11,6 +11,8 @@ pub(crate) const SNAPSHOT: &str = "snapshot";
 pub(crate) const GAP: &str = "vltava_gap";
 /// An empty marker file: the log may start at this offset, below its first segment, because those records are remote.
 pub(crate) const REMOTE: &str = "vltava_remote";
+/// An empty marker file: Kafka wrote this partition last, and it is not recovered yet.
+pub(crate) const INHERITED: &str = "vltava_inherited";
 /// The subdirectory in which remote records are assembled before they become local segments again.
 pub(crate) const RECALL: &str = "vltava_recall";
 /// Batches that recovery took out of the log and kept for the operator.

@@ -51,7 +51,7 @@ pub struct Report {
 
 /// A checkpoint of leader epochs larger than this is not one.
 const EPOCHS_BYTES_MAX: usize = 16 << 20;
-pub(crate) const METADATA_BYTES_MAX: usize = 4096;
+const METADATA_BYTES_MAX: usize = 4096;
 
 impl<D: Disk> Recovery<D> {
     pub fn run(self) -> Result<(Log<D>, Report), Error> {
@@ -107,6 +107,11 @@ impl<D: Disk> Recovery<D> {
             // must not seem uncommitted again.
             let job = log.start_sync();
             log.sync_done(job.run())?;
+        }
+        if contents.is_inherited {
+            // Kafka's gaps have their own markers now, so any new gap is a lost tail.
+            self.disk.remove(&format!("{}/{}", self.identity.folder, names::INHERITED))?;
+            self.disk.sync_folder(&self.identity.folder)?;
         }
         log.unverified = (self.trust == Trust::Killed && log.synced < log.end).then_some((log.synced, log.end));
         report.segments = log.segments.len();

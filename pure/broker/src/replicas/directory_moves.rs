@@ -21,7 +21,7 @@ use std::sync::Arc;
 use types::{ErrorCode, Offset, PartitionIndex, TopicPartition, Uuid};
 
 /// How a folder ends that holds a replica that is to take the place of another (Kafka's name).
-const FUTURE_FOLDER: &str = "-future";
+pub(super) const FUTURE_FOLDER: &str = "-future";
 /// Longest name of a folder that file systems take.
 const FOLDER_NAME_BYTES_MAX: usize = 255;
 /// So much is read before it is written.

@@ -1,11 +1,12 @@
 //! Detects that Kafka has used a log directory since Vltava last did, and replaces the `.vltava_*` files, which Kafka
 //! neither updates nor removes.
 
+use crate::replicas::directory_moves::FUTURE_FOLDER;
 use crate::replicas::metadata_updates::read_partition_metadata;
 use crate::replicas::strays::parse_folder;
 use crate::replicas::{CLEAN_SHUTDOWN, LAST_BOOT, TOPICS, encode_ids, read_ids, was_kafka};
-use log::checkpoint::{Offsets, decode_partition_metadata, encode_offsets};
-use log::kafka::{TAKEOVER_MARKER, active_base, has_padded_indexes, is_created_by_kafka, read_marker};
+use log::checkpoint::decode_partition_metadata;
+use log::kafka::{TAKEOVER_MARKER, has_padded_indexes, mark_inherited, trim_time_index};
 use log::{Disk, DiskError, ErrorKind};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Text, TopicId};
@@ -40,39 +41,30 @@ pub(super) fn refresh<D: Disk>(disk: &D) -> Result<Option<BTreeMap<Text, TopicId
         }
         return Ok(Some(known));
     }
-    // Recovery trims the indexes, so the verdict has to be durable first, in case this start is interrupted.
-    disk.remove(LAST_BOOT)?;
-    disk.remove(TOPICS)?;
-    // A partition that cannot be recovered keeps its padded indexes, so they do not prove that Kafka has run again.
-    let earlier = if kafka_stopped { None } else { read_marker(disk)? };
-    if !write_if_space(disk, TAKEOVER_MARKER, &encode_offsets(&last_segments(disk, earlier)?))? {
-        write_if_space(disk, TAKEOVER_MARKER, &[])?;
-    }
-    write_if_space(disk, TOPICS, &encode_ids(&survey.topics))?;
+    begin_takeover(disk, &survey.topics)?;
     Ok(None)
 }
 
-/// Returns false if the disk is full. The directory is synced either way.
-fn write_if_space<D: Disk>(disk: &D, name: &str, bytes: &[u8]) -> Result<bool, DiskError> {
-    match disk.write_small(name, bytes, true) {
-        Err(error) if error.kind == ErrorKind::Full => disk.sync_folder("").map(|()| false),
-        written => written.map(|()| true),
-    }
-}
-
-/// The content of the takeover marker. In an `earlier` one, only the partitions that Kafka left open are updated.
-fn last_segments<D: Disk>(disk: &D, earlier: Option<Offsets>) -> Result<Offsets, DiskError> {
-    let (is_new, mut bases) = (earlier.is_none(), earlier.unwrap_or_default());
-    for folder in disk.list("")? {
-        if let Some((topic, index)) = parse_folder(&folder)
-            && !topic.contains(char::is_whitespace)
-            && (is_new || has_padded_indexes(disk, &folder).unwrap_or(false))
-            && let Ok(Some(base)) = active_base(disk, &folder)
-        {
-            bases.insert((Text::from(topic), index), base);
+/// Makes the verdict durable, in case this start is interrupted, and then removes the padding that it rests on. A second verdict
+/// would apply Vltava's checkpoints by name, also to a topic that was created again.
+///
+/// A partition that cannot be written keeps its padding, and its own recovery reports the error.
+fn begin_takeover<D: Disk>(disk: &D, topics: &BTreeMap<Text, TopicId>) -> Result<(), DiskError> {
+    let mut partitions = disk.list("")?;
+    partitions.retain(|folder| parse_folder(folder).is_some() || folder.ends_with(FUTURE_FOLDER));
+    partitions.retain(|folder| mark_inherited(disk, folder).is_ok());
+    disk.remove(LAST_BOOT)?;
+    disk.remove(TOPICS)?;
+    for (name, bytes) in [(TAKEOVER_MARKER, Vec::new()), (TOPICS, encode_ids(topics))] {
+        match disk.write_small(name, &bytes, true) {
+            Err(error) if error.kind == ErrorKind::Full => disk.sync_folder("")?,
+            written => written?,
         }
     }
-    Ok(bases)
+    if disk.exists(TAKEOVER_MARKER) {
+        partitions.iter().for_each(|folder| drop(trim_time_index(disk, folder)));
+    }
+    Ok(())
 }
 
 /// A partition that cannot be read is left to its own recovery, which reports the error.
@@ -85,7 +77,8 @@ fn survey<D: Disk>(disk: &D) -> Result<Survey, DiskError> {
         let Some(id) = decode_partition_metadata(&metadata) else { continue };
         survey.topics.entry(Text::from(topic)).or_insert(id);
         survey.all_ids.insert(id);
-        if is_created_by_kafka(&metadata) {
+        // Vltava ends this file with a newline, Kafka does not.
+        if !metadata.ends_with(b"\n") {
             survey.created_by_kafka.insert(Text::from(topic), id);
         }
     }

@@ -79,29 +79,62 @@ fn a_log_that_kafka_compacted_survives_restarts_and_reboots() {
     }
 }
 
-/// An offline partition keeps the takeover from ending, while the others are served.
+fn segment(topic: &str, base: i64, suffix: &str) -> String {
+    format!("{topic}-0/{base:020}.{suffix}")
+}
+
+/// An offline partition keeps the takeover from ending, while `t` is served.
+fn unfinished_takeover(is_clean: bool) -> (Brokers, MemoryDisk) {
+    let (mut brokers, disk) = stopped();
+    restart(&mut brokers, 1);
+    create(&mut brokers, "bad", 1, 1);
+    assert_eq!(produce(&mut brokers, 1, "bad", 0, "a"), ErrorCode::NONE);
+    brokers.stop(1);
+    write(&disk, &segment("bad", 0, "log"), &[vec![0xff; 100], batch(Template::default(), 1)].concat());
+    write(&disk, "recovery-point-offset-checkpoint", b"0\n1\nbad 0 2\n");
+    write(&disk, &segment("t", 20, "log"), &batch(Template::default(), 20));
+    mark_created_by_kafka(&disk);
+    if is_clean {
+        stop_as_kafka(&disk);
+    } else {
+        remove(&disk, &[".kafka_cleanshutdown"]);
+        for suffix in ["index", "timeindex"] {
+            write(&disk, &segment("bad", 0, suffix), &vec![0; 120_000]);
+        }
+    }
+    restart(&mut brokers, 1);
+    (brokers, disk)
+}
+
+#[test]
+fn a_topic_recreated_during_an_unfinished_takeover_does_not_get_the_old_checkpoints() {
+    let (mut brokers, disk) = unfinished_takeover(false);
+    brokers.hold_checkpoints();
+    write(&disk, "log-start-offset-checkpoint", b"0\n1\nt 0 2\n");
+    delete_topic(&mut brokers, "t");
+    create(&mut brokers, "t", 1, 1);
+    assert_eq!(produce(&mut brokers, 1, "t", 0, "new"), ErrorCode::NONE);
+    brokers.kill(1);
+    restart(&mut brokers, 1);
+    assert_eq!(fetch(&mut brokers, 1, "t", 0), Ok(vec!["new".to_owned()]));
+}
+
+#[test]
+fn kafka_may_run_and_compact_again_during_an_unfinished_takeover() {
+    let (mut brokers, disk) = unfinished_takeover(false);
+    brokers.stop(1);
+    write(&disk, &segment("t", 30, "log"), &batch(Template::default(), 30));
+    for suffix in ["index", "timeindex"] {
+        write(&disk, &segment("bad", 0, suffix), &vec![0; 120_000]);
+    }
+    restart(&mut brokers, 1);
+    assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 30), Ok(vec!["z".to_owned()]));
+}
+
 #[test]
 fn a_tail_that_is_lost_during_an_unfinished_takeover_is_not_taken_for_compaction() {
-    let segment = |topic: &str, base: i64, suffix: &str| format!("{topic}-0/{base:020}.{suffix}");
     for is_clean in [true, false] {
-        let (mut brokers, disk) = stopped();
-        restart(&mut brokers, 1);
-        create(&mut brokers, "bad", 1, 1);
-        assert_eq!(produce(&mut brokers, 1, "bad", 0, "a"), ErrorCode::NONE);
-        brokers.stop(1);
-        write(&disk, &segment("bad", 0, "log"), &[vec![0xff; 100], batch(Template::default(), 1)].concat());
-        write(&disk, "recovery-point-offset-checkpoint", b"0\n1\nbad 0 2\n");
-        write(&disk, &segment("t", 20, "log"), &batch(Template::default(), 20));
-        mark_created_by_kafka(&disk);
-        if is_clean {
-            stop_as_kafka(&disk);
-        } else {
-            remove(&disk, &[".kafka_cleanshutdown"]);
-            for suffix in ["index", "timeindex"] {
-                write(&disk, &segment("bad", 0, suffix), &vec![0; 120_000]);
-            }
-        }
-        restart(&mut brokers, 1);
+        let (mut brokers, disk) = unfinished_takeover(is_clean);
         create(&mut brokers, "new", 1, 1);
         assert_eq!(produce(&mut brokers, 1, "new", 0, "a"), ErrorCode::NONE);
         brokers.stop(1);

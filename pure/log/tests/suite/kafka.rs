@@ -12,6 +12,7 @@ use types::{Instant, LeaderEpoch, Now, Offset, ProducerEpoch, ProducerId, Rng, S
 
 const NOW: Now = Now { at: Instant(0), wall: Timestamp(1_000_000) };
 const COMPACT: Cleanup = Cleanup { delete: false, compact: true };
+const EMPTY_LEGACY_CRC: u32 = 0x1294_593a;
 
 struct Directory {
     disk: MemoryDisk,
@@ -198,22 +199,53 @@ fn a_lost_tail_ends_the_log_and_quarantines_the_later_segments() {
 }
 
 #[test]
-fn the_takeover_marker_covers_only_the_gaps_between_kafkas_segments() {
-    let kafka = "version: 0\ntopic_id: AQEBAQEBAQEBAQEBAQEBAQ";
-    let vltava = &*format!("{kafka}\n");
-    for (marker, metadata, kept) in [
-        ("0\n1\nt 0 8\n", vltava, &[0, 4, 8][..]),
-        ("0\n1\nt 0 4\n", kafka, &[0, 4]),
-        ("0\n1\nt 1 8\n", vltava, &[0]),
-        ("0\n1\nt 1 8\n", "", &[0]),
-        ("0\n0\n", kafka, &[0, 4, 8]),
-        ("", vltava, &[0, 4, 8]),
-    ] {
-        let directory = Directory::new(&[(0, &[0]), (4, &[4]), (8, &[8])]);
-        directory.disk.write_small(log::kafka::TAKEOVER_MARKER, marker.as_bytes(), true).unwrap();
-        directory.disk.write_small("t-0/partition.metadata", metadata.as_bytes(), true).unwrap();
-        assert_eq!(offsets(&mut directory.open(Trust::PowerLost)), kept, "{marker:?}, {metadata:?}");
+fn only_the_first_recovery_of_an_inherited_log_accepts_gaps() {
+    let directory = Directory::new(&[(0, &[0]), (4, &[4]), (8, &[8])]);
+    directory.disk.write_small(log::kafka::TAKEOVER_MARKER, &[], true).unwrap();
+    log::kafka::mark_inherited(&directory.disk, "t-0").unwrap();
+    directory.disk.lose_power();
+    let mut log = directory.open(Trust::PowerLost);
+    assert_eq!(offsets(&mut log), [0, 4, 8]);
+    log.truncate_to(NOW, Offset(5)).unwrap();
+    directory.write(7, "log", &batches(&[7]));
+    assert_eq!(offsets(&mut directory.open(Trust::PowerLost)), [0, 4]);
+}
+
+#[test]
+fn trimming_an_inherited_time_index_keeps_its_entries() {
+    for entries in [0, 1, 2, 777, 5499] {
+        let directory = Directory::new(&[(0, &[0])]);
+        directory.pad(0);
+        let used = vec![1; 12 * entries];
+        directory.write(0, "timeindex", &[used.clone(), vec![0; 66_000 - used.len()]].concat());
+        log::kafka::trim_time_index(&directory.disk, "t-0").unwrap();
+        directory.disk.lose_power();
+        assert_eq!(directory.read(0, "timeindex"), used);
+        assert!(!log::kafka::has_padded_indexes(&directory.disk, "t-0").unwrap());
     }
+}
+
+#[test]
+fn padding_does_not_hide_the_lost_tail_of_an_inherited_segment() {
+    let directory = Directory::new(&[(0, &[0, 1, 2, 3]), (4, &[4])]);
+    directory.open(Trust::Stopped);
+    directory.write(0, "log", &batches(&[0, 1, 2]));
+    for suffix in ["index", "timeindex"] {
+        directory.write(0, suffix, &[directory.read(0, suffix), vec![0; 2400]].concat());
+    }
+    directory.pad(4);
+    assert_eq!(offsets(&mut directory.open(Trust::PowerLost)), [0, 1, 2]);
+}
+
+#[test]
+fn legacy_messages_are_found_in_a_segment_that_needs_no_scan() {
+    let directory = Directory::new(&[(0, &[0, 1, 2, 3]), (4, &[4])]);
+    directory.open(Trust::Stopped);
+    let (mut bytes, message) = (directory.read(0, "log"), legacy_message(0, EMPTY_LEGACY_CRC));
+    bytes[..message.len()].copy_from_slice(&message);
+    directory.write(0, "log", &bytes);
+    directory.pad(4);
+    assert!(directory.try_open(Trust::PowerLost, 5).err().unwrap().to_string().contains("formats 0 and 1"));
 }
 
 #[test]
@@ -267,7 +299,7 @@ fn legacy_message(value_bytes: u32, crc: u32) -> Vec<u8> {
 #[test]
 fn legacy_messages_are_not_cut_as_a_torn_tail() {
     // The checksums are zlib's.
-    let (small, large) = (legacy_message(0, 0x1294_593a), legacy_message(100_000, 0xcc91_eafb));
+    let (small, large) = (legacy_message(0, EMPTY_LEGACY_CRC), legacy_message(100_000, 0xcc91_eafb));
     let after = |first: Vec<u8>| [first, small.clone()].concat();
     for bytes in [after(Vec::new()), large, after(legacy_message(0, 9)), after(batches(&[0]))] {
         for is_padded in [true, false] {
