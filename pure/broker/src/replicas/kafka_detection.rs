@@ -47,12 +47,16 @@ pub(super) fn refresh<D: Disk>(disk: &D) -> Result<Option<BTreeMap<Text, TopicId
 
 /// Makes the verdict durable, in case this start is interrupted, and then removes the padding that it rests on. A second verdict
 /// would apply Vltava's checkpoints by name, also to a topic that was created again.
-///
-/// A partition that cannot be written keeps its padding, and its own recovery reports the error.
 fn begin_takeover<D: Disk>(disk: &D, topics: &BTreeMap<Text, TopicId>) -> Result<(), DiskError> {
-    let mut partitions = disk.list("")?;
-    partitions.retain(|folder| parse_folder(folder).is_some() || folder.ends_with(FUTURE_FOLDER));
-    partitions.retain(|folder| mark_inherited(disk, folder).is_ok());
+    let mut marked = Vec::new();
+    for folder in disk.list("")? {
+        if parse_folder(&folder).is_some() || folder.ends_with(FUTURE_FOLDER) {
+            match mark_inherited(disk, &folder) {
+                Ok(()) => marked.push(folder),
+                Err(error) => fail_if_padded(disk, &folder, error)?,
+            }
+        }
+    }
     disk.remove(LAST_BOOT)?;
     disk.remove(TOPICS)?;
     for (name, bytes) in [(TAKEOVER_MARKER, Vec::new()), (TOPICS, encode_ids(topics))] {
@@ -62,9 +66,16 @@ fn begin_takeover<D: Disk>(disk: &D, topics: &BTreeMap<Text, TopicId>) -> Result
         }
     }
     if disk.exists(TAKEOVER_MARKER) {
-        partitions.iter().for_each(|folder| drop(trim_time_index(disk, folder)));
+        for folder in &marked {
+            trim_time_index(disk, folder).or_else(|error| fail_if_padded(disk, folder, error))?;
+        }
     }
     Ok(())
+}
+
+/// Any other error is left to the partition's recovery. A full disk has to start, so that retention can free it.
+fn fail_if_padded<D: Disk>(disk: &D, folder: &str, error: DiskError) -> Result<(), DiskError> {
+    if error.kind != ErrorKind::Full && has_padded_indexes(disk, folder).unwrap_or(false) { Err(error) } else { Ok(()) }
 }
 
 /// A partition that cannot be read is left to its own recovery, which reports the error.
@@ -83,4 +94,24 @@ fn survey<D: Disk>(disk: &D) -> Result<Survey, DiskError> {
         }
     }
     Ok(survey)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use log::{Fault, MemoryDisk, Operation};
+
+    #[test]
+    fn a_takeover_fails_while_a_partition_keeps_its_padding() {
+        let disk = MemoryDisk::new(1);
+        disk.create_folder("t-0").unwrap();
+        for (base, suffix) in [(0, "log"), (5, "log"), (5, "index"), (5, "timeindex")] {
+            disk.write_small(&format!("t-0/{base:020}.{suffix}"), &vec![0; 120_000], true).unwrap();
+        }
+        let (path, kind) = ("t-0".to_owned(), ErrorKind::Failed);
+        disk.inject(Fault { operation: Operation::Change, path, kind, after: 0, times: 1, torn_bytes: 0 });
+        assert!(refresh(&disk).unwrap_err().message.contains("t-0"));
+        assert_eq!(refresh(&disk).unwrap(), None);
+        assert!(refresh(&disk).unwrap().is_some(), "the next start is not a takeover");
+    }
 }
