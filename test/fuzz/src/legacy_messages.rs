@@ -18,7 +18,9 @@ pub fn run(rng: &mut Rng) {
     }
     bytes.extend(noise(rng));
     let file = MemoryDisk::new(0).open("segment", Open::Create).expect("the disk works");
-    file.write_at(0, &[&bytes]).expect("the disk works");
+    if !bytes.is_empty() {
+        file.write_at(0, &[&bytes]).expect("the disk works");
+    }
     assert_eq!(has_legacy_messages(&file, 0).expect("the disk works"), has_intact, "{bytes:?}");
 }
 
