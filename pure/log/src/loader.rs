@@ -226,9 +226,10 @@ impl<'a, D: Disk> Loader<'a, D> {
                 ));
             }
             return match if marked { Ok(()) } else { gaps::mark(self.place, &current.file, next) } {
-                // The recovery point covers the gap until a later start has space for the marker.
-                Ok(()) | Err(Error::Full(_)) => Ok(true),
-                Err(error) => Err(error),
+                // The checkpoints cover the gap until a later start has space for the marker. Any other gap has to wait for
+                // space, because recovery removes the evidence that Kafka made it.
+                Err(Error::Full(_)) if durable => Ok(true),
+                result => result.map(|()| true),
             };
         }
         let path = log_path(self.place, base);
