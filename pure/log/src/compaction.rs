@@ -13,6 +13,11 @@ const BACKOFF_MS: u64 = 15_000;
 const CLEANED_SUFFIXES: [&str; 4] = [names::INDEX, names::TIMEINDEX, names::TXNINDEX, names::LOG];
 
 impl<D: Disk> Log<D> {
+    /// While paused, no compaction starts, and the result of a running one is discarded.
+    pub fn set_cleaning_paused(&mut self, is_paused: bool) {
+        self.is_cleaning_paused = is_paused;
+    }
+
     /// Begins a compaction where one is due and none is under way.
     pub(crate) fn start_cleaning(&mut self, now: Now) -> Option<CleanJob<D>> {
         if !self.may_clean() || now.at < self.clean_after {
@@ -49,7 +54,8 @@ impl<D: Disk> Log<D> {
     fn may_clean(&self) -> bool {
         // Removing a tombstone would bring back the value of its key in the remote records.
         let is_whole = !self.has_remote_records();
-        self.config.cleanup.compact && self.config.cleaner_enable && !self.cleaning && !self.verifying && is_whole
+        let is_enabled = self.config.cleanup.compact && self.config.cleaner_enable && !self.is_cleaning_paused;
+        is_enabled && !self.cleaning && !self.verifying && is_whole
     }
 
     /// When a compaction may become due by time alone.
@@ -129,12 +135,13 @@ impl<D: Disk> Log<D> {
             let stands = at.filter(|at| {
                 let segments = self.segments[*at..].iter().map(|segment| segment.base);
                 cleaned.truncations == self.truncations
+                    && !self.is_cleaning_paused
                     && segments.take(group.sources.len()).eq(group.sources.iter().copied())
             });
             match stands {
                 Some(at) => self.swap(now, at, &group).map_err(stranded)?,
                 None => {
-                    // Retention or truncation took a segment away meanwhile.
+                    // Retention or truncation removed a segment meanwhile, or cleaning was paused.
                     whole = false;
                     jobs.push(Job::Remove(self.remove_cleaned(group.base)));
                 }

@@ -36,6 +36,15 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
+    /// Empties a future log from an earlier run if `original` may have been compacted since, for example while this log directory
+    /// was offline. The copy would keep records whose tombstone or abort marker is gone.
+    pub fn restart_if_compacted(&mut self, now: Now, original: &Log<D>) -> Result<(), Error> {
+        if original.config.cleanup.compact || original.cleaned_to > original.start {
+            self.restart_like(now, original)?;
+        }
+        Ok(())
+    }
+
     fn restart_like(&mut self, now: Now, original: &Log<D>) -> Result<(), Error> {
         if !original.has_remote_records() {
             return self.truncate_fully_and_start_at(now, original.start);

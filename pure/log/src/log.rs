@@ -86,6 +86,7 @@ pub struct Log<D: Disk> {
     pub(crate) expired_at: Instant,
     /// A compaction is under way.
     pub(crate) cleaning: bool,
+    pub(crate) is_cleaning_paused: bool,
     /// No compaction begins before.
     pub(crate) clean_after: Instant,
     /// Its files are to be closed as soon as all of it is durable.
@@ -129,6 +130,7 @@ impl<D: Disk> Log<D> {
             used_at: now.at,
             expired_at: now.at,
             cleaning: false,
+            is_cleaning_paused: false,
             clean_after: now.at,
             resting: false,
             remote: None,

@@ -17,6 +17,24 @@ pub struct Offline {
     pub is_of_disk: bool,
 }
 
+/// The offsets of a log that the checkpoint files of its log directory hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CheckpointOffsets {
+    pub recovery_point: Offset,
+    pub log_start_offset: Offset,
+    pub cleaned_to: Offset,
+}
+
+impl CheckpointOffsets {
+    pub fn of<D: Disk>(log: &Log<D>) -> CheckpointOffsets {
+        CheckpointOffsets {
+            recovery_point: log.synced_offset(),
+            log_start_offset: log.start_offset(),
+            cleaned_to: log.cleaned_synced(),
+        }
+    }
+}
+
 /// A failed operation on a replica, with its Kafka error code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
@@ -38,6 +56,8 @@ impl std::fmt::Display for Failure {
 
 pub struct Replica<D: Disk> {
     pub(crate) log: Result<Log<D>, Offline>,
+    /// Those of the log when it went offline.
+    last_offsets: Option<Box<CheckpointOffsets>>,
     pub(crate) me: NodeId,
     pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) partition_epoch: PartitionEpoch,
@@ -83,6 +103,7 @@ impl<D: Disk> Replica<D> {
     fn new(log: Result<Log<D>, Offline>, me: NodeId, high_watermark: Offset) -> Replica<D> {
         Replica {
             log,
+            last_offsets: None,
             me,
             leader_epoch: LeaderEpoch::NONE,
             partition_epoch: PartitionEpoch::NONE,
@@ -253,8 +274,15 @@ impl<D: Disk> Replica<D> {
         self.end(Offline { reason, is_of_disk: false });
     }
 
+    /// `None` if the log could not be opened.
+    #[must_use]
+    pub fn checkpoint_offsets(&self) -> Option<CheckpointOffsets> {
+        self.log.as_ref().ok().map(CheckpointOffsets::of).or(self.last_offsets.as_deref().copied())
+    }
+
     fn end(&mut self, offline: Offline) {
-        if self.log.is_ok() {
+        if let Ok(log) = &self.log {
+            self.last_offsets = Some(Box::new(CheckpointOffsets::of(log)));
             self.log = Err(offline);
             self.waiters.fail(ErrorCode::KAFKA_STORAGE_ERROR);
         }

@@ -91,6 +91,13 @@ impl<D: Disk> Replica<D> {
         log.next_tick(now).into_iter().chain(flush_at).min()
     }
 
+    /// See [`log::Log::set_cleaning_paused`].
+    pub fn set_cleaning_paused(&mut self, is_paused: bool) {
+        if let Ok(log) = &mut self.log {
+            log.set_cleaning_paused(is_paused);
+        }
+    }
+
     pub fn job_done(&mut self, now: Now, done: JobDone, jobs: &mut Vec<Job<D>>) {
         if let JobDone::Synced(synced) = done {
             self.sync_done(now, synced);

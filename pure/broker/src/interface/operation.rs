@@ -3,7 +3,7 @@
 use crate::interface::{ConnId, share, share_state};
 use coordinator::machine::Producer;
 use coordinator::{group, transaction};
-use log::{Disk, Log};
+use log::Disk;
 use metadata::controller::{self, LastStop};
 use metadata::{Broker, Refused};
 use record::Rejected;
@@ -36,22 +36,15 @@ pub struct CheckpointRow {
 }
 
 impl CheckpointRow {
-    pub(crate) fn of<D: Disk>(
-        log: &Log<D>,
+    pub(crate) fn of(
+        offsets: replica::CheckpointOffsets,
         high_watermark: Offset,
         directory: usize,
         topic: Text,
         partition: TopicPartition,
     ) -> CheckpointRow {
-        CheckpointRow {
-            directory,
-            topic,
-            partition,
-            recovery_point: log.synced_offset(),
-            log_start_offset: log.start_offset(),
-            high_watermark,
-            cleaned_to: log.cleaned_synced(),
-        }
+        let replica::CheckpointOffsets { recovery_point, log_start_offset, cleaned_to } = offsets;
+        CheckpointRow { directory, topic, partition, recovery_point, log_start_offset, high_watermark, cleaned_to }
     }
 }
 

@@ -174,25 +174,23 @@ impl<D: Disk> Replicas<D> {
     pub(crate) fn checkpoint_rows(&mut self) -> Vec<CheckpointRow> {
         self.checkpoints.is_reported = false;
         let mut rows = self.future_rows();
-        let row = |(partition, hosted): (&TopicPartition, &Hosted<D>)| {
-            let State::Open(replica) = &hosted.state else { return None };
-            let log = replica.log()?;
-            let (topic, high_watermark) = (hosted.topic.clone(), replica.high_watermark());
-            Some(CheckpointRow::of(log, high_watermark, hosted.directory, topic, *partition))
-        };
-        let open = self.partitions.hosted.iter().filter_map(row);
-        // What is not open keeps what the last run knew of it.
-        let is_known = |hosted: &Hosted<D>| match &hosted.state {
-            State::Opening { .. } => true,
-            State::Open(replica) => replica.log().is_none(),
-        };
-        let closed = self.partitions.hosted.iter().filter(|(_, hosted)| is_known(hosted));
-        let kept = |(partition, hosted): (&TopicPartition, &Hosted<D>)| {
-            self.directories[hosted.directory].last_run.row(hosted.directory, &hosted.topic, *partition)
-        };
-        rows.extend(open.chain(closed.map(kept)));
+        rows.extend(self.partitions.hosted.iter().map(|(partition, hosted)| self.checkpoint_row(*partition, hosted)));
         // The files name topics, and a new topic of the same name must not inherit these offsets.
         rows.retain(|row| !self.awaits_removal(row.partition));
         rows
+    }
+
+    /// A log that failed to open keeps the offsets of the last run.
+    pub(super) fn checkpoint_row(&self, partition: TopicPartition, hosted: &Hosted<D>) -> CheckpointRow {
+        let Hosted { directory, topic, state, .. } = hosted;
+        match state {
+            State::Opening { row, .. } => (**row).clone(),
+            State::Open(replica) => match replica.checkpoint_offsets() {
+                Some(offsets) => {
+                    CheckpointRow::of(offsets, replica.high_watermark(), *directory, topic.clone(), partition)
+                }
+                None => self.directories[*directory].last_run.row(*directory, topic, partition),
+            },
+        }
     }
 }

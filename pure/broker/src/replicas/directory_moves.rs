@@ -2,7 +2,8 @@
 //! caught up.
 //!
 //! The current replica keeps serving. Operations are parked only during the final renames, so both directories hold the
-//! same data whichever one a restart finds.
+//! same data whichever one a restart finds. Compaction pauses meanwhile: it could remove the tombstone or abort marker of a
+//! record that is already copied.
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
@@ -21,7 +22,7 @@ use std::sync::Arc;
 use types::{ErrorCode, Offset, PartitionIndex, TopicPartition, Uuid};
 
 /// How a folder ends that holds a replica that is to take the place of another (Kafka's name).
-pub(super) const FUTURE_FOLDER: &str = "-future";
+pub(crate) const FUTURE_FOLDER: &str = "-future";
 /// Longest name of a folder that file systems take.
 const FOLDER_NAME_BYTES_MAX: usize = 255;
 /// So much is read before it is written.
@@ -185,8 +186,12 @@ impl<D: Disk> Replicas<D> {
 
     /// Does what is next for a move.
     pub(crate) fn step_move(&mut self, context: &mut Context<D>, partition: TopicPartition) {
-        let is_congested = self.moves.get(&partition).is_some_and(|entry| self.is_congested(entry.directory));
-        let pace = if is_congested { 0 } else { self.throttles.moves.left_at(context.now.at) };
+        let pace = match self.moves.get(&partition) {
+            Some(entry) if self.is_congested(entry.directory) => 0,
+            // The metadata may already name the new directory, so the copy must not fall behind again.
+            Some(entry) if entry.stage != Stage::Copying => COPY_BYTES.into(),
+            _ => self.throttles.moves.left_at(context.now.at),
+        };
         let working = context.is_worked_on(partition);
         let (now, stopping) = (context.now, context.stopping);
         let (Some(entry), Some(replica)) = (self.moves.get_mut(&partition), self.partitions.replica(partition)) else {
@@ -473,7 +478,8 @@ impl<D: Disk> Replicas<D> {
         };
         let topic = self.partitions.hosted[&partition].topic.clone();
         let identity = Identity { folder: folder.as_str().into(), topic: partition.topic };
-        let recovery = self.recovery(context, directory, (&topic, partition), identity, config);
+        let row = self.directories[directory].last_run.row(directory, &topic, partition);
+        let recovery = self.recovery(context, &row, identity, config);
         let id = self.insert_move(context, partition, directory, folder, None);
         context.start_job(JobFor::Move { partition, id }, Job::Recover(Box::new(recovery)));
     }
@@ -489,6 +495,11 @@ impl<D: Disk> Replicas<D> {
             return;
         };
         entry.busy = false;
+        let original = self.partitions.replica(partition).and_then(|replica| replica.log());
+        let opened = opened.and_then(|mut log| {
+            original.map_or(Ok(()), |original| log.restart_if_compacted(context.now, original))?;
+            Ok(log)
+        });
         match opened {
             Ok(log) => {
                 entry.log = Some(log);
@@ -531,7 +542,13 @@ impl<D: Disk> Replicas<D> {
             let (log, hosted) = (known.log.as_ref()?, self.partitions.hosted.get(partition)?);
             let State::Open(replica) = &hosted.state else { return None };
             let (topic, high_watermark) = (hosted.topic.clone(), replica.high_watermark());
-            Some(CheckpointRow::of(log, high_watermark, known.directory, topic, *partition))
+            Some(CheckpointRow::of(
+                replica::CheckpointOffsets::of(log),
+                high_watermark,
+                known.directory,
+                topic,
+                *partition,
+            ))
         };
         self.moves.iter().filter_map(row).collect()
     }

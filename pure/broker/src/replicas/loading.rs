@@ -2,6 +2,7 @@
 
 use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};
+use crate::interface::operation::CheckpointRow;
 use crate::interface::{Level, LogFields, Message};
 use crate::replicas::directory_moves::Found;
 use crate::replicas::metadata_updates::{Placed, folder};
@@ -10,7 +11,7 @@ use crate::replicas::{Replicas, mark_recovered};
 use log::{Disk, Identity, Log, Recovery, Report};
 use replica::Replica;
 use std::sync::Arc;
-use types::{Offset, ShardId, Text, TopicPartition};
+use types::{Offset, ShardId, TopicPartition};
 
 /// How long a folder of an earlier topic of the same name is waited for, and how often it is looked at.
 const NAME_WAIT_MS: u64 = 5_000;
@@ -144,23 +145,20 @@ impl<D: Disk> Replicas<D> {
         self.take_role(context, place.partition);
     }
 
-    /// How a log is opened that an earlier run left in a directory: with what that directory's files say of the partition.
+    /// The job that opens a log from its checkpointed offsets.
     pub(crate) fn recovery(
         &self,
         context: &Context<D>,
-        directory: usize,
-        (topic, partition): (&Text, TopicPartition),
+        row: &CheckpointRow,
         identity: Identity,
         config: Arc<log::Config>,
     ) -> Recovery<D> {
-        let last_run = &self.directories[directory].last_run;
-        let row = last_run.row(directory, topic, partition);
         Recovery {
-            disk: self.disk(directory).clone(),
+            disk: self.disk(row.directory).clone(),
             identity,
             config,
             now: context.now,
-            trust: last_run.trust,
+            trust: self.directories[row.directory].last_run.trust,
             recovery_point: row.recovery_point,
             start_offset: row.log_start_offset,
             cleaned_to: row.cleaned_to,
@@ -171,8 +169,12 @@ impl<D: Disk> Replicas<D> {
         let index = place.partition.partition;
         let config = self.topic_config(context, place.partition.topic, &place.topic);
         let identity = Identity { folder: folder(&place.topic, index).into(), topic: place.partition.topic };
-        let recovery = self.recovery(context, directory, (&place.topic, place.partition), identity, config);
-        let state = State::Opening { parked: Vec::new() };
+        let row = match self.partitions.hosted.get(&place.partition).filter(|hosted| hosted.directory == directory) {
+            Some(reopened) => self.checkpoint_row(place.partition, reopened),
+            None => self.directories[directory].last_run.row(directory, &place.topic, place.partition),
+        };
+        let recovery = self.recovery(context, &row, identity, config);
+        let state = State::Opening { parked: Vec::new(), row: Box::new(row) };
         self.partitions.insert(place.partition, Hosted::new(place.topic, directory, state));
         self.opening += 1;
         context.start_job(JobFor::Partition(place.partition), Job::Recover(Box::new(recovery)));
@@ -214,12 +216,12 @@ impl<D: Disk> Replicas<D> {
         let Some(hosted) = self.partitions.hosted.get_mut(&partition) else {
             return;
         };
-        let State::Opening { parked } = &mut hosted.state else {
+        let State::Opening { parked, row } = &mut hosted.state else {
             return;
         };
         let parked = std::mem::take(parked);
         let directory = hosted.directory;
-        let known = self.directories[directory].last_run.row(directory, &hosted.topic, partition);
+        let high_watermark = row.high_watermark;
         let name = format!("{}-{}", hosted.topic, partition.partition);
         let about = LogFields::partition(hosted.topic.clone(), partition.partition);
         let is_full = matches!(opened, Err(log::Error::Full(_)));
@@ -236,7 +238,7 @@ impl<D: Disk> Replicas<D> {
                 if self.offline.remove(&partition) {
                     context.out.log_about(about, Level::Info, format!("{name} is online again"));
                 }
-                Replica::open(log, context.node.id, known.high_watermark)
+                Replica::open(log, context.node.id, high_watermark)
             }
             Err(error) => {
                 let until = if is_full { " until disk space is freed" } else { "" };

@@ -26,6 +26,7 @@ mod txn_verification;
 
 pub use directories::Missing;
 pub(crate) use directories::{Directory, METADATA_DIR};
+pub(crate) use directory_moves::FUTURE_FOLDER;
 pub(crate) use last_run::*;
 pub(crate) use metadata_updates::topic_of_folder;
 pub(crate) use strays::put_aside;

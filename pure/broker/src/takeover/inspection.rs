@@ -1,6 +1,6 @@
 //! Reports what a stopped node's log directories contain, and what would block a migration. Writes nothing.
 
-use crate::replicas::{META_PROPERTIES, has_metadata_log};
+use crate::replicas::{FUTURE_FOLDER, META_PROPERTIES, has_metadata_log};
 use crate::takeover::log_scan::{note_groups, partitions, segments};
 use crate::takeover::rollback::{older_properties, oldest_kafka};
 use crate::takeover::{LastUser, dead_letters, last_user, read_image, read_properties, tiered};
@@ -54,6 +54,8 @@ pub struct Found {
     pub tiered: BTreeSet<String>,
     /// Topics that may have records only in Vltava's bucket, where Kafka cannot read them.
     pub remote: BTreeSet<String>,
+    /// The paths of the future replicas of unfinished moves between log directories.
+    pub future_replicas: Vec<String>,
     /// Dynamic broker passwords that Kafka has encrypted for ZooKeeper.
     pub encrypted_passwords: Vec<String>,
     /// What Kafka would not find in ZooKeeper, because its layout cannot hold it.
@@ -64,6 +66,19 @@ impl Found {
     /// Fails if the cluster has tiered topics, and names them.
     pub fn refuse_tiered(&self) -> Result<(), String> {
         zookeeper::refuse_tiered(&self.tiered)
+    }
+
+    /// Fails during a move between log directories. Once the metadata names the new directory, a starting Kafka replaces the
+    /// replica with its copy, even if that is behind.
+    pub fn refuse_unfinished_moves(&self) -> Result<(), String> {
+        if self.future_replicas.is_empty() || self.last_user == LastUser::Kafka {
+            return Ok(());
+        }
+        Err(format!(
+            "replicas are moving between log directories, and Kafka could replace them with these incomplete copies: {}. Start \
+             Vltava, wait until the moves end, and stop it again",
+            self.future_replicas.join(", ")
+        ))
     }
 
     /// Fails if Kafka would lose records that are only in Vltava's bucket.
@@ -133,10 +148,14 @@ fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, 
         old_formats: BTreeSet::new(),
         tiered: tiered::topics(image),
         remote: tiered::remote_topics(image),
+        future_replicas: Vec::new(),
         encrypted_passwords: passwords(image, true),
         unmirrored: Vec::new(),
     };
     for disk in disks {
+        let names = disk.list("").map_err(|error| error.to_string())?;
+        let futures = names.iter().filter(|name| name.ends_with(FUTURE_FOLDER));
+        found.future_replicas.extend(futures.map(|name| disk.describe(name)));
         for (topic, folder) in partitions(disk)? {
             found.replicas += 1;
             if log::has_remote_records(disk, &folder).map_err(|error| error.to_string())? {

@@ -1,7 +1,7 @@
 //! Log directories: replica placement, moves, disk failures and checkpoints.
 
 use crate::brokers::{Brokers, ROOTS};
-use log::{Disk, ErrorKind, Fault, Operation};
+use log::{Disk, DiskFile, ErrorKind, Fault, Open, Operation};
 use record::{Batches, Builder, Template};
 use std::collections::BTreeMap;
 use types::{ErrorCode, Text, Timestamp};
@@ -29,8 +29,18 @@ pub fn create(brokers: &mut Brokers, topic: &str, partitions: i32, replicas: i16
 }
 
 pub fn produce(brokers: &mut Brokers, node: i32, topic: &str, partition: i32, value: &str) -> ErrorCode {
+    produce_record(brokers, node, topic, partition, (None, Some(value)))
+}
+
+fn produce_record(
+    brokers: &mut Brokers,
+    node: i32,
+    topic: &str,
+    partition: i32,
+    (key, value): (Option<&str>, Option<&str>),
+) -> ErrorCode {
     let mut builder = Builder::new(Template::default());
-    builder.append(Timestamp(1_700_000_000_000), None, Some(value.as_bytes()), &[]);
+    builder.append(Timestamp(1_700_000_000_000), key.map(str::as_bytes), value.map(str::as_bytes), &[]);
     let data = PartitionProduceData {
         index: partition,
         records: Some(Records::Bytes(builder.finish())),
@@ -447,6 +457,86 @@ fn a_move_that_was_cut_off_between_its_renames_is_ended_by_the_next_start() {
 }
 
 #[test]
+fn a_key_that_is_deleted_during_a_move_stays_deleted() {
+    let settings = [
+        ("log.cleanup.policy", "compact"),
+        ("log.segment.bytes", "1048576"),
+        ("log.cleaner.delete.retention.ms", "1"),
+        ("log.cleaner.min.cleanable.ratio", "0.01"),
+    ];
+    let put = |brokers: &mut Brokers, key: &str, value: Option<&str>| {
+        assert_eq!(produce_record(brokers, 1, "t", 0, (Some(key), value)), ErrorCode::NONE);
+    };
+    let roll_segments = |brokers: &mut Brokers| {
+        for key in ["a", "b", "c", "d"] {
+            put(brokers, key, Some(&"x".repeat(600_000)));
+            brokers.sleep_ms(2000);
+        }
+    };
+    let has_value = |brokers: &Brokers, disk: usize| {
+        let mut segments =
+            brokers.disks[0][disk].files().into_iter().filter(|(path, _)| path.rsplit('.').next() == Some("log"));
+        segments.any(|(_, bytes)| bytes.windows(6).any(|window| window == b"secret"))
+    };
+    for is_target_offline in [false, true] {
+        let mut brokers = Brokers::start(1, 2, 1, &settings);
+        create(&mut brokers, "t", 1, 1);
+        assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(0)), [ErrorCode::NONE]);
+        put(&mut brokers, "deleted", Some("secret"));
+        roll_segments(&mut brokers);
+        set_rate(&mut brokers, "10000");
+        assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(1)), [ErrorCode::NONE]);
+        brokers.sleep_ms(500);
+        assert!(has_value(&brokers, 1));
+        if is_target_offline {
+            brokers.restart(1, &[0]);
+            brokers.sleep_ms(1000);
+        }
+        put(&mut brokers, "deleted", None);
+        roll_segments(&mut brokers);
+        assert_eq!(has_value(&brokers, 0), !is_target_offline, "compaction pauses while the move runs");
+        if is_target_offline {
+            brokers.restart(1, &[0, 1]);
+            brokers.sleep_ms(1000);
+        }
+        set_rate(&mut brokers, "9223372036854775807");
+        roll_segments(&mut brokers);
+        assert_eq!(places(&mut brokers, 1, "t", false)[&0], path(1));
+        assert!(!has_value(&brokers, 1), "{is_target_offline}");
+    }
+}
+
+#[test]
+fn an_unfinished_move_blocks_a_rollback() {
+    let mut brokers = Brokers::start(1, 2, 1, &[]);
+    let (_, _, there) = with_partition(&mut brokers, 60, 50_000);
+    set_rate(&mut brokers, "1000000");
+    assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(there)), [ErrorCode::NONE]);
+    let check = |brokers: &mut Brokers| {
+        brokers.stop(1);
+        broker::takeover::inspect(&brokers.disks[0]).unwrap().refuse_unfinished_moves()
+    };
+    assert!(check(&mut brokers).unwrap_err().contains(&folders(&brokers, there)[0]));
+    brokers.restart(1, &[0, 1]);
+    brokers.sleep_ms(20_000);
+    assert_eq!(check(&mut brokers), Ok(()));
+}
+
+#[test]
+fn a_move_that_has_caught_up_is_no_longer_throttled() {
+    let mut brokers = Brokers::start(2, 2, 1, &[("replica.alter.log.dirs.io.max.bytes.per.second", "1000")]);
+    create(&mut brokers, "t", 2, 1);
+    let (partition, place) = places(&mut brokers, 2, "t", false).pop_first().unwrap();
+    brokers.dropped = Some(ApiKey::AssignReplicasToDirs);
+    assert_eq!(move_to(&mut brokers, 2, "t", &[partition], &path(usize::from(place == path(0)))), [ErrorCode::NONE]);
+    for _ in 0..5 {
+        assert_eq!(produce(&mut brokers, 2, "t", partition, &"x".repeat(50_000)), ErrorCode::NONE);
+    }
+    let mut replicas = directories(&mut brokers, 2).into_iter().flat_map(|it| it.topics).flat_map(|it| it.partitions);
+    assert_eq!(replicas.find(|replica| replica.is_future_key).unwrap().offset_lag, 0);
+}
+
+#[test]
 fn what_cannot_move_is_refused() {
     let mut brokers = Brokers::start(2, 2, 2, &[]);
     let (_, here, there) = with_partition(&mut brokers, 1, 10);
@@ -588,6 +678,27 @@ fn what_cannot_be_opened_keeps_what_was_known_of_it() {
     assert_eq!(produce(&mut brokers, 1, "t", 0, "refused"), ErrorCode::KAFKA_STORAGE_ERROR);
     delete_records(&mut brokers, "other", 2);
     assert_eq!(checkpoint(&brokers, "replication-offset-checkpoint"), marks);
+}
+
+#[test]
+fn a_replica_that_goes_offline_keeps_its_checkpoints() {
+    let mut brokers = Brokers::start(1, 1, 1, &[]);
+    with_partition(&mut brokers, 5, 10);
+    // The positions of recent batches are cached, and a read must scan the segment.
+    brokers.restart(1, &[0]);
+    brokers.sleep_ms(2000);
+    delete_records(&mut brokers, "t", 2);
+    let segment = brokers.disks[0][0].open("t-0/00000000000000000000.log", Open::Write).unwrap();
+    let set_magic = |magic: u8| segment.write_at(16, &[&[magic]]).unwrap();
+    set_magic(7);
+    assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 2), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    brokers.stop(1);
+    assert_eq!(checkpoint(&brokers, "replication-offset-checkpoint"), ["t 0 5"]);
+    set_magic(2);
+    brokers.restart(1, &[0]);
+    brokers.sleep_ms(2000);
+    assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 1), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
+    assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 2).unwrap().len(), 3);
 }
 
 #[test]

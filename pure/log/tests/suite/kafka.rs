@@ -212,6 +212,23 @@ fn only_the_first_recovery_of_an_inherited_log_accepts_gaps() {
 }
 
 #[test]
+fn an_inherited_gap_waits_for_space_for_its_marker() {
+    for is_marked in [false, true] {
+        let directory = Directory::new(&[(0, &[0]), (4, &[4]), (8, &[8])]);
+        match is_marked {
+            true => log::kafka::mark_inherited(&directory.disk, "t-0").unwrap(),
+            false => directory.pad(8),
+        }
+        let (operation, path, kind) = (Operation::Open, "gap".to_owned(), ErrorKind::Full);
+        directory.disk.inject(Fault { operation, path, kind, after: 0, times: 1, torn_bytes: 0 });
+        assert!(matches!(directory.try_open(Trust::PowerLost, 0), Err(Error::Full(_))));
+        for _ in 0..2 {
+            assert_eq!(offsets(&mut directory.open(Trust::PowerLost)), [0, 4, 8]);
+        }
+    }
+}
+
+#[test]
 fn trimming_an_inherited_time_index_keeps_its_entries() {
     for entries in [0, 1, 2, 777, 5499] {
         let directory = Directory::new(&[(0, &[0])]);
@@ -467,4 +484,24 @@ fn aborts_are_found_behind_a_last_stable_offset_that_kafka_overstated() {
     let entry = |fields: [i64; 4]| [&[0, 0][..], &fields.map(i64::to_be_bytes).concat()].concat();
     directory.write(0, "txnindex", &[entry([7, 0, 1, 4]), entry([7, 2, 3, 4])].concat());
     assert_eq!(log.aborted(Offset(0), Offset(3)).unwrap(), [(ProducerId(7), Offset(0)), (ProducerId(7), Offset(2))]);
+}
+
+#[test]
+fn pausing_discards_a_running_compaction() {
+    let mut directory = Directory::new(&[(2, &[2])]);
+    directory.write(0, "log", &[batch(transactional(0)), marker(1, false)].concat());
+    directory.config.cleanup = COMPACT;
+    let mut log = directory.open(Trust::Stopped);
+    log.set_high_watermark(Offset(3));
+    for is_paused in [true, false] {
+        let mut jobs = Vec::new();
+        log.set_cleaning_paused(false);
+        log.tick(NOW, &mut jobs).unwrap();
+        assert!(jobs.iter().any(|job| matches!(job, log::Job::Clean(_))));
+        log.set_cleaning_paused(is_paused);
+        while let Some(job) = jobs.pop() {
+            log.job_done(NOW, job.run(), &mut jobs).unwrap();
+        }
+        assert_eq!(directory.read(0, "log").windows(5).any(|bytes| bytes == b"value"), is_paused);
+    }
 }

@@ -263,6 +263,7 @@ impl Report {
             self.notes.push("the last shutdown was unclean, so Kafka will recover its logs at startup".to_owned());
         }
         self.blockers.extend(found.refuse_remote().err());
+        self.blockers.extend(found.refuse_unfinished_moves().err());
         if !found.tiered.is_empty() && found.last_user != LastUser::Kafka {
             self.notes.push(format!(
                 "if an earlier release of Vltava has served the tiered topics {}, it has raised their log start offsets and KAFKA \

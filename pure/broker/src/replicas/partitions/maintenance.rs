@@ -115,6 +115,7 @@ impl<D: Disk> Replicas<D> {
         let Some(replica) = self.partitions.replica(partition) else {
             return;
         };
+        replica.set_cleaning_paused(self.moves.contains_key(&partition));
         replica.tick(now, &mut jobs);
         let sync = if replica.needs_sync(now.at) { replica.start_sync(now.at) } else { None };
         jobs.extend(sync.map(log::Job::Sync));
@@ -161,6 +162,7 @@ impl<D: Disk> Replicas<D> {
         let mut jobs = Vec::new();
         if let Some(replica) = self.partitions.replica(partition) {
             let synced = matches!(done, log::JobDone::Synced(_));
+            replica.set_cleaning_paused(self.moves.contains_key(&partition));
             replica.job_done(now, done, &mut jobs);
             self.note_offline(context, partition);
             self.touch(partition);

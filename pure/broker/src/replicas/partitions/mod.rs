@@ -7,7 +7,7 @@ mod produce;
 mod waiters;
 
 use crate::context::Context;
-use crate::interface::operation::{Claim, Outcome, PartitionOp, ReplyTo};
+use crate::interface::operation::{CheckpointRow, Claim, Outcome, PartitionOp, ReplyTo};
 use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
 use activity::{Activity, Schedule};
@@ -65,7 +65,11 @@ impl<D: Disk> Hosted<D> {
 
 pub(crate) enum State<D: Disk> {
     /// Its log is being opened; what is asked of it meanwhile waits.
-    Opening { parked: Vec<(PartitionOp, ReplyTo)> },
+    Opening {
+        parked: Vec<(PartitionOp, ReplyTo)>,
+        /// The offsets that recovery starts from.
+        row: Box<CheckpointRow>,
+    },
     /// Leading or following.
     Open(Box<Replica<D>>),
 }
