@@ -131,6 +131,6 @@ impl<D: Disk> Log<D> {
 
 /// The bytes are not what a leader has; they may be when they are fetched again.
 fn corrupt(why: &str, at: Offset) -> Error {
-    let message = format!("rejected the leader's batch at offset {at}: {why}");
+    let message = format!("rejected the fetched batch at offset {at}: {why}");
     Error::refused(ErrorCode::CORRUPT_MESSAGE, message)
 }

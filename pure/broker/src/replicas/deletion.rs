@@ -4,7 +4,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::Outcome;
-use crate::replicas::directory_moves::Found;
+use crate::replicas::interrupted_moves::Found;
 use crate::replicas::metadata_updates::folder;
 use crate::replicas::partitions::State;
 use crate::replicas::{Event, Replicas};

@@ -13,13 +13,13 @@ use crate::interface::operation::CheckpointRow;
 use crate::interface::operation::{Outcome, PartitionOp, ReplicaSize, ReplyTo};
 use crate::replicas::Replicas;
 use crate::replicas::directories::METADATA_DIR;
+use crate::replicas::interrupted_moves::Found;
 use crate::replicas::metadata_updates::folder;
 use crate::replicas::partitions::{Hosted, State};
 use bytes::Bytes;
 use log::{Disk, DiskError, Identity, Log, Synced};
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use types::{ErrorCode, Offset, PartitionIndex, TopicPartition, Uuid};
+use types::{ErrorCode, Offset, TopicPartition, Uuid};
 
 /// How a folder ends that holds a replica that is to take the place of another (Kafka's name).
 pub(crate) const FUTURE_FOLDER: &str = "-future";
@@ -29,12 +29,6 @@ const FOLDER_NAME_BYTES_MAX: usize = 255;
 const COPY_BYTES: u32 = 1 << 20;
 /// How soon a move that must wait for its rate looks again.
 const PACE_MS: u64 = 100;
-
-/// A future replica that an earlier run left behind.
-pub(crate) struct Found {
-    pub directory: usize,
-    pub folder: String,
-}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
@@ -202,7 +196,8 @@ impl<D: Disk> Replicas<D> {
             return;
         };
         let next = match replica.log() {
-            None => return,
+            // The copy stays: it may be all that is left of the replica.
+            None => return self.cancel_move(context, partition, false),
             Some(present) => match log.agree_with(now, present) {
                 Err(error) => return self.move_failed(context, partition, &error),
                 Ok(()) => present.end_offset().minus(log.end_offset()),
@@ -313,6 +308,11 @@ impl<D: Disk> Replicas<D> {
             Ok(appended) => {
                 self.throttles.moves.add(now.at, appended as u64);
                 self.step_move(context, partition);
+            }
+            Err(log::Error::Refused { code: code @ ErrorCode::CORRUPT_MESSAGE, message }) => {
+                let source = self.partitions.peek(partition).and_then(|replica| replica.log()).map(Log::describe);
+                let message = format!("the source replica {} is damaged: {message}", source.unwrap_or_default());
+                self.move_failed(context, partition, &log::Error::Refused { code, message });
             }
             Err(error) => self.move_failed(context, partition, &error),
         }
@@ -432,32 +432,6 @@ impl<D: Disk> Replicas<D> {
         let ended: Vec<TopicPartition> = self.moves.iter().filter_map(concerns).collect();
         // A copy whose original cannot be read stays, and is gone on with when both are there again.
         ended.into_iter().for_each(|partition| self.cancel_move(context, partition, false));
-    }
-
-    /// Future replicas that an earlier run left in the directories. What other runs did not finish to remove goes.
-    pub(crate) fn find_futures(&mut self, context: &mut Context<D>) -> BTreeMap<TopicPartition, Found> {
-        let mut found = BTreeMap::new();
-        for directory in self.online_directories().collect::<Vec<_>>() {
-            let names = self.disk(directory).list("").unwrap_or_default();
-            for name in names {
-                if name.ends_with(log::DELETED_FOLDER) && context.me == context.node.first_data_shard() {
-                    let disk = self.disk(directory).clone();
-                    context.start_job(JobFor::Nobody, Job::RemoveFolder { disk, path: name });
-                } else if let Some(partition) = self.future_of(directory, &name)
-                    && context.node.shard_of(partition) == context.me
-                {
-                    found.insert(partition, Found { directory, folder: name });
-                }
-            }
-        }
-        found
-    }
-
-    /// The partition that a folder holds a future replica of.
-    fn future_of(&self, directory: usize, name: &str) -> Option<TopicPartition> {
-        let (stem, _) = name.strip_suffix(FUTURE_FOLDER)?.rsplit_once('.')?;
-        let partition = PartitionIndex(stem.rsplit_once('-')?.1.parse().ok()?);
-        Some(TopicPartition { topic: self.topic_of_folder(directory, name).ok()??, partition })
     }
 
     /// What an earlier run left behind is gone on with, or goes where it is of no use.

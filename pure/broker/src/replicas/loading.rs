@@ -4,7 +4,6 @@ use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::CheckpointRow;
 use crate::interface::{Level, LogFields, Message};
-use crate::replicas::directory_moves::Found;
 use crate::replicas::metadata_updates::{Placed, folder};
 use crate::replicas::partitions::{Hosted, State};
 use crate::replicas::{Replicas, mark_recovered};
@@ -95,34 +94,6 @@ impl<D: Disk> Replicas<D> {
                 Some(place) => self.open_partition(context, place),
                 None => drop(self.unnamed.remove(&partition)),
             }
-        }
-    }
-
-    /// A copy whose original is gone is the replica: the last run ended between the two renames that end a move.
-    fn promote_future(&mut self, context: &mut Context<D>, place: &Placed) -> Option<usize> {
-        self.place(context, place.partition).ok()?;
-        let Found { directory, folder: future } = self.futures.remove(&place.partition)?;
-        let path = folder(&place.topic, place.partition.partition);
-        match self.disk(directory).rename(&future, &path) {
-            Ok(()) => Some(directory),
-            Err(error) => {
-                context.log(
-                    Level::Error,
-                    format!("failed to promote a future replica after an interrupted move: {error}"),
-                );
-                None
-            }
-        }
-    }
-
-    /// Copies of what is not here any more go. Where a directory is missing the original may be in it.
-    fn forget_futures(&mut self, context: &mut Context<D>) {
-        let is_whole = self.failed.is_empty();
-        let useless = |partition: &TopicPartition| is_whole && !self.partitions.hosted.contains_key(partition);
-        let useless: Vec<TopicPartition> = self.futures.keys().copied().filter(useless).collect();
-        for partition in useless {
-            let Found { directory, folder } = self.futures.remove(&partition).expect("it was just listed");
-            self.remove_folder(context, directory, &folder, partition);
         }
     }
 

@@ -6,6 +6,7 @@ use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
 use crate::replicas::Replicas;
 use crate::replicas::directory_moves::suffixed_folder;
+use crate::replicas::interrupted_moves::original_name;
 use log::Disk;
 use metadata::names::CLUSTER_METADATA;
 use types::{PartitionIndex, ShardId, TopicPartition};
@@ -107,6 +108,7 @@ pub(crate) fn put_aside<D: Disk>(disk: &D, path: &str, unique: u64) -> (Level, S
 }
 
 fn stray_folder(path: &str, unique: u64) -> String {
+    let path = original_name(path).unwrap_or(path);
     let (topic, index) = path.rsplit_once('-').unwrap_or((path, "0"));
     suffixed_folder(topic, &format!("-{index}.{unique:016x}{STRAY_FOLDER}"))
 }

@@ -536,6 +536,70 @@ fn a_move_that_has_caught_up_is_no_longer_throttled() {
     assert_eq!(replicas.find(|replica| replica.is_future_key).unwrap().offset_lag, 0);
 }
 
+fn strays(brokers: &Brokers, disk: usize) -> usize {
+    let is_stray = |name: &&String| {
+        name.split_once('.').is_some_and(|(stem, rest)| stem == "t-0" && rest.get(16..) == Some("-stray"))
+    };
+    folders(brokers, disk).iter().filter(is_stray).count()
+}
+
+#[test]
+fn an_incomplete_copy_replaces_a_missing_replica_only_as_a_last_resort() {
+    for replicas in [1, 3] {
+        let mut brokers = Brokers::start(replicas, 2, 2, &[]);
+        create(&mut brokers, "t", 1, replicas.try_into().unwrap());
+        let leader = partitions(&mut brokers, 1, "t")[0].leader_id;
+        for _ in 0..10 {
+            assert_eq!(produce(&mut brokers, leader, "t", 0, &"x".repeat(50_000)), ErrorCode::NONE);
+        }
+        let here = usize::from(places(&mut brokers, 1, "t", false)[&0] == path(1));
+        set_rate(&mut brokers, "1000");
+        assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(1 - here)), [ErrorCode::NONE]);
+        brokers.sleep_ms(500);
+        brokers.stop(1);
+        brokers.disks[0][here].rename("t-0", "damaged").unwrap();
+        brokers.restart(1, &[0, 1]);
+        brokers.sleep_ms(20_000);
+        assert_eq!(strays(&brokers, 1 - here), usize::from(replicas > 1));
+        assert_eq!(partitions(&mut brokers, 1, "t")[0].isr_nodes.len(), replicas);
+        assert!(!fetch(&mut brokers, 1, "t", 0).unwrap().is_empty());
+    }
+}
+
+#[test]
+fn future_replicas_that_are_ambiguous_or_lack_a_topic_id_become_strays() {
+    let mut brokers = Brokers::start(1, 2, 2, &[]);
+    let (values, here, there) = with_partition(&mut brokers, 3, 10);
+    let metadata = brokers.disks[0][here].read_small("t-0/partition.metadata", 1000).unwrap();
+    for unique in 0..3 {
+        let (disk, name) = (&brokers.disks[0][there], format!("t-0.{unique:032x}-future"));
+        disk.create_folder(&name).unwrap();
+        if unique > 0 {
+            disk.write_small(&format!("{name}/partition.metadata"), &metadata, true).unwrap();
+        }
+    }
+    brokers.restart(1, &[0, 1]);
+    brokers.sleep_ms(2000);
+    assert_eq!((strays(&brokers, there), folders(&brokers, there).len()), (3, 3));
+    assert_eq!(fetch(&mut brokers, 1, "t", 0), Ok(values));
+}
+
+#[test]
+fn the_move_of_a_damaged_replica_ends_and_names_it() {
+    for (position, cause) in [(70, "is damaged"), (16, "is corrupt")] {
+        let mut brokers = Brokers::start(1, 2, 1, &[]);
+        let (_, here, there) = with_partition(&mut brokers, 3, 100);
+        brokers.restart(1, &[0, 1]);
+        brokers.sleep_ms(5000);
+        brokers.disks[0][here].rot("t-0/00000000000000000000.log", position, 5);
+        assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(there)), [ErrorCode::NONE]);
+        brokers.sleep_ms(3000);
+        assert!(places(&mut brokers, 1, "t", true).is_empty());
+        let source = format!("{}t-0", path(here));
+        assert!(brokers.lines.iter().any(|line| line.contains(&source) && line.contains(cause)), "{:?}", brokers.lines);
+    }
+}
+
 #[test]
 fn what_cannot_move_is_refused() {
     let mut brokers = Brokers::start(2, 2, 2, &[]);
