@@ -569,6 +569,12 @@ impl Cluster {
 
     /// All brokers stop, in any order. Where their metadata is in ZooKeeper, Kafka finds there what they decided last.
     fn leave_to_kafka(&mut self, world: &mut Sim) {
+        const RECONNECT_MS: u64 = 5000;
+        // An outage can outlast the other faults, and a broker that stops without a session cannot update the mirror.
+        let reconnected = world.zookeeper_outage_end().plus_ms(RECONNECT_MS);
+        if world.now().at < reconnected {
+            world.run(reconnected);
+        }
         for process in 0..self.count() {
             world.stop(process);
             let pause_ms = [0, 100, 3000][usize::try_from(self.scenario.rng.below(3)).expect("few")];

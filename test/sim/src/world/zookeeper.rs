@@ -196,6 +196,11 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
+    /// When the last outage of ZooKeeper ends.
+    pub fn zookeeper_outage_end(&self) -> Instant {
+        self.keepers.away_until
+    }
+
     /// Nobody gets an answer from ZooKeeper for a while.
     pub fn lose_zookeeper(&mut self, for_us: u64) {
         self.trace.say(self.at, format_args!("ZooKeeper is away for {for_us} us"));
