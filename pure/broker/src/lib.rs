@@ -11,7 +11,6 @@ mod compat;
 mod context;
 mod coordinators;
 mod health;
-#[cfg(all(feature = "in-memory", not(test)))]
 pub mod in_memory;
 mod interface;
 mod membership;

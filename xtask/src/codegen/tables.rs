@@ -18,8 +18,8 @@ pub fn root(messages: &[Message]) -> String {
             clippy::cast_possible_wrap, reason = \"one text serves every message\"
         )]\n\n",
     );
-    let sampled = if has_requests(messages) { "any(test, feature = \"sample\")" } else { "test" };
-    let _ = writeln!(out, "#[cfg({sampled})]\npub mod sample;\n#[cfg(test)]\nmod tests;");
+    let sampled = if has_requests(messages) { "doc(hidden)" } else { "cfg(test)" };
+    let _ = writeln!(out, "#[{sampled}]\npub mod sample;\n#[cfg(test)]\nmod tests;");
     let mut names: Vec<&str> = messages.iter().map(Message::name).collect();
     names.sort_unstable();
     for name in &names {

@@ -166,7 +166,7 @@ pub mod renew_delegation_token_request;
 pub mod renew_delegation_token_response;
 pub mod request_header;
 pub mod response_header;
-#[cfg(any(test, feature = "sample"))]
+#[doc(hidden)]
 pub mod sample;
 pub mod sasl_authenticate_request;
 pub mod sasl_authenticate_response;
