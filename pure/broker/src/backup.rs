@@ -4,7 +4,6 @@ use crate::context::{Context, Deadline};
 use crate::interface::backup::{BackedUp, BackupJob, BackupStatus};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::metrics::HealthIssue;
-use log::Disk;
 use metadata::remote_storage::READ_ONLY;
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, NodeId};
@@ -47,12 +46,7 @@ impl Backups {
         self.deletion_passes = DELETION_PASSES + u8::from(self.running == Some(true));
     }
 
-    pub fn tick<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        controller: Option<NodeId>,
-        controller_epoch: Option<LeaderEpoch>,
-    ) {
+    pub fn tick(&mut self, context: &mut Context, controller: Option<NodeId>, controller_epoch: Option<LeaderEpoch>) {
         let Some(storage) = self.storage.clone() else { return };
         let (now, tuning) = (context.now, context.remote_tuning());
         let interval_ms = tuning.task_interval_ms.min(tuning.upload_interval_ms);
@@ -84,11 +78,7 @@ impl Backups {
     }
 
     /// Returns the status to publish, if the result settles it.
-    pub fn job_done<D: Disk>(
-        &mut self,
-        context: &Context<D>,
-        result: remote::Result<BackedUp>,
-    ) -> Option<BackupStatus> {
+    pub fn job_done(&mut self, context: &Context, result: remote::Result<BackedUp>) -> Option<BackupStatus> {
         let has_deleted = self.running.take() == Some(true);
         let (has_failed_before, is_done) = (self.failure.is_some(), matches!(result, Ok(BackedUp::Done { .. })));
         self.failure = match result {
@@ -121,7 +111,7 @@ impl Backups {
     }
 
     /// For shard 0.
-    pub fn health_issues<D: Disk>(&self, context: &Context<D>) -> Option<HealthIssue> {
+    pub fn health_issues(&self, context: &Context) -> Option<HealthIssue> {
         let note = |kind, text: String| Some(HealthIssue::note(kind, text));
         let url = metadata::remote_storage::URL;
         // A former controller's failure stays in the metadata until a backup succeeds.

@@ -12,7 +12,6 @@ use crate::interface::rpc::Address;
 use crate::interface::security::PeerListener;
 use crate::interface::{Level, LinkId, LogFields, Message, Outbox, Output, Ticket};
 use crate::interface::{share, share_state};
-use log::Disk;
 use metadata::config::{GroupConfig, Settings};
 use metadata::{GroupProtocol, Image, Refused};
 use sasl::{Digest, Nonces};
@@ -20,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::{Instant, NodeId, Now, Rng, ShardId, Text, TopicPartition};
 
-pub(crate) struct Context<D: Disk> {
+pub(crate) struct Context {
     pub me: ShardId,
     pub now: Now,
     pub node: Arc<Node>,
@@ -32,11 +31,11 @@ pub(crate) struct Context<D: Disk> {
     pub rng: Rng,
     /// Unpredictable values for authentication.
     pub nonces: Nonces,
-    pub out: Outbox<D>,
+    pub out: Outbox,
     /// Outcomes of delayed operations, delivered before the current input completes.
-    pub done: Vec<(ReplyTo, Outcome<D>)>,
+    pub done: Vec<(ReplyTo, Outcome)>,
     /// What this shard has promised to answer later.
-    pub waits: Waits<D>,
+    pub waits: Waits,
     pub metrics: Counters,
     pub stopping: bool,
     timers: BTreeSet<(Instant, Deadline)>,
@@ -118,8 +117,8 @@ pub(crate) enum Deadline {
     Health,
 }
 
-impl<D: Disk> Context<D> {
-    pub fn new(me: ShardId, now: Now, node: Arc<Node>, given: Settings, image: Arc<Image>, rng: Rng) -> Context<D> {
+impl Context {
+    pub fn new(me: ShardId, now: Now, node: Arc<Node>, given: Settings, image: Arc<Image>, rng: Rng) -> Context {
         let own = Digest::Sha256.mac(&node.security.secret, &me.0.to_be_bytes());
         Context {
             nonces: Nonces::new(own),
@@ -251,7 +250,7 @@ impl<D: Disk> Context<D> {
     }
 
     /// Has a job run elsewhere, for whom it names.
-    pub fn start_job(&mut self, target: JobFor, job: Job<D>) {
+    pub fn start_job(&mut self, target: JobFor, job: Job) {
         let ticket = Ticket(self.next_id());
         self.replica_jobs.extend(target.partition().map(|partition| (partition, ticket)));
         self.jobs.insert(ticket, target);
@@ -272,12 +271,12 @@ impl<D: Disk> Context<D> {
         self.replica_jobs.range((partition, Ticket(0))..=(partition, Ticket(u64::MAX))).next().is_some()
     }
 
-    pub fn send_to_shard(&mut self, to: ShardId, message: Message<D>) {
+    pub fn send_to_shard(&mut self, to: ShardId, message: Message) {
         self.out.push(Output::ToShard { to, message });
     }
 
     /// Sends a message to every other shard.
-    pub fn broadcast(&mut self, message: impl Fn() -> Message<D>) {
+    pub fn broadcast(&mut self, message: impl Fn() -> Message) {
         let me = self.me;
         for to in (0..self.node.shards).map(ShardId).filter(|shard| *shard != me) {
             self.send_to_shard(to, message());
@@ -285,7 +284,7 @@ impl<D: Disk> Context<D> {
     }
 
     /// The outcome of an operation that ended while it was being started.
-    pub fn take_done(&mut self, to: ReplyTo) -> Option<Outcome<D>> {
+    pub fn take_done(&mut self, to: ReplyTo) -> Option<Outcome> {
         let at = self.done.iter().position(|(other, _)| *other == to)?;
         Some(self.done.swap_remove(at).1)
     }

@@ -17,7 +17,7 @@ pub fn boot_with_bucket(
     start: Start<MemoryDisk>,
     storage: Option<Arc<remote::Storage>>,
 ) -> Result<Booted<MemoryDisk>, BootError> {
-    crate::boot::boot_with_bucket(start, storage)
+    crate::boot_with_bucket(start, storage)
 }
 
 pub fn handle(shard: &mut Shard<MemoryDisk>, now: Now, input: Input<MemoryDisk>, out: &mut Outbox<MemoryDisk>) {

@@ -24,19 +24,17 @@ pub mod restore;
 mod shard;
 mod share;
 pub mod takeover;
+mod typed;
 
 /// Types and crates that appear in the shard interface, for callers that depend only on this crate.
 pub use wire::ApiKey;
 pub use {log, quorum, remote, sasl, types, zookeeper_log};
 
-pub use boot::{
-    BootError, Booted, Start, between_brokers, boot, boot_with_bucket, controller_listener, is_new, stored_settings,
-};
+pub use boot::{BootError, Start, between_brokers, controller_listener, is_new, stored_settings};
 #[doc(hidden)]
 pub use compat::*;
 pub use interface::audit::{AuditAction, AuditEvent, Details as AuditDetails, Field as AuditField, LOG as AUDIT_LOG};
 pub use interface::job::{Job, JobClass, JobDone, JobTarget};
-pub use interface::log_swap::Swap;
 pub use interface::loggers::{LogLevel, Loggers};
 pub use interface::metrics::{
     ApiMetrics, ClusterMetrics, DirectoryMetrics, GroupMetrics, HealthIssue, LATENCY_BUCKETS, LatencyHistogram,
@@ -59,8 +57,8 @@ pub use metadata::{remote_storage, zookeeper};
 pub use probe::{api_versions_request, cluster_id_request, read_cluster_id, refuse_outdated_controller};
 pub use recovery::{PartitionFate, Recovery};
 pub use replicas::Missing;
-pub use shard::Shard;
 pub use takeover::{
     Found, LastUser, begin_from, begin_in_zookeeper, catch_up, give_back, has_metadata, inspect, inspect_with,
     read_zookeeper,
 };
+pub use typed::{Booted, Shard, Swap, boot, boot_with_bucket};

@@ -3,12 +3,13 @@
 //! The survivor may not have seen the last decisions of the lost majority, so every counter that must never repeat skips ahead.
 
 use crate::replicas::{has_metadata_log, read_properties};
-use log::Disk;
+use log::{Disk, DynDisk};
 use metadata::{
     FeatureLevelRecord, Image, PartitionRecord, ProducerIdsRecord, Record, backup_history, upgrade, wire_version,
 };
 use quorum::{Endpoint, SnapshotId, Stored, Voter};
 use std::collections::BTreeSet;
+use std::marker::PhantomData;
 use types::{NodeId, PartitionIndex, Text, Uuid};
 
 pub(crate) const SKIPPED_EPOCHS: i32 = 10_000;
@@ -43,7 +44,8 @@ pub struct Recovery<D: Disk> {
     /// If not, the other nodes do not know where to find it.
     pub was_voter: bool,
     has_used_bucket: bool,
-    disk: D,
+    disk: DynDisk,
+    disk_type: PhantomData<D>,
     stored: Stored,
     voter: Voter,
     records: Vec<Record>,
@@ -52,6 +54,7 @@ pub struct Recovery<D: Disk> {
 impl<D: Disk> Recovery<D> {
     /// `lost` defaults to all other voters.
     pub fn plan(disks: &[D], listener: Option<&Text>, lost: Option<BTreeSet<NodeId>>) -> Result<Recovery<D>, String> {
+        let disks = &DynDisk::all(disks);
         let Some(disk) = disks.iter().find(|disk| has_metadata_log(*disk)) else {
             let places: Vec<String> = disks.iter().map(|disk| disk.describe("")).collect();
             return Err(format!(
@@ -97,6 +100,7 @@ impl<D: Disk> Recovery<D> {
             was_voter: voters.contains(&node),
             has_used_bucket: image.has_used_bucket(),
             disk: disk.clone(),
+            disk_type: PhantomData,
             stored,
             voter,
             records,
@@ -121,7 +125,7 @@ pub(crate) fn unknown_endpoint() -> Endpoint {
     Endpoint { host: Text::from_static("localhost"), port: 0 }
 }
 
-fn identity<D: Disk>(disk: &D) -> Result<(String, NodeId, Uuid), String> {
+fn identity(disk: &DynDisk) -> Result<(String, NodeId, Uuid), String> {
     let text = read_properties(disk).map_err(|error| error.to_string())?;
     let property = |name: &str| text.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix('=')?.trim()));
     let node = property("node.id").or(property("broker.id")).and_then(|id| id.parse().ok());

@@ -6,7 +6,7 @@ use crate::verify::{Verified, VerifyJob};
 use crate::{Disk, DiskError, Error, SyncJob, Synced};
 
 /// Long work of one log.
-pub enum Job<D: Disk> {
+pub enum Job<D: Disk = crate::DynDisk> {
     /// Makes appended records durable.
     Sync(SyncJob<D>),
     /// Removes files that nothing uses any more.

@@ -31,7 +31,7 @@ pub(crate) struct Tail {
     pub position: u32,
 }
 
-pub struct Log<D: Disk> {
+pub struct Log<D: Disk = crate::DynDisk> {
     pub(crate) disk: D,
     pub(crate) identity: Identity,
     pub(crate) config: Arc<Config>,

@@ -21,7 +21,7 @@ pub struct Range {
 
 /// Batches that lie one after another in a file.
 #[derive(Clone, Debug)]
-pub struct FileRange<F> {
+pub struct FileRange<F = crate::DynFile> {
     pub file: F,
     pub position: u64,
     pub length: u32,

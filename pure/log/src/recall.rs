@@ -7,7 +7,7 @@ use crate::{Disk, DiskFile, Error, ErrorKind, FileRange, Identity, Log, Open, na
 use types::{Now, Offset};
 
 /// Its methods block, and belong in a job.
-pub struct Recall<D: Disk> {
+pub struct Recall<D: Disk = crate::DynDisk> {
     log: Log<D>,
     start: Offset,
     /// The base offset of the segment that its last one must precede.

@@ -24,7 +24,7 @@ pub enum Trust {
 }
 
 /// A job that opens and recovers one log, or creates it. It may run for a long time, independently of other partitions.
-pub struct Recovery<D: Disk> {
+pub struct Recovery<D: Disk = crate::DynDisk> {
     pub disk: D,
     pub identity: Identity,
     pub config: Arc<Config>,

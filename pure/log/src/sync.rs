@@ -4,7 +4,7 @@ use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
 use types::Offset;
 
 /// Makes everything that was appended before it was made durable. Waits for the disk.
-pub struct SyncJob<D: Disk> {
+pub struct SyncJob<D: Disk = crate::DynDisk> {
     pub(crate) disk: D,
     files: Vec<D::File>,
     /// Files that are not open; one that does not exist needs no sync.

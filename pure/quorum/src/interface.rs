@@ -34,7 +34,7 @@ pub struct Peer {
 }
 
 /// An action or notification for the caller.
-pub enum Output<D: Disk> {
+pub enum Output<D: Disk = log::DynDisk> {
     /// Send it; `Response` or `Failed` follows.
     Send { to: Peer, request: Request, token: u64 },
     /// Answer the request that came with the token.

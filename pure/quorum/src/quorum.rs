@@ -54,7 +54,7 @@ pub(crate) struct Sent {
 }
 
 /// One node of the metadata quorum.
-pub struct Quorum<D: Disk> {
+pub struct Quorum<D: Disk = log::DynDisk> {
     pub(crate) config: Config,
     pub(crate) disk: D,
     pub(crate) storage: Storage<D>,

@@ -26,7 +26,7 @@ pub(crate) struct Content {
 }
 
 /// Writes a snapshot on any thread. `Quorum::finish_snapshot` takes the result.
-pub struct SnapshotWriter<D> {
+pub struct SnapshotWriter<D = log::DynDisk> {
     pub(crate) disk: D,
     pub(crate) id: SnapshotId,
     /// Empty for a static quorum.

@@ -21,7 +21,7 @@ pub enum JobClass {
     Backup,
 }
 
-pub struct Job<D: Disk> {
+pub struct Job<D: Disk = log::DynDisk> {
     pub class: JobClass,
     /// The partition whose directory it writes to.
     pub writes_to: Option<TopicPartition>,
@@ -36,7 +36,7 @@ impl<D: Disk> Job<D> {
 }
 
 /// The result of a job, for the `Manager` that started it.
-pub struct Done<D: Disk> {
+pub struct Done<D: Disk = log::DynDisk> {
     pub partition: TopicPartition,
     /// Of the partition's state, which may have been replaced meanwhile.
     pub(crate) token: u64,

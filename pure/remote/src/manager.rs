@@ -13,7 +13,7 @@ use types::{Instant, LeaderEpoch, Now, Offset, ShardId, Text, Timestamp, TopicPa
 /// A failed read is reported for this long after its last attempt.
 const READ_PROBLEM_MS: u64 = 300_000;
 
-pub struct Manager<D: Disk> {
+pub struct Manager<D: Disk = log::DynDisk> {
     cluster_id: Text,
     shared: Shared<D>,
     partitions: BTreeMap<TopicPartition, Partition<D>>,

@@ -74,7 +74,7 @@ impl Default for Read {
 
 /// What a reader gets: where the bytes are, and the offsets that go with them, all of one moment.
 #[derive(Clone, Debug)]
-pub struct Slice<F> {
+pub struct Slice<F = log::DynFile> {
     pub pieces: Vec<FileRange<F>>,
     pub high_watermark: Offset,
     pub last_stable_offset: Offset,

@@ -54,7 +54,7 @@ impl std::fmt::Display for Failure {
     }
 }
 
-pub struct Replica<D: Disk> {
+pub struct Replica<D: Disk = log::DynDisk> {
     pub(crate) log: Result<Log<D>, Offline>,
     /// Those of the log when it went offline.
     last_offsets: Option<Box<CheckpointOffsets>>,

@@ -3,7 +3,7 @@
 //! 1 has prefixed patterns (KIP-290), 2 is flexible, 3 has the User resource type (KIP-373).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step, error_fields};
+use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
 use ::metadata::Refused;
 use ::metadata::acl::{Acl, CLUSTER, Filter, Operation, ResourceType};
 use ::metadata::controller::{Command, Reply};
@@ -25,7 +25,7 @@ const DISABLED: &str = "no authorizer is configured: set authorizer.class.name";
 /// What stands for nothing that Kafka knows, in each field of a filter that is a number.
 const UNKNOWN: i8 = 0;
 
-pub(crate) fn start_describe<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeAclsRequest) -> Step<D> {
+pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: DescribeAclsRequest) -> Step {
     let filter = Filter {
         resource_type: asked.resource_type_filter,
         resource_name: asked.resource_name_filter,
@@ -62,7 +62,7 @@ pub(crate) fn start_describe<D: Disk>(shard: &mut Shard<D>, request: Request, as
     request.reply(&DescribeAclsResponse { error_message: None, resources, ..Default::default() })
 }
 
-fn enabled<D: Disk>(shard: &Shard<D>) -> Result<(), Refused> {
+fn enabled(shard: &Shard) -> Result<(), Refused> {
     let is_on = shard.authorization.authorizer().is_some();
     if is_on { Ok(()) } else { Err(Refused::new(ErrorCode::SECURITY_DISABLED, DISABLED)) }
 }
@@ -79,13 +79,13 @@ fn known(filter: &Filter) -> Result<(), Refused> {
 }
 
 /// Whether who asks may change rules, and there are any.
-fn allowed<D: Disk>(shard: &Shard<D>, request: &Request) -> Result<(), Refused> {
+fn allowed(shard: &Shard, request: &Request) -> Result<(), Refused> {
     let may = Caller::of(shard, request).may_on_cluster(shard, Operation::Alter);
     may.map_err(|code| Refused::new(code, "changing ACLs requires the ALTER operation on the cluster"))?;
     enabled(shard)
 }
 
-pub(crate) fn start_create<D: Disk>(shard: &mut Shard<D>, request: Request, asked: CreateAclsRequest) -> Step<D> {
+pub(crate) fn start_create(shard: &mut Shard, request: Request, asked: CreateAclsRequest) -> Step {
     if let Err(refused) = allowed(shard, &request) {
         let results = asked.creations.iter().map(|_| Err(refused.clone())).collect();
         return created(shard, &request, results);
@@ -129,7 +129,7 @@ fn acl(asked: AclCreation) -> Result<Acl, Refused> {
     })
 }
 
-fn created<D: Disk>(shard: &mut Shard<D>, request: &Request, results: Vec<Result<(), Refused>>) -> Step<D> {
+fn created(shard: &mut Shard, request: &Request, results: Vec<Result<(), Refused>>) -> Step {
     let result = |result| {
         let (error_code, error_message) = error_fields(result);
         shard.context.metrics.error(request.key, error_code);
@@ -139,7 +139,7 @@ fn created<D: Disk>(shard: &mut Shard<D>, request: &Request, results: Vec<Result
     request.reply(&CreateAclsResponse { results, ..Default::default() })
 }
 
-pub(crate) fn start_delete<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DeleteAclsRequest) -> Step<D> {
+pub(crate) fn start_delete(shard: &mut Shard, request: Request, asked: DeleteAclsRequest) -> Step {
     let filters: Vec<Filter> = asked.filters.into_iter().map(filter).collect();
     let count = filters.len();
     let allowed = allowed(shard, &request).and_then(|()| filters.iter().try_for_each(known));
@@ -170,7 +170,7 @@ fn filter(asked: DeleteAclsFilter) -> Filter {
     }
 }
 
-fn deleted<D: Disk>(shard: &mut Shard<D>, request: &Request, results: Vec<Result<Vec<Acl>, Refused>>) -> Step<D> {
+fn deleted(shard: &mut Shard, request: &Request, results: Vec<Result<Vec<Acl>, Refused>>) -> Step {
     let matching = |acl: Acl| DeleteAclsMatchingAcl {
         error_message: None,
         resource_type: acl.resource_type,

@@ -4,14 +4,14 @@
 
 use super::authorization::Caller;
 use super::transactions::{add, as_known, producer, with_topic};
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::names::CONSUMER_OFFSETS;
 use types::{ErrorCode, Text};
 use wire::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: AddOffsetsToTxnRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: AddOffsetsToTxnRequest) -> Step {
     let caller = Caller::of(shard, &request);
     let allowed = caller
         .may(shard, Operation::Write, ResourceType::TransactionalId, &asked.transactional_id)
@@ -39,7 +39,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: AddO
     })
 }
 
-fn answer<D: Disk>(shard: &mut Shard<D>, request: &Request, error_code: ErrorCode) -> Step<D> {
+fn answer(shard: &mut Shard, request: &Request, error_code: ErrorCode) -> Step {
     shard.context.metrics.error(request.key, error_code);
     request.reply(&AddOffsetsToTxnResponse { error_code, ..Default::default() })
 }

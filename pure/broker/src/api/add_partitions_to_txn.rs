@@ -5,7 +5,7 @@
 
 use super::authorization::Caller;
 use super::transactions::{add, as_known, producer, said_of};
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::coordinators::{Transactions, find};
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::transaction::command::AddPartitions;
@@ -18,7 +18,7 @@ use wire::add_partitions_to_txn_response::{
 };
 use wire::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: AddPartitionsToTxnRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: AddPartitionsToTxnRequest) -> Step {
     let caller = Caller::of(shard, &request);
     if request.version >= 4 {
         if let Err(error_code) = caller.may_on_cluster(shard, Operation::ClusterAction) {
@@ -50,11 +50,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: AddP
 type Faults = BTreeMap<Place, ErrorCode>;
 
 /// Those that are not there or not for this client, where there are any.
-fn faults<D: Disk>(
-    shard: &Shard<D>,
-    places: &BTreeSet<Place>,
-    may: impl Fn(&Place) -> Result<(), ErrorCode>,
-) -> Option<Faults> {
+fn faults(shard: &Shard, places: &BTreeSet<Place>, may: impl Fn(&Place) -> Result<(), ErrorCode>) -> Option<Faults> {
     let fault = |place: &Place| match may(place) {
         Err(code) => Some((place.clone(), code)),
         Ok(()) if find(&shard.context, place).is_none() => Some((place.clone(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)),
@@ -77,11 +73,7 @@ fn places(topics: &[AddPartitionsToTxnTopic]) -> BTreeSet<Place> {
     topics.iter().flat_map(of).collect()
 }
 
-fn answer<D: Disk>(
-    request: &Request,
-    topics: &[AddPartitionsToTxnTopic],
-    code: impl Fn(&Place) -> ErrorCode,
-) -> Step<D> {
+fn answer(request: &Request, topics: &[AddPartitionsToTxnTopic], code: impl Fn(&Place) -> ErrorCode) -> Step {
     let results_by_topic_v3_and_below = results(topics, code);
     request.reply(&AddPartitionsToTxnResponse { results_by_topic_v3_and_below, ..Default::default() })
 }
@@ -103,11 +95,7 @@ fn results(
     topics.iter().map(topic).collect()
 }
 
-fn for_brokers<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    transactions: Vec<AddPartitionsToTxnTransaction>,
-) -> Step<D> {
+fn for_brokers(shard: &mut Shard, request: Request, transactions: Vec<AddPartitionsToTxnTransaction>) -> Step {
     let unknown: Vec<_> = transactions.iter().map(|asked| faults(shard, &places(&asked.topics), |_| Ok(()))).collect();
     let shard_op = |(asked, unknown): (&AddPartitionsToTxnTransaction, &Option<Faults>)| {
         if unknown.is_some() {
@@ -126,7 +114,7 @@ fn for_brokers<D: Disk>(
     };
     let shard_ops = transactions.iter().zip(&unknown).map(shard_op).collect();
     Step::all(shard_ops, move |shard, outcomes| {
-        let one = |((asked, unknown), outcome): ((AddPartitionsToTxnTransaction, Option<Faults>), Outcome<D>)| {
+        let one = |((asked, unknown), outcome): ((AddPartitionsToTxnTransaction, Option<Faults>), Outcome)| {
             let topic_results = match (unknown, outcome) {
                 (Some(unknown), _) => results(&asked.topics, |place| not_attempted(&unknown, place)),
                 (None, Outcome::Transaction(Reply::Verify(Ok(found)))) => {

@@ -1,11 +1,11 @@
 //! AllocateProducerIds 0 (KIP-730): a broker asks the controller for a block of producer ids.
 
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::controller::{Command, Reply};
 use types::NodeId;
 use wire::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 
-pub(crate) fn start<D: Disk>(_: &mut Shard<D>, request: Request, asked: AllocateProducerIdsRequest) -> Step<D> {
+pub(crate) fn start(_: &mut Shard, request: Request, asked: AllocateProducerIdsRequest) -> Step {
     let (broker, epoch) = (NodeId(asked.broker_id), asked.broker_epoch);
     let allocate = ShardOp::controller(Command::AllocateProducerIds { broker, epoch });
     Step::one(allocate, move |shard, outcome| {

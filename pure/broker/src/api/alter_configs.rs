@@ -3,7 +3,7 @@
 
 use super::authorization::Caller;
 use super::split_request::Split;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step, error_fields, loggers};
+use super::{Outcome, Request, Shard, ShardOp, Step, error_fields, loggers};
 use crate::requests::forwarding::Route;
 use ::metadata::Refused;
 use ::metadata::acl;
@@ -47,7 +47,7 @@ macro_rules! responses {
 }
 
 /// As in Kafka, a broker changes its log levels and rejects invalid broker configs itself, and forwards the other resources.
-pub(super) fn route<D: Disk>(shard: &mut Shard<D>, request: &Request, body: &Reader) -> Route {
+pub(super) fn route(shard: &mut Shard, request: &Request, body: &Reader) -> Route {
     macro_rules! split {
         ($request:ident, $changes:ident) => {{
             let Ok(mut local) = request.decode::<$request>(body.clone()) else { return Route::Controller(None) };
@@ -89,7 +89,7 @@ fn positions_by_resource(asked: &[Asked]) -> BTreeMap<(i8, Text), VecDeque<usize
     positions
 }
 
-fn is_local<D: Disk>(shard: &Shard<D>, request: &Request, asked: &Asked) -> bool {
+fn is_local(shard: &Shard, request: &Request, asked: &Asked) -> bool {
     match ResourceKind::from_code(asked.kind) {
         Some(ResourceKind::BrokerLogger) => request.key == ApiKey::IncrementalAlterConfigs,
         Some(ResourceKind::Broker) => {
@@ -102,12 +102,7 @@ fn is_local<D: Disk>(shard: &Shard<D>, request: &Request, asked: &Asked) -> bool
 }
 
 /// Validates what the active controller cannot or may not. Other faults of the change are left to it.
-fn check_locally<D: Disk>(
-    shard: &Shard<D>,
-    request: &Request,
-    resource: &Resource,
-    change: &ConfigChange,
-) -> Result<(), Refused> {
+fn check_locally(shard: &Shard, request: &Request, resource: &Resource, change: &ConfigChange) -> Result<(), Refused> {
     if resource.kind != ResourceKind::Broker {
         return Ok(());
     }
@@ -143,8 +138,8 @@ fn check_locally<D: Disk>(
 }
 
 /// Only the broker itself can read its key and trust stores.
-fn check_listeners<D: Disk>(
-    shard: &Shard<D>,
+fn check_listeners(
+    shard: &Shard,
     request: &Request,
     resource: &Resource,
     (current, next): (&Overrides, &Overrides),
@@ -174,7 +169,7 @@ fn replacements(asked: AlterConfigsRequest) -> Vec<Asked> {
     refuse_duplicates(asked.resources.into_iter().map(resource).collect())
 }
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: AlterConfigsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: AlterConfigsRequest) -> Step {
     let validate_only = asked.validate_only;
     alter(shard, request, replacements(asked), validate_only, |request, answered| {
         let responses = responses!(answered, alter_configs_response);
@@ -195,11 +190,7 @@ fn operations(asked: IncrementalAlterConfigsRequest) -> Vec<Asked> {
     refuse_duplicates(asked.resources.into_iter().map(resource).collect())
 }
 
-pub(crate) fn start_incremental<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    asked: IncrementalAlterConfigsRequest,
-) -> Step<D> {
+pub(crate) fn start_incremental(shard: &mut Shard, request: Request, asked: IncrementalAlterConfigsRequest) -> Step {
     let validate_only = asked.validate_only;
     alter(shard, request, operations(asked), validate_only, |request, answered| {
         let responses = responses!(answered, incremental_alter_configs_response);
@@ -216,16 +207,16 @@ fn refuse_duplicates(mut asked: Vec<Asked>) -> Vec<Asked> {
     asked
 }
 
-fn alter<D: Disk>(
-    shard: &mut Shard<D>,
+fn alter(
+    shard: &mut Shard,
     request: Request,
     asked: Vec<Asked>,
     validate_only: bool,
-    reply: fn(&Request, Vec<Answered>) -> Step<D>,
-) -> Step<D> {
+    reply: fn(&Request, Vec<Answered>) -> Step,
+) -> Step {
     let mut position = positions(&asked);
     let (done, changes) = preprocess(shard, &request, asked, validate_only);
-    let mut tell = move |shard: &mut Shard<D>, mut answered: Vec<Answered>| {
+    let mut tell = move |shard: &mut Shard, mut answered: Vec<Answered>| {
         answered.sort_by_cached_key(|it| position(it.kind, &it.name));
         for entry in &answered {
             shard.context.metrics.error(request.key, entry.error_code);
@@ -237,7 +228,7 @@ fn alter<D: Disk>(
         return tell(shard, done);
     }
     let alter = ShardOp::controller(Command::AlterConfigs { changes, validate_only });
-    Step::one(alter, move |shard: &mut Shard<D>, outcome| {
+    Step::one(alter, move |shard: &mut Shard, outcome| {
         let results = match outcome {
             Outcome::Controller(Reply::AlterConfigs(results)) => results,
             other => other.refuse_all(resources),
@@ -250,8 +241,8 @@ fn alter<D: Disk>(
 }
 
 /// Returns the results that need no controller, and the changes that do.
-fn preprocess<D: Disk>(
-    shard: &Shard<D>,
+fn preprocess(
+    shard: &Shard,
     request: &Request,
     asked: Vec<Asked>,
     validate_only: bool,

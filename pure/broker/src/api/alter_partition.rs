@@ -4,14 +4,14 @@
 //! (KIP-903).
 
 use super::metadata::ids;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::controller::{Command, IsrChange, PartitionState, Reply};
 use types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicId, TopicPartition};
 use wire::alter_partition_request::PartitionData as Asked;
 use wire::alter_partition_response::{PartitionData, TopicData};
 use wire::{AlterPartitionRequest, AlterPartitionResponse};
 
-pub(crate) fn start<D: Disk>(_: &mut Shard<D>, request: Request, asked: AlterPartitionRequest) -> Step<D> {
+pub(crate) fn start(_: &mut Shard, request: Request, asked: AlterPartitionRequest) -> Step {
     let changes = asked.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|part| {
             let partition = TopicPartition { topic: topic.topic_id, partition: PartitionIndex(part.partition_index) };

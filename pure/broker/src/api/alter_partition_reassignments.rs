@@ -3,7 +3,7 @@
 //! 1 may forbid another replication factor (KIP-860).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step, error_fields};
+use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
 use ::metadata::Refused;
 use ::metadata::acl::Operation;
 use ::metadata::controller::{Command, Reassignment, Reply};
@@ -12,11 +12,7 @@ use types::{NodeId, PartitionIndex, Text};
 use wire::alter_partition_reassignments_response::{ReassignablePartitionResponse, ReassignableTopicResponse};
 use wire::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 
-pub(crate) fn start<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    asked: AlterPartitionReassignmentsRequest,
-) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: AlterPartitionReassignmentsRequest) -> Step {
     if let Err(error_code) = Caller::of(shard, &request).may_on_cluster(shard, Operation::Alter) {
         shard.context.metrics.error(request.key, error_code);
         let refused = Refused::new(error_code, error_code.to_string());

@@ -4,14 +4,14 @@
 //! not here fails, but its directory is remembered for a later reassignment.
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, PartitionOp, Request, Shard, ShardOp, Step};
+use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
 use ::metadata::acl::Operation;
 use std::collections::BTreeMap;
 use types::{ErrorCode, PartitionIndex, Text, Uuid};
 use wire::alter_replica_log_dirs_response::{AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult};
 use wire::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: AlterReplicaLogDirsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: AlterReplicaLogDirsRequest) -> Step {
     let allowed = Caller::of(shard, &request).may_on_cluster(shard, Operation::Alter);
     let mut named = Vec::new();
     let mut shard_ops = Vec::new();

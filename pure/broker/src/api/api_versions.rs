@@ -4,7 +4,7 @@
 //! The response's header is of version 0 always, and a version that is not known is answered in version 0, so that a
 //! newer client can find out what to speak.
 
-use super::{BETWEEN_NODES, Disk, Request, SERVED, Shard, Step};
+use super::{BETWEEN_NODES, Request, SERVED, Shard, Step};
 use crate::interface::ConnId;
 use crate::requests::forwarding::version_max;
 use ::metadata::upgrade;
@@ -13,7 +13,7 @@ use types::{ErrorCode, Text};
 use wire::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use wire::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ApiVersionsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: ApiVersionsRequest) -> Step {
     if request.version >= 3 {
         if !is_software_name(&asked.client_software_name) || !is_software_name(&asked.client_software_version) {
             let response = ApiVersionsResponse { error_code: ErrorCode::INVALID_REQUEST, ..Default::default() };
@@ -66,7 +66,7 @@ pub(crate) fn unsupported(correlation_id: i32) -> Bytes {
     wire::encode_response(correlation_id, 0, &response).buffer.freeze()
 }
 
-fn advertised<D: Disk>(shard: &Shard<D>, connection: ConnId) -> Vec<ApiVersion> {
+fn advertised(shard: &Shard, connection: ConnId) -> Vec<ApiVersion> {
     // Kafka's nodes send only the requests that a listener advertises.
     if shard.is_controller_endpoint(connection) {
         return SERVED.iter().chain(BETWEEN_NODES).copied().map(entry).collect();

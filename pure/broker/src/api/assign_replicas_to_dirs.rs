@@ -1,12 +1,12 @@
 //! AssignReplicasToDirs 0: a broker tells the controller in which of its log directories its replicas are (KIP-858).
 
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::controller::{Command, Reply};
 use types::{ErrorCode, NodeId, PartitionIndex, TopicPartition, Uuid};
 use wire::assign_replicas_to_dirs_response::{DirectoryData, PartitionData, TopicData};
 use wire::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: AssignReplicasToDirsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: AssignReplicasToDirsRequest) -> Step {
     let mut assignments = Vec::new();
     for directory in &asked.directories {
         for topic in &directory.topics {

@@ -2,7 +2,7 @@
 //!
 //! Authorization comes before any other validation, so that a response reveals nothing the principal may not see.
 
-use super::{Disk, Request, Shard, ShardOp, Step};
+use super::{Request, Shard, ShardOp, Step};
 use crate::interface::audit::{AuditAction, AuditEvent};
 use crate::requests::authorizer::{Action, Requester};
 use ::metadata::acl::{CLUSTER, Operation, ResourceType};
@@ -149,7 +149,7 @@ pub(super) enum Caller {
 }
 
 impl Caller {
-    pub fn of<D: Disk>(shard: &Shard<D>, request: &Request) -> Caller {
+    pub fn of(shard: &Shard, request: &Request) -> Caller {
         if !shard.authorization.is_enabled() {
             return Caller::Anybody;
         }
@@ -158,9 +158,9 @@ impl Caller {
     }
 
     /// Whether they may do this, or the error that says they may not.
-    pub fn may<D: Disk>(
+    pub fn may(
         &self,
-        shard: &Shard<D>,
+        shard: &Shard,
         operation: Operation,
         resource: ResourceType,
         name: &Text,
@@ -169,7 +169,7 @@ impl Caller {
     }
 
     /// As `may`, of a topic by its id.
-    pub fn may_by_id<D: Disk>(&self, shard: &Shard<D>, operation: Operation, id: TopicId) -> Result<(), ErrorCode> {
+    pub fn may_by_id(&self, shard: &Shard, operation: Operation, id: TopicId) -> Result<(), ErrorCode> {
         if matches!(self, Caller::Anybody) {
             return Ok(());
         }
@@ -177,27 +177,22 @@ impl Caller {
         self.may(shard, operation, ResourceType::Topic, &topic.name)
     }
 
-    pub fn may_on_cluster<D: Disk>(&self, shard: &Shard<D>, operation: Operation) -> Result<(), ErrorCode> {
+    pub fn may_on_cluster(&self, shard: &Shard, operation: Operation) -> Result<(), ErrorCode> {
         self.may(shard, operation, ResourceType::Cluster, &Text::from_static(CLUSTER))
     }
 
     /// As `may`, for what they have not asked for by its name: that it is left out is nobody's worry.
-    pub fn sees<D: Disk>(&self, shard: &Shard<D>, operation: Operation, resource: ResourceType, name: &Text) -> bool {
+    pub fn sees(&self, shard: &Shard, operation: Operation, resource: ResourceType, name: &Text) -> bool {
         self.is_allowed(shard, operation, resource, Some(name), true)
     }
 
     /// As `sees`, for the cluster: something else may do in its place.
-    pub fn runs<D: Disk>(&self, shard: &Shard<D>, operation: Operation) -> bool {
+    pub fn runs(&self, shard: &Shard, operation: Operation) -> bool {
         self.sees(shard, operation, ResourceType::Cluster, &Text::from_static(CLUSTER))
     }
 
     /// Whether they may do this to the configurations of something.
-    pub fn may_with_configs<D: Disk>(
-        &self,
-        shard: &Shard<D>,
-        operation: Operation,
-        of: &Resource,
-    ) -> Result<(), ErrorCode> {
+    pub fn may_with_configs(&self, shard: &Shard, operation: Operation, of: &Resource) -> Result<(), ErrorCode> {
         match of.kind {
             ResourceKind::Topic => self.may(shard, operation, ResourceType::Topic, &of.name),
             ResourceKind::Group => self.may(shard, operation, ResourceType::Group, &of.name),
@@ -208,13 +203,13 @@ impl Caller {
     }
 
     /// Whether there is a resource of this type that they may do this to.
-    pub fn may_any<D: Disk>(&self, shard: &Shard<D>, operation: Operation, resource: ResourceType) -> bool {
+    pub fn may_any(&self, shard: &Shard, operation: Operation, resource: ResourceType) -> bool {
         self.is_allowed(shard, operation, resource, None, false)
     }
 
-    fn is_allowed<D: Disk>(
+    fn is_allowed(
         &self,
-        shard: &Shard<D>,
+        shard: &Shard,
         operation: Operation,
         resource: ResourceType,
         name: Option<&Text>,
@@ -246,13 +241,13 @@ impl Caller {
     }
 
     /// They change a topic because they may change all, which an audit is told by the topic's name.
-    pub fn changes_topic<D: Disk>(&self, shard: &Shard<D>, operation: Operation, name: &Text) {
+    pub fn changes_topic(&self, shard: &Shard, operation: Operation, name: &Text) {
         if shard.authorization.wanted.is_some_and(|wanted| wanted.takes(operation, true, false)) {
             self.note(shard, (operation, ResourceType::Topic), Some(name), true);
         }
     }
 
-    fn note<D: Disk>(&self, shard: &Shard<D>, (operation, resource): Need, name: Option<&Text>, is_allowed: bool) {
+    fn note(&self, shard: &Shard, (operation, resource): Need, name: Option<&Text>, is_allowed: bool) {
         let Caller::Somebody(request, requester, client) = self else { return };
         let name = name.map(Text::detached);
         shard.authorization.note_event(AuditEvent {
@@ -264,7 +259,7 @@ impl Caller {
     }
 
     /// All that they may do to a resource, as bits by Kafka's numbers of operations (KIP-430).
-    pub fn operations<D: Disk>(&self, shard: &Shard<D>, resource: ResourceType, name: &Text) -> i32 {
+    pub fn operations(&self, shard: &Shard, resource: ResourceType, name: &Text) -> i32 {
         let is_allowed = |operation: &Operation| match self {
             Caller::Anybody => true,
             Caller::Somebody(_, requester, _) => {
@@ -277,7 +272,7 @@ impl Caller {
     }
 
     /// The same of the cluster, for who may see it.
-    pub fn operations_on_cluster<D: Disk>(&self, shard: &Shard<D>) -> i32 {
+    pub fn operations_on_cluster(&self, shard: &Shard) -> i32 {
         let visible = self.may_on_cluster(shard, Operation::Describe).is_ok();
         if visible { self.operations(shard, ResourceType::Cluster, &Text::from_static(CLUSTER)) } else { 0 }
     }
@@ -285,7 +280,7 @@ impl Caller {
 
 impl Request {
     /// Who asks. Whose connection is gone is nobody.
-    pub fn requester<D: Disk>(&self, shard: &Shard<D>) -> Arc<Requester> {
+    pub fn requester(&self, shard: &Shard) -> Arc<Requester> {
         let requester = match &self.envelope {
             Some(envelope) => Some(envelope.requester.clone()),
             None => shard.connections.peer(self.slot.connection).map(|peer| peer.requester.clone()),
@@ -327,7 +322,7 @@ macro_rules! refuse_whole {
 
 /// Without an authorizer a client may do whatever a Kafka broker serves, but not what only Kafka's controller listener does: read
 /// the metadata log with its credentials, or act as a node.
-pub(super) fn refuse_unless_node<D: Disk>(shard: &mut Shard<D>, request: &Request) -> Option<Step<D>> {
+pub(super) fn refuse_unless_node(shard: &mut Shard, request: &Request) -> Option<Step> {
     let requester = request.requester(shard);
     if shard.authorization.authorizer().is_some() || shard.policies.may_be_node(request.slot.connection, &requester) {
         return None;
@@ -344,7 +339,7 @@ pub(super) fn refuse_unless_node<D: Disk>(shard: &mut Shard<D>, request: &Reques
 }
 
 /// The answer to who may not ask this at all; none where they may, or where it depends on what they ask for.
-pub(super) fn refuse<D: Disk>(shard: &mut Shard<D>, request: &Request) -> Option<Step<D>> {
+pub(super) fn refuse(shard: &mut Shard, request: &Request) -> Option<Step> {
     if super::BETWEEN_NODES.iter().any(|(key, ..)| *key == request.key)
         && let Some(refusal) = refuse_unless_node(shard, request)
     {

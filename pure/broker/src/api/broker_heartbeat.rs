@@ -2,12 +2,12 @@
 //!
 //! 1 names directories that failed (KIP-858), 2 those that get no new replicas.
 
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::controller::{Command, Heartbeat, Reply};
 use types::{NodeId, Offset};
 use wire::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: BrokerHeartbeatRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: BrokerHeartbeatRequest) -> Step {
     if shard.context.image.broker(NodeId(asked.broker_id)).is_some() {
         let (connection, broker) = (request.slot.connection, NodeId(asked.broker_id));
         shard.connections.note_heartbeat(connection, broker, asked.broker_epoch);

@@ -4,14 +4,14 @@
 //! field to distinguish a killed process, whose writes survive in the page cache, from a power loss, and sends 0
 //! after a clean shutdown whose epoch it did not record.
 
-use super::{ControllerOp, Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{ControllerOp, Outcome, Request, Shard, ShardOp, Step};
 use crate::membership::broker_lifecycle::AFTER_KILL;
 use ::metadata::controller::{LastStop, Reply};
 use ::metadata::{Broker, Endpoint};
 use types::{ErrorCode, NodeId, Text};
 use wire::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: BrokerRegistrationRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: BrokerRegistrationRequest) -> Step {
     let reject = |error_code| BrokerRegistrationResponse { error_code, broker_epoch: -1, ..Default::default() };
     if *asked.cluster_id != *shard.context.node.cluster_id {
         return request.reply(&reject(ErrorCode::INCONSISTENT_CLUSTER_ID));

@@ -1,7 +1,7 @@
 //! DescribeClientQuotas and AlterClientQuotas 0 and 1 (KIP-546).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step, error_fields};
+use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
 use ::metadata::Refused;
 use ::metadata::acl::Operation;
 use ::metadata::controller::{Command, QuotaChange, Reply};
@@ -26,11 +26,7 @@ type Filter = BTreeMap<Text, Option<Option<Text>>>;
 
 type Wrong = (ErrorCode, String);
 
-pub(crate) fn start_describe<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    asked: DescribeClientQuotasRequest,
-) -> Step<D> {
+pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: DescribeClientQuotasRequest) -> Step {
     let filter = match filter(&asked.components) {
         Ok(filter) => filter,
         Err((error_code, message)) => {
@@ -104,7 +100,7 @@ fn fits(entity: &Entity, filter: &Filter, strict: bool) -> bool {
     filter.iter().all(has) && (!strict || entity.len() == filter.len())
 }
 
-pub(crate) fn start_alter<D: Disk>(shard: &mut Shard<D>, request: Request, asked: AlterClientQuotasRequest) -> Step<D> {
+pub(crate) fn start_alter(shard: &mut Shard, request: Request, asked: AlterClientQuotasRequest) -> Step {
     let limit = |op: &OpData| (op.key.detached(), (!op.remove).then_some(op.value));
     let change = |entry: &wire::alter_client_quotas_request::EntryData| {
         let part = |part: &wire::alter_client_quotas_request::EntityData| {
@@ -134,12 +130,7 @@ pub(crate) fn start_alter<D: Disk>(shard: &mut Shard<D>, request: Request, asked
     })
 }
 
-fn altered<D: Disk>(
-    shard: &mut Shard<D>,
-    request: &Request,
-    entities: Vec<Entity>,
-    results: Vec<Result<(), Refused>>,
-) -> Step<D> {
+fn altered(shard: &mut Shard, request: &Request, entities: Vec<Entity>, results: Vec<Result<(), Refused>>) -> Step {
     let entry = |(entity, result): (Entity, _)| {
         let (error_code, error_message) = error_fields(result);
         shard.context.metrics.error(request.key, error_code);

@@ -5,7 +5,7 @@
 use super::authorization::Caller;
 use super::consumer_group_heartbeat::error_text;
 use super::request_limits::refuse_repeats;
-use super::{Disk, Outcome, Request, Shard, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::GroupProtocol;
 use ::metadata::acl::{Operation, ResourceType};
@@ -15,7 +15,7 @@ use types::{ErrorCode, Text};
 use wire::consumer_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
 use wire::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: ConsumerGroupDescribeRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ConsumerGroupDescribeRequest) -> Step {
     if let Some(rejected) = refuse_repeats(&request, body.group_ids.iter()) {
         return rejected;
     }
@@ -54,7 +54,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Consu
     })
 }
 
-fn authorize_topics<D: Disk>(shard: &Shard<D>, caller: &Caller, group: Described) -> Result<Described, Failure> {
+fn authorize_topics(shard: &Shard, caller: &Caller, group: Described) -> Result<Described, Failure> {
     let message = "The group has described topic(s) that the client is not authorized to describe.";
     for topic in group.members.iter().flat_map(|member| member.assignment.iter().chain(&member.target)) {
         let allowed = caller.may(shard, Operation::Describe, ResourceType::Topic, &topic.name);

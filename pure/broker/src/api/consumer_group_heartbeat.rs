@@ -3,7 +3,7 @@
 //! 1 has subscription patterns, and the client chooses its member id (KIP-1082).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::GroupProtocol;
 use ::metadata::acl::{Operation, Question, ResourceType};
@@ -13,7 +13,7 @@ use types::Text;
 use wire::consumer_group_heartbeat_response as response;
 use wire::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: ConsumerGroupHeartbeatRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ConsumerGroupHeartbeatRequest) -> Step {
     let heartbeat = match admit(shard, &request, body) {
         Ok(heartbeat) => heartbeat,
         Err(failure) => return respond(shard, &request, Err(failure)),
@@ -29,11 +29,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Consu
     })
 }
 
-fn admit<D: Disk>(
-    shard: &Shard<D>,
-    request: &Request,
-    body: ConsumerGroupHeartbeatRequest,
-) -> Result<Heartbeat, Failure> {
+fn admit(shard: &Shard, request: &Request, body: ConsumerGroupHeartbeatRequest) -> Result<Heartbeat, Failure> {
     let protocol = shard.context.require_protocol(GroupProtocol::Consumer);
     protocol.map_err(|disabled| Failure::new(disabled.code, disabled.message))?;
     let caller = Caller::of(shard, request);
@@ -69,7 +65,7 @@ fn admit<D: Disk>(
 }
 
 /// The coordinator may be on another shard and applies the filter later, so it holds its own view of the ACLs.
-fn describable_topics<D: Disk>(shard: &Shard<D>, request: &Request) -> TopicFilter {
+fn describable_topics(shard: &Shard, request: &Request) -> TopicFilter {
     let Some(authorizer) = shard.authorization.authorizer().cloned() else { return TopicFilter::default() };
     let (image, requester) = (shard.context.image.clone(), request.requester(shard));
     TopicFilter::new(move |name| {
@@ -80,7 +76,7 @@ fn describable_topics<D: Disk>(shard: &Shard<D>, request: &Request) -> TopicFilt
     })
 }
 
-fn respond<D: Disk>(shard: &mut Shard<D>, request: &Request, reply: Result<HeartbeatReply, Failure>) -> Step<D> {
+fn respond(shard: &mut Shard, request: &Request, reply: Result<HeartbeatReply, Failure>) -> Step {
     let empty =
         ConsumerGroupHeartbeatResponse { error_message: None, member_id: None, assignment: None, ..Default::default() };
     let response = match reply {

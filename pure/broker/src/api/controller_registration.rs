@@ -1,6 +1,6 @@
 //! ControllerRegistration 0 (KIP-919): records a controller's listeners and supported features.
 
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::RegisterControllerRecord;
 use ::metadata::controller::{Command, Reply};
 use ::metadata::register_controller_record::{ControllerEndpoint, ControllerFeature};
@@ -8,7 +8,7 @@ use types::ErrorCode;
 use wire::controller_registration_request::{Feature, Listener};
 use wire::{ControllerRegistrationRequest, ControllerRegistrationResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: ControllerRegistrationRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ControllerRegistrationRequest) -> Step {
     if !shard.membership.is_active_controller(&shard.context) {
         return respond(shard, &request, Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
     }
@@ -23,7 +23,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Contr
     Step::one(operation, move |shard, outcome| respond(shard, &request, outcome))
 }
 
-fn respond<D: Disk>(shard: &mut Shard<D>, request: &Request, outcome: Outcome<D>) -> Step<D> {
+fn respond(shard: &mut Shard, request: &Request, outcome: Outcome) -> Step {
     let (error_code, error_message) = match outcome {
         Outcome::Controller(Reply::RegisterController(Ok(()))) => (ErrorCode::NONE, None),
         failure => failure.into_answer(),

@@ -3,7 +3,7 @@
 //! 2 is flexible, 3 may be told to wait by a quota (KIP-599).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step, error_fields};
+use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
 use ::metadata::Refused;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::controller::{Command, NewPartitions, Reply};
@@ -12,7 +12,7 @@ use wire::create_partitions_request::CreatePartitionsTopic;
 use wire::create_partitions_response::CreatePartitionsTopicResult;
 use wire::{CreatePartitionsRequest, CreatePartitionsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, mut asked: CreatePartitionsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, mut asked: CreatePartitionsRequest) -> Step {
     let (caller, mut refused) = (Caller::of(shard, &request), Vec::new());
     asked.topics.retain(|topic| {
         let may = caller.may(shard, Operation::Alter, ResourceType::Topic, &topic.name);

@@ -3,7 +3,7 @@
 //! 4 knows defaults as -1 (KIP-464), 5 is flexible and returns the topic as it was created (KIP-525), 7 its id (KIP-516).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::Refused;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::config::ConfigEntry;
@@ -13,7 +13,7 @@ use wire::create_topics_request::CreatableTopic;
 use wire::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use wire::{CreateTopicsRequest, CreateTopicsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, mut asked: CreateTopicsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, mut asked: CreateTopicsRequest) -> Step {
     let (caller, mut refused) = (Caller::of(shard, &request), Vec::new());
     if !caller.runs(shard, Operation::Create) {
         asked.topics.retain(|topic| {

@@ -5,7 +5,7 @@
 //! A token's HMAC is derived from its id and `delegation.token.secret.key`, and is never stored.
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::requests::authorizer::Requester;
 use crate::requests::sasl_authentication::{TOKEN_KEY, token_secret};
 use ::metadata::DelegationTokenRecord;
@@ -22,11 +22,7 @@ use wire::{
 
 const USER: &str = "User";
 
-pub(crate) fn start_create<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    asked: CreateDelegationTokenRequest,
-) -> Step<D> {
+pub(crate) fn start_create(shard: &mut Shard, request: Request, asked: CreateDelegationTokenRequest) -> Step {
     let requester = request.requester(shard);
     let owner = match (asked.owner_principal_type, asked.owner_principal_name) {
         (kind, Some(name)) if !name.is_empty() => Text::from(format!("{}:{name}", kind.unwrap_or_default())),
@@ -94,12 +90,8 @@ pub(crate) fn start_create<D: Disk>(
     })
 }
 
-pub(crate) fn start_renew<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    asked: RenewDelegationTokenRequest,
-) -> Step<D> {
-    let refuse = |shard: &mut Shard<D>, request: &Request, error_code| {
+pub(crate) fn start_renew(shard: &mut Shard, request: Request, asked: RenewDelegationTokenRequest) -> Step {
+    let refuse = |shard: &mut Shard, request: &Request, error_code| {
         shard.context.metrics.error(request.key, error_code);
         request.reply(&RenewDelegationTokenResponse { error_code, ..Default::default() })
     };
@@ -117,12 +109,8 @@ pub(crate) fn start_renew<D: Disk>(
     })
 }
 
-pub(crate) fn start_expire<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    asked: ExpireDelegationTokenRequest,
-) -> Step<D> {
-    let refuse = |shard: &mut Shard<D>, request: &Request, error_code| {
+pub(crate) fn start_expire(shard: &mut Shard, request: Request, asked: ExpireDelegationTokenRequest) -> Step {
+    let refuse = |shard: &mut Shard, request: &Request, error_code| {
         shard.context.metrics.error(request.key, error_code);
         request.reply(&ExpireDelegationTokenResponse { error_code, ..Default::default() })
     };
@@ -145,11 +133,7 @@ pub(crate) fn start_expire<D: Disk>(
     })
 }
 
-pub(crate) fn start_describe<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    asked: DescribeDelegationTokenRequest,
-) -> Step<D> {
+pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: DescribeDelegationTokenRequest) -> Step {
     let requester = request.requester(shard);
     let key = match (may_ask(&requester), secret_key(shard)) {
         (true, Some(key)) => key,
@@ -203,11 +187,11 @@ fn may_ask(requester: &Arc<Requester>) -> bool {
     !requester.by_token && !requester.principal.is_empty() && requester.principal != *ANONYMOUS
 }
 
-fn secret_key<D: Disk>(shard: &Shard<D>) -> Option<Text> {
+fn secret_key(shard: &Shard) -> Option<Text> {
     shard.context.settings.values.text(TOKEN_KEY).filter(|key| !key.is_empty()).cloned()
 }
 
-fn renewal_ms<D: Disk>(shard: &Shard<D>) -> i64 {
+fn renewal_ms(shard: &Shard) -> i64 {
     shard.context.settings.values.i64("delegation.token.expiry.time.ms")
 }
 
@@ -228,7 +212,7 @@ fn has_part_in(token: &DelegationTokenRecord, principal: &Text) -> bool {
 }
 
 /// The token of a secret, where who asks may change it and it has not ended.
-fn owned<D: Disk>(shard: &Shard<D>, request: &Request, secret: &[u8]) -> Result<DelegationTokenRecord, ErrorCode> {
+fn owned(shard: &Shard, request: &Request, secret: &[u8]) -> Result<DelegationTokenRecord, ErrorCode> {
     let requester = request.requester(shard);
     if !may_ask(&requester) {
         return Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
@@ -246,7 +230,7 @@ fn owned<D: Disk>(shard: &Shard<D>, request: &Request, secret: &[u8]) -> Result<
     Ok((**token).clone())
 }
 
-fn failure<D: Disk>(outcome: Outcome<D>) -> Option<ErrorCode> {
+fn failure(outcome: Outcome) -> Option<ErrorCode> {
     match outcome {
         Outcome::Controller(Reply::Tokens) => None,
         other => Some(other.into_failure().0),

@@ -3,7 +3,7 @@
 //! 2 is flexible.
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{Command, DeleteGroups, Reply};
@@ -12,7 +12,7 @@ use types::Text;
 use wire::delete_groups_response::DeletableGroupResult;
 use wire::{DeleteGroupsRequest, DeleteGroupsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, mut asked: DeleteGroupsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, mut asked: DeleteGroupsRequest) -> Step {
     let mut seen = BTreeSet::new();
     asked.groups_names.retain(|group| seen.insert(group.clone()));
     let caller = Caller::of(shard, &request);

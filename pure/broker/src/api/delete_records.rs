@@ -3,7 +3,7 @@
 //! 2 is flexible.
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, PartitionOp, Request, Shard, ShardOp, Step, of_each};
+use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step, of_each};
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::config::{Overrides, Resource, TopicConfig};
 use ::metadata::names::is_internal;
@@ -12,7 +12,7 @@ use wire::delete_records_request::DeleteRecordsPartition;
 use wire::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use wire::{DeleteRecordsRequest, DeleteRecordsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DeleteRecordsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: DeleteRecordsRequest) -> Step {
     let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partitions)).collect();
     let caller = Caller::of(shard, &request);
     let shard_op = |topic: &Text, part: &DeleteRecordsPartition| {
@@ -27,7 +27,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Dele
     })
 }
 
-fn answer<D: Disk>(asked: DeleteRecordsPartition, outcome: Outcome<D>) -> (ErrorCode, DeleteRecordsPartitionResult) {
+fn answer(asked: DeleteRecordsPartition, outcome: Outcome) -> (ErrorCode, DeleteRecordsPartitionResult) {
     let (error_code, low_watermark) = match outcome {
         Outcome::Deleted { log_start_offset } => (ErrorCode::NONE, log_start_offset.0),
         other => (other.into_failure().0, -1),
@@ -37,7 +37,7 @@ fn answer<D: Disk>(asked: DeleteRecordsPartition, outcome: Outcome<D>) -> (Error
 }
 
 /// Records go by an offset only where they would go by age or size too.
-fn allowed<D: Disk>(shard: &Shard<D>, topic: &Text) -> Result<(), ErrorCode> {
+fn allowed(shard: &Shard, topic: &Text) -> Result<(), ErrorCode> {
     if is_internal(topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }

@@ -3,7 +3,7 @@
 //! 4 is flexible, 5 has messages (KIP-599), 6 deletes by id too (KIP-516).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step, error_fields};
+use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
 use ::metadata::Refused;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::controller::{Command, Reply, TopicName};
@@ -11,7 +11,7 @@ use types::{ErrorCode, Text, Uuid};
 use wire::delete_topics_response::DeletableTopicResult;
 use wire::{DeleteTopicsRequest, DeleteTopicsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DeleteTopicsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: DeleteTopicsRequest) -> Step {
     let mut topics: Vec<TopicName> = if request.version >= 6 {
         let topic = |topic: wire::delete_topics_request::DeleteTopicState| TopicName {
             name: topic.name.as_ref().map(Text::detached),
@@ -57,7 +57,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Dele
 
 /// What is said of a topic that somebody may not delete: its name only where they gave it or may see it. None where they may,
 /// and where it is not there and they may know that.
-fn refuse<D: Disk>(shard: &Shard<D>, caller: &Caller, topic: &TopicName) -> Option<TopicName> {
+fn refuse(shard: &Shard, caller: &Caller, topic: &TopicName) -> Option<TopicName> {
     let name = match &topic.name {
         Some(name) => name.clone(),
         None => shard.topic_name(topic.id)?,

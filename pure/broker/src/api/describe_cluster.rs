@@ -4,7 +4,7 @@
 //! lists the brokers too: older releases read the cluster id from that response.
 
 use super::authorization::Caller;
-use super::{Disk, Request, Shard, Step, reached};
+use super::{Request, Shard, Step, reached};
 use crate::api::endpoints::Reachable;
 use ::metadata::acl::Operation;
 use ::metadata::{Broker, MetadataVersion, RegisterControllerRecord};
@@ -15,7 +15,7 @@ use wire::{DescribeClusterRequest, DescribeClusterResponse};
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeClusterRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeClusterRequest) -> Step {
     if asked.endpoint_type == CONTROLLERS && shard.is_controller_endpoint(request.slot.connection) {
         return request.reply(&describe_controllers(shard, &request, &asked));
     }
@@ -60,11 +60,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Desc
 }
 
 /// The registered controllers, from which an admin client with `bootstrap.controllers` picks the nodes to send requests to.
-fn describe_controllers<D: Disk>(
-    shard: &Shard<D>,
-    request: &Request,
-    body: &DescribeClusterRequest,
-) -> DescribeClusterResponse {
+fn describe_controllers(shard: &Shard, request: &Request, body: &DescribeClusterRequest) -> DescribeClusterResponse {
     let image = &shard.context.image;
     let failure = |error_code, message| DescribeClusterResponse {
         error_code,
@@ -102,7 +98,7 @@ fn describe_controllers<D: Disk>(
     }
 }
 
-fn authorized_operations<D: Disk>(shard: &Shard<D>, request: &Request, body: &DescribeClusterRequest) -> i32 {
+fn authorized_operations(shard: &Shard, request: &Request, body: &DescribeClusterRequest) -> i32 {
     match body.include_cluster_authorized_operations {
         true => Caller::of(shard, request).operations_on_cluster(shard),
         false => i32::MIN,

@@ -4,7 +4,7 @@
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
-use super::{Disk, Request, Shard, Step, loggers};
+use super::{Request, Shard, Step, loggers};
 use ::metadata::acl::Operation;
 use ::metadata::config::{ConfigEntry, Resource, ResourceKind, definitions, describe};
 use types::limits::DESCRIBED_CONFIGS_MAX;
@@ -13,7 +13,7 @@ use wire::describe_configs_request::DescribeConfigsResource;
 use wire::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym};
 use wire::{DescribeConfigsRequest, DescribeConfigsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeConfigsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeConfigsRequest) -> Step {
     // Topics must exist to be described, so the cluster bounds their number.
     let kinds = asked.resources.iter().filter_map(|resource| ResourceKind::from_code(resource.resource_type));
     if kinds.filter(|kind| *kind != ResourceKind::Topic).flat_map(definitions).nth(DESCRIBED_CONFIGS_MAX).is_some() {
@@ -41,7 +41,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Desc
     request.reply(&DescribeConfigsResponse { results, ..Default::default() })
 }
 
-fn one<D: Disk>(shard: &Shard<D>, caller: &Caller, asked: &DescribeConfigsResource) -> DescribeConfigsResult {
+fn one(shard: &Shard, caller: &Caller, asked: &DescribeConfigsResource) -> DescribeConfigsResult {
     let mut result = DescribeConfigsResult {
         resource_type: asked.resource_type,
         resource_name: asked.resource_name.clone(),

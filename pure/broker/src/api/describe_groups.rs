@@ -5,7 +5,7 @@
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
-use super::{Disk, Outcome, Request, Shard, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{Command, DescribeGroups, Described, DescribedMember, Reply};
@@ -13,7 +13,7 @@ use types::Text;
 use wire::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use wire::{DescribeGroupsRequest, DescribeGroupsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeGroupsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeGroupsRequest) -> Step {
     if let Some(refused) = refuse_repeats(&request, asked.groups.iter()) {
         return refused;
     }

@@ -9,7 +9,7 @@ use types::{PartitionIndex, Text};
 use wire::describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic};
 use wire::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeLogDirsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeLogDirsRequest) -> Step {
     let wanted: Option<BTreeSet<(Text, PartitionIndex)>> = asked.topics.map(|topics| {
         let pairs = topics.into_iter().flat_map(|topic| {
             let name = topic.topic;
@@ -44,7 +44,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Desc
 
 type Topics = BTreeMap<Text, Vec<DescribeLogDirsPartition>>;
 
-fn result<D: Disk>(shard: &Shard<D>, directory: usize, topics: Topics) -> DescribeLogDirsResult {
+fn result(shard: &Shard, directory: usize, topics: Topics) -> DescribeLogDirsResult {
     let log_dir = shard.replicas.paths().nth(directory).cloned().unwrap_or_default();
     let error_code = shard.replicas.directory_error(directory);
     if !error_code.is_ok() {

@@ -1,14 +1,14 @@
 //! DescribeProducers 0: the idempotent and transactional producers that a partition remembers (KIP-664).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, PartitionOp, Request, Shard, ShardOp, Step, of_each};
+use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step, of_each};
 use ::metadata::acl::{Operation, ResourceType};
 use log::Producer;
 use types::{ErrorCode, Offset, PartitionIndex, ProducerId, Text, Uuid};
 use wire::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use wire::{DescribeProducersRequest, DescribeProducersResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeProducersRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeProducersRequest) -> Step {
     let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect();
     let caller = Caller::of(shard, &request);
     let shard_op = |topic: &Text, index: &i32| {
@@ -22,7 +22,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Desc
     })
 }
 
-fn answer<D: Disk>(partition_index: i32, outcome: Outcome<D>) -> (ErrorCode, PartitionResponse) {
+fn answer(partition_index: i32, outcome: Outcome) -> (ErrorCode, PartitionResponse) {
     let mut result = PartitionResponse { partition_index, ..Default::default() };
     match outcome {
         Outcome::Producers(producers) => result.active_producers = producers.iter().map(producer_state).collect(),

@@ -2,14 +2,14 @@
 //!
 //! 1 tells when replicas fetched (KIP-836), 2 names directories and endpoints (KIP-853).
 
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::raft::METADATA_NAME;
 use quorum::{Description, Endpoint, ReplicaView};
 use types::{ErrorCode, NodeId, Text};
 use wire::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
 use wire::{DescribeQuorumRequest, DescribeQuorumResponse};
 
-pub(crate) fn start<D: Disk>(_: &mut Shard<D>, request: Request, asked: DescribeQuorumRequest) -> Step<D> {
+pub(crate) fn start(_: &mut Shard, request: Request, asked: DescribeQuorumRequest) -> Step {
     let is_metadata = matches!(
         &asked.topics[..],
         [topic] if *topic.topic_name == *METADATA_NAME

@@ -2,7 +2,7 @@
 
 use super::authorization::Caller;
 use super::metadata::{ids, offline_replicas};
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::names::{is_internal, validate_topic};
 use ::metadata::{Image, Partition, Topic};
@@ -14,7 +14,7 @@ use wire::describe_topic_partitions_response::{
 };
 use wire::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeTopicPartitionsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeTopicPartitionsRequest) -> Step {
     let (from_topic, from_partition) = match &asked.cursor {
         Some(cursor) if cursor.partition_index < 0 || !is_listed(&asked.topics, &cursor.topic_name) => {
             let topics = asked.topics.into_iter().map(|topic| refused(topic.name, ErrorCode::INVALID_REQUEST));

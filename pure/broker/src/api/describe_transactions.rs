@@ -2,7 +2,7 @@
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
-use super::{Disk, Outcome, Request, Shard, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::{Transactions, by_topic};
 use ::metadata::acl::{Operation, ResourceType};
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use wire::{DescribeTransactionsRequest, DescribeTransactionsResponse};
 /// The tagged field that says whose a transaction is: Kafka has none for it, and clients skip what they do not know.
 const CLIENT_TAG: u32 = 10_000;
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: DescribeTransactionsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeTransactionsRequest) -> Step {
     if let Some(refused) = refuse_repeats(&request, asked.transactional_ids.iter()) {
         return refused;
     }
@@ -28,7 +28,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Desc
     };
     let shard_ops = ids.iter().map(shard_op).collect();
     Step::all(shard_ops, move |shard, outcomes| {
-        let one = |(transactional_id, outcome): (Text, Outcome<D>)| {
+        let one = |(transactional_id, outcome): (Text, Outcome)| {
             let described = match outcome {
                 Outcome::Transaction(Reply::Describe(described)) => described,
                 other => Err(other.into_failure().0),

@@ -3,7 +3,7 @@
 //! 1 knows unclean elections (KIP-460), 2 is flexible.
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step, error_fields};
+use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
 use ::metadata::Refused;
 use ::metadata::acl::Operation;
 use ::metadata::controller::{Command, ElectionKind, Reply};
@@ -13,7 +13,7 @@ use wire::elect_leaders_request::TopicPartitions;
 use wire::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use wire::{ElectLeadersRequest, ElectLeadersResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ElectLeadersRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: ElectLeadersRequest) -> Step {
     if let Err(code) = Caller::of(shard, &request).may_on_cluster(shard, Operation::Alter) {
         shard.context.metrics.error(request.key, code);
         return refuse(&request, asked, code, &code.to_string());
@@ -43,7 +43,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Elec
 }
 
 /// Says the same of the request and of each partition in it.
-fn refuse<D: Disk>(request: &Request, asked: ElectLeadersRequest, error_code: ErrorCode, message: &str) -> Step<D> {
+fn refuse(request: &Request, asked: ElectLeadersRequest, error_code: ErrorCode, message: &str) -> Step {
     let refused = |partition: &i32| PartitionResult {
         partition_id: *partition,
         error_code,

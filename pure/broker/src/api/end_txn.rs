@@ -4,14 +4,14 @@
 
 use super::authorization::Caller;
 use super::transactions::{as_known, coordinate, producer};
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::transaction::command::End;
 use coordinator::transaction::{Command, Reply};
 use types::ErrorCode;
 use wire::{EndTxnRequest, EndTxnResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: EndTxnRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: EndTxnRequest) -> Step {
     let id = asked.transactional_id;
     if let Err(error_code) =
         Caller::of(shard, &request).may(shard, Operation::Write, ResourceType::TransactionalId, &id)

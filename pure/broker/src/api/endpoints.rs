@@ -3,7 +3,6 @@
 use crate::interface::ConnId;
 use crate::interface::node::Listener;
 use crate::shard::Shard;
-use log::Disk;
 use metadata::{Broker, Endpoint};
 use types::{NodeId, Text};
 
@@ -19,7 +18,7 @@ pub(crate) struct Reachable {
     pub rack: Option<Text>,
 }
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// The brokers that are alive, as the client of this connection can reach them.
     pub(crate) fn reachable_brokers(&self, connection: ConnId) -> Vec<Reachable> {
         self.as_reached(connection, metadata::Broker::is_alive)

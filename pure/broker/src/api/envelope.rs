@@ -1,6 +1,6 @@
 //! Envelope 0 (KIP-590): a client request that another broker forwarded to the active controller.
 
-use super::{Disk, Refused, Request, Shard, Step};
+use super::{Refused, Request, Shard, Step};
 use crate::requests::Envelope;
 use crate::requests::authorizer::Requester;
 use crate::requests::forwarding::is_for_controller;
@@ -10,7 +10,7 @@ use types::ErrorCode;
 use types::codec::{DecodeError, Reader, Writer};
 use wire::{EnvelopeRequest, EnvelopeResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Reader) -> Result<Step<D>, DecodeError> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result<Step, DecodeError> {
     let asked: EnvelopeRequest = request.decode(body)?;
     // A controller that does not know the cluster's rules yet would refuse what they allow.
     let knows_rules = shard.membership.knows_image() || shard.authorization.authorizer().is_none();
@@ -35,11 +35,11 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Reade
 }
 
 /// The controller lost its leadership: whoever sent the envelope asks the next one.
-pub(crate) fn refuse_envelope<D: Disk>(request: &Request) -> Step<D> {
+pub(crate) fn refuse_envelope(request: &Request) -> Step {
     request.reply(&EnvelopeResponse { error_code: ErrorCode::NOT_CONTROLLER, ..Default::default() })
 }
 
-fn refuse<D: Disk>(shard: &mut Shard<D>, request: &Request, error_code: ErrorCode) -> Step<D> {
+fn refuse(shard: &mut Shard, request: &Request, error_code: ErrorCode) -> Step {
     shard.context.metrics.error(request.key, error_code);
     request.reply(&EnvelopeResponse { error_code, ..Default::default() })
 }

@@ -12,7 +12,7 @@
 
 use super::authorization::Caller;
 use super::leader_hints::Leaders;
-use super::{Disk, Outcome, PartitionOp, Request, Shard, ShardOp, Step, quorum, reached};
+use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step, quorum, reached};
 use crate::api::endpoints::Reachable;
 use crate::interface::operation::{ChangeWatch, Seen};
 use crate::interface::rpc::FULL_TAG;
@@ -53,7 +53,7 @@ struct PendingFetch {
     deadline: Instant,
 }
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: FetchRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: FetchRequest) -> Step {
     let caller = Caller::of(shard, &request);
     if is_of_metadata(&asked) {
         if let Err(error_code) = caller.may_on_cluster(shard, Operation::ClusterAction) {
@@ -143,7 +143,7 @@ fn follower(request: &Request, asked: &FetchRequest) -> Option<(NodeId, BrokerEp
 }
 
 /// The consumer's rack, where this broker sends consumers to replicas near them (`replica.selector.class`).
-fn rack<D: Disk>(shard: &Shard<D>, request: &Request, asked: &FetchRequest) -> Option<Text> {
+fn rack(shard: &Shard, request: &Request, asked: &FetchRequest) -> Option<Text> {
     let selector = shard.context.settings.values.text("replica.selector.class")?;
     let aware = selector.ends_with("RackAwareReplicaSelector");
     (aware && request.version >= 11 && !asked.rack_id.is_empty()).then(|| asked.rack_id.detached())
@@ -151,7 +151,7 @@ fn rack<D: Disk>(shard: &Shard<D>, request: &Request, asked: &FetchRequest) -> O
 
 /// The in-sync replica in the consumer's rack that it is sent to: none where this one is there, too, or where none has
 /// what it asks for (KIP-392).
-fn closer<D: Disk, F>(shard: &Shard<D>, rack: &Text, offset: Offset, slice: &Slice<F>) -> Option<NodeId> {
+fn closer(shard: &Shard, rack: &Text, offset: Offset, slice: &Slice) -> Option<NodeId> {
     let is_near = |id: NodeId| {
         shard.context.image.broker(id).is_some_and(|known| known.is_alive() && known.rack.as_ref() == Some(rack))
     };
@@ -185,7 +185,7 @@ fn parts_of(topic: &FetchTopic, uses_ids: bool) -> impl Iterator<Item = (PartKey
 }
 
 /// Reads every partition once, or every one that may have something new.
-fn look<D: Disk>(shard: &mut Shard<D>, mut fetching: PendingFetch) -> Step<D> {
+fn look(shard: &mut Shard, mut fetching: PendingFetch) -> Step {
     if !fetching.by_changes {
         return read(shard, fetching);
     }
@@ -208,11 +208,11 @@ fn look<D: Disk>(shard: &mut Shard<D>, mut fetching: PendingFetch) -> Step<D> {
 }
 
 /// Whether an authorized follower fetches. ACLs may change while a session lasts, and while a fetch waits.
-fn is_node<D: Disk>(shard: &Shard<D>, fetching: &PendingFetch) -> bool {
+fn is_node(shard: &Shard, fetching: &PendingFetch) -> bool {
     fetching.follower.is_some() && fetching.caller.may_on_cluster(shard, Operation::ClusterAction).is_ok()
 }
 
-fn read<D: Disk>(shard: &mut Shard<D>, fetching: PendingFetch) -> Step<D> {
+fn read(shard: &mut Shard, fetching: PendingFetch) -> Step {
     let is_node = is_node(shard, &fetching);
     let is_kafka = fetching.follower.is_some_and(|(id, _)| shard.context.image.is_kafka_broker(id));
     let may = |topic: &TopicKey| match (fetching.follower, topic) {
@@ -254,7 +254,7 @@ fn read<D: Disk>(shard: &mut Shard<D>, fetching: PendingFetch) -> Step<D> {
     Step::all(shard_ops, move |shard, outcomes| consider(shard, fetching, outcomes))
 }
 
-fn resolve<D: Disk>(shard: &Shard<D>, (topic, partition): &PartKey) -> Result<types::TopicPartition, ErrorCode> {
+fn resolve(shard: &Shard, (topic, partition): &PartKey) -> Result<types::TopicPartition, ErrorCode> {
     match topic {
         TopicKey::Id(id) => shard.resolve_id(*id, *partition),
         TopicKey::Name(name) => shard.resolve(Uuid::ZERO, name, *partition),
@@ -262,7 +262,7 @@ fn resolve<D: Disk>(shard: &Shard<D>, (topic, partition): &PartKey) -> Result<ty
 }
 
 /// Answers, or waits for more.
-fn consider<D: Disk>(shard: &mut Shard<D>, fetching: PendingFetch, outcomes: Vec<Outcome<D>>) -> Step<D> {
+fn consider(shard: &mut Shard, fetching: PendingFetch, outcomes: Vec<Outcome>) -> Step {
     let mut bytes = 0;
     let mut settled = false;
     for ((_, wanted), outcome) in fetching.parts.iter().zip(&outcomes) {
@@ -289,8 +289,7 @@ fn consider<D: Disk>(shard: &mut Shard<D>, fetching: PendingFetch, outcomes: Vec
         let unsent = unsent.collect();
         shard.count_as_unsent(unsent);
     }
-    let watch = |((key, _), outcome): (&(PartKey, PartitionRequest), &Outcome<D>)| match (resolve(shard, key), outcome)
-    {
+    let watch = |((key, _), outcome): (&(PartKey, PartitionRequest), &Outcome)| match (resolve(shard, key), outcome) {
         (Ok(partition), Outcome::Fetched(slice)) => {
             let end = match fetching.isolation {
                 Isolation::Committed => slice.last_stable_offset,
@@ -326,11 +325,11 @@ fn consider<D: Disk>(shard: &mut Shard<D>, fetching: PendingFetch, outcomes: Vec
 }
 
 /// Whether a consumer may not have what there is for it yet, as its quota says.
-fn exceeds_quota<D: Disk>(shard: &mut Shard<D>, fetching: &PendingFetch, outcomes: &[Outcome<D>]) -> bool {
+fn exceeds_quota(shard: &mut Shard, fetching: &PendingFetch, outcomes: &[Outcome]) -> bool {
     if fetching.follower.is_some() || shard.context.image.quotas().is_empty() {
         return false;
     }
-    let length = |((_, wanted), outcome): (&(PartKey, PartitionRequest), &Outcome<D>)| match outcome {
+    let length = |((_, wanted), outcome): (&(PartKey, PartitionRequest), &Outcome)| match outcome {
         Outcome::Fetched(slice) => slice.length().min(u64::from(wanted.max_bytes)),
         _ => 0,
     };
@@ -339,7 +338,7 @@ fn exceeds_quota<D: Disk>(shard: &mut Shard<D>, fetching: &PendingFetch, outcome
 }
 
 /// Nothing yet: the consumer asks again for the same. Of a session that has just begun it does not hear.
-fn answer_nothing<D: Disk>(shard: &mut Shard<D>, fetching: &PendingFetch) -> Step<D> {
+fn answer_nothing(shard: &mut Shard, fetching: &PendingFetch) -> Step {
     let session_id = if fetching.incremental { fetching.session } else { 0 };
     if session_id != fetching.session {
         let (id, parts, forgotten) = (fetching.session, Vec::new(), Vec::new());
@@ -351,11 +350,11 @@ fn answer_nothing<D: Disk>(shard: &mut Shard<D>, fetching: &PendingFetch) -> Ste
     fetching.request.reply(&FetchResponse { throttle_time_ms, session_id, ..Default::default() })
 }
 
-fn answer<D: Disk>(shard: &mut Shard<D>, fetching: &PendingFetch, outcomes: Vec<Outcome<D>>) -> Step<D> {
+fn answer(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) -> Step {
     if exceeds_quota(shard, fetching, &outcomes) {
         return answer_nothing(shard, fetching);
     }
-    let mut files: Vec<Vec<FileRange<D::File>>> = Vec::new();
+    let mut files: Vec<Vec<FileRange>> = Vec::new();
     let mut room = ByteBudget { left: fetching.max_bytes, is_empty: true, has_refused: false };
     let mut responses: Vec<FetchableTopicResponse> = Vec::new();
     let mut last_in_turn = None;
@@ -447,11 +446,7 @@ fn told(data: &PartitionData, length: u32, all: bool) -> PartitionResponse {
     }
 }
 
-fn slice_data<F: log::DiskFile>(
-    slice: Slice<F>,
-    fetching: &PendingFetch,
-    pieces: &mut Vec<FileRange<F>>,
-) -> PartitionData {
+fn slice_data(slice: Slice, fetching: &PendingFetch, pieces: &mut Vec<FileRange>) -> PartitionData {
     let aborted = |(producer_id, first_offset): &(types::ProducerId, Offset)| AbortedTransaction {
         producer_id: producer_id.0,
         first_offset: first_offset.0,
@@ -502,7 +497,7 @@ struct ByteBudget {
 
 impl ByteBudget {
     /// Cuts a partition's pieces to what fits; returns how many bytes go.
-    fn take<F>(&mut self, pieces: &mut Vec<FileRange<F>>, partition_max_bytes: u32) -> u32 {
+    fn take(&mut self, pieces: &mut Vec<FileRange>, partition_max_bytes: u32) -> u32 {
         let mut sum: u32 = 0;
         for piece in pieces.iter_mut() {
             let room = u32::try_from(self.left).unwrap_or(u32::MAX).min(partition_max_bytes.saturating_sub(sum));

@@ -5,7 +5,7 @@
 
 use super::authorization::Caller;
 use super::transactions::with_topic;
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use crate::coordinators::{Groups, Transactions, share_state};
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
@@ -20,7 +20,7 @@ const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 const SHARE_VERSION_MIN: i16 = 6;
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: FindCoordinatorRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: FindCoordinatorRequest) -> Step {
     let keys = if request.version >= 4 { asked.coordinator_keys } else { vec![asked.key] };
     let key_type = asked.key_type;
     let topic = match key_type {
@@ -38,13 +38,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Find
     })
 }
 
-fn answer<D: Disk>(
-    shard: &mut Shard<D>,
-    request: &Request,
-    key_type: i8,
-    keys: Vec<Text>,
-    failure: ErrorCode,
-) -> Step<D> {
+fn answer(shard: &mut Shard, request: &Request, key_type: i8, keys: Vec<Text>, failure: ErrorCode) -> Step {
     let mut coordinators: Vec<Coordinator> =
         keys.into_iter().map(|key| coordinator(shard, request, key_type, key, failure)).collect();
     for entry in &coordinators {
@@ -65,13 +59,7 @@ fn answer<D: Disk>(
     })
 }
 
-fn coordinator<D: Disk>(
-    shard: &Shard<D>,
-    request: &Request,
-    key_type: i8,
-    key: Text,
-    failure: ErrorCode,
-) -> Coordinator {
+fn coordinator(shard: &Shard, request: &Request, key_type: i8, key: Text, failure: ErrorCode) -> Coordinator {
     let refused = |error_code, message: &str| Coordinator {
         key: key.clone(),
         node_id: -1,
@@ -104,12 +92,7 @@ fn coordinator<D: Disk>(
 }
 
 /// Authorizes and validates a key. Returns its partition of the internal topic, if that topic exists.
-fn locate<D: Disk>(
-    shard: &Shard<D>,
-    request: &Request,
-    key_type: i8,
-    key: &Text,
-) -> Result<Option<TopicPartition>, Refused> {
+fn locate(shard: &Shard, request: &Request, key_type: i8, key: &Text) -> Result<Option<TopicPartition>, Refused> {
     let (caller, context) = (Caller::of(shard, request), &shard.context);
     let denied = |code| Refused::new(code, String::new());
     let invalid = |message: &str| Refused::new(ErrorCode::INVALID_REQUEST, message.to_owned());

@@ -3,14 +3,14 @@
 //! 3 has static members (KIP-345), 4 is flexible.
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{Command, Generation, Heartbeat, Reply};
 use types::{ErrorCode, Text};
 use wire::{HeartbeatRequest, HeartbeatResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: HeartbeatRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: HeartbeatRequest) -> Step {
     let heartbeat = Heartbeat {
         group: asked.group_id.detached(),
         generation: Generation(asked.generation_id),

@@ -5,7 +5,7 @@
 
 use super::authorization::Caller;
 use super::transactions::{as_known, coordinate, producer, with_producer_id};
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::machine::Producer;
 use coordinator::transaction::command::Init;
@@ -13,7 +13,7 @@ use coordinator::transaction::{Command, Reply};
 use types::{ErrorCode, Text};
 use wire::{InitProducerIdRequest, InitProducerIdResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: InitProducerIdRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: InitProducerIdRequest) -> Step {
     if let Err(code) = allowed(shard, &request, asked.transactional_id.as_ref()) {
         return answer(shard, &request, Err(code));
     }
@@ -46,7 +46,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Init
 }
 
 /// Who has no transactions needs a topic to write to, whichever (KIP-679).
-fn allowed<D: Disk>(shard: &Shard<D>, request: &Request, id: Option<&Text>) -> Result<(), ErrorCode> {
+fn allowed(shard: &Shard, request: &Request, id: Option<&Text>) -> Result<(), ErrorCode> {
     let caller = Caller::of(shard, request);
     match id {
         Some(id) => caller.may(shard, Operation::Write, ResourceType::TransactionalId, id),
@@ -56,7 +56,7 @@ fn allowed<D: Disk>(shard: &Shard<D>, request: &Request, id: Option<&Text>) -> R
     }
 }
 
-fn answer<D: Disk>(shard: &mut Shard<D>, request: &Request, result: Result<Producer, ErrorCode>) -> Step<D> {
+fn answer(shard: &mut Shard, request: &Request, result: Result<Producer, ErrorCode>) -> Step {
     match result {
         Ok(Producer { id, epoch }) => {
             request.reply(&InitProducerIdResponse { producer_id: id.0, producer_epoch: epoch.0, ..Default::default() })

@@ -4,7 +4,7 @@
 //! 7 returns the protocol type (KIP-559), 8 a reason (KIP-800), 9 lets a leader skip the assignment (KIP-814).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{Command, Join, JoinReply, Reply};
@@ -12,7 +12,7 @@ use types::Text;
 use wire::join_group_response::JoinGroupResponseMember;
 use wire::{JoinGroupRequest, JoinGroupResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: JoinGroupRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: JoinGroupRequest) -> Step {
     let member = asked.member_id.detached();
     let rebalance_timeout_ms = if request.version >= 1 { asked.rebalance_timeout_ms } else { asked.session_timeout_ms };
     let join = Join {

@@ -1,6 +1,6 @@
 //! Adds the current leader to error responses (KIP-951), so that a client can retry without a Metadata request.
 
-use super::{Disk, Shard};
+use super::Shard;
 use crate::api::endpoints::Reachable;
 use std::collections::BTreeMap;
 use types::{ErrorCode, NodeId, TopicPartition};
@@ -14,9 +14,9 @@ pub(super) struct Leaders {
 
 impl Leaders {
     /// The leader and its epoch, where the error says that the client has another in mind.
-    pub fn hint<D: Disk>(
+    pub fn hint(
         &mut self,
-        shard: &Shard<D>,
+        shard: &Shard,
         connection: crate::interface::ConnId,
         partition: TopicPartition,
         error: ErrorCode,

@@ -3,7 +3,7 @@
 //! 3 takes several members, by instance id too (KIP-345), 4 is flexible, 5 has a reason (KIP-800).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{Command, Leave, LeaveReply, Leaver, LeftMember, Reply};
@@ -11,7 +11,7 @@ use types::Text;
 use wire::leave_group_response::MemberResponse;
 use wire::{LeaveGroupRequest, LeaveGroupResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: LeaveGroupRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: LeaveGroupRequest) -> Step {
     let members = if request.version >= 3 {
         let leaver = |member: wire::leave_group_request::MemberIdentity| Leaver {
             member: member.member_id.detached(),
@@ -34,7 +34,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Leav
     })
 }
 
-fn response<D: Disk>(shard: &mut Shard<D>, request: &Request, reply: LeaveReply) -> LeaveGroupResponse {
+fn response(shard: &mut Shard, request: &Request, reply: LeaveReply) -> LeaveGroupResponse {
     let mut error_code = reply.error;
     if request.version < 3
         && error_code.is_ok()

@@ -1,12 +1,12 @@
 //! ListConfigResources 0 and 1: what has configurations (KIP-1142). 0 lists client-metrics subscriptions only.
 
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use ::metadata::config::ResourceKind;
 use types::ErrorCode;
 use wire::list_config_resources_response::ConfigResource;
 use wire::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ListConfigResourcesRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListConfigResourcesRequest) -> Step {
     let kinds = if request.version == 0 {
         Some(vec![ResourceKind::ClientMetrics])
     } else if asked.resource_types.is_empty() {

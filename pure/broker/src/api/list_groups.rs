@@ -3,7 +3,7 @@
 //! 3 is flexible, 4 filters by state (KIP-518), 5 by type (KIP-848).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::names::CONSUMER_OFFSETS;
 use coordinator::group::command::{Command, ListGroups, Reply};
@@ -11,7 +11,7 @@ use types::{ErrorCode, PartitionIndex, Text};
 use wire::list_groups_response::ListedGroup;
 use wire::{ListGroupsRequest, ListGroupsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ListGroupsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListGroupsRequest) -> Step {
     let filter = ListGroups {
         states: asked.states_filter.iter().map(Text::detached).collect(),
         types: asked.types_filter.iter().map(Text::detached).collect(),

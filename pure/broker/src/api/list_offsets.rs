@@ -5,7 +5,7 @@
 //! for the earliest offset that waits for upload (KIP-1023).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, PartitionOp, Request, Shard, ShardOp, Step, of_each};
+use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step, of_each};
 use ::metadata::acl::{Operation, ResourceType};
 use replica::{Isolation, OffsetSpec};
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use wire::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use wire::{ListOffsetsRequest, ListOffsetsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ListOffsetsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListOffsetsRequest) -> Step {
     // A follower wants to know where the log ends: how much of it is committed may not be known before it follows.
     let isolation = match (asked.replica_id, asked.isolation_level) {
         (0.., _) => Isolation::LogEnd,
@@ -84,7 +84,7 @@ fn query(timestamp: i64, version: i16) -> Result<OffsetSpec, ErrorCode> {
 }
 
 /// Before version 5 clients know no offset that is not available yet, only a leader that is not.
-fn answer_old<D: Disk>(asked: ListOffsetsPartition, outcome: Outcome<D>) -> (ErrorCode, ListOffsetsPartitionResponse) {
+fn answer_old(asked: ListOffsetsPartition, outcome: Outcome) -> (ErrorCode, ListOffsetsPartitionResponse) {
     let (mut code, mut response) = answer(asked, outcome);
     if code == ErrorCode::OFFSET_NOT_AVAILABLE {
         code = ErrorCode::LEADER_NOT_AVAILABLE;
@@ -93,7 +93,7 @@ fn answer_old<D: Disk>(asked: ListOffsetsPartition, outcome: Outcome<D>) -> (Err
     (code, response)
 }
 
-fn answer<D: Disk>(asked: ListOffsetsPartition, outcome: Outcome<D>) -> (ErrorCode, ListOffsetsPartitionResponse) {
+fn answer(asked: ListOffsetsPartition, outcome: Outcome) -> (ErrorCode, ListOffsetsPartitionResponse) {
     let mut response = ListOffsetsPartitionResponse {
         partition_index: asked.partition_index,
         timestamp: -1,

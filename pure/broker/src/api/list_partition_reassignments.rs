@@ -1,16 +1,12 @@
 //! ListPartitionReassignments 0 (KIP-455): reassignments in progress.
 
 use super::metadata::ids;
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use ::metadata::{Partition, Topic};
 use wire::list_partition_reassignments_response::{OngoingPartitionReassignment, OngoingTopicReassignment};
 use wire::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 
-pub(crate) fn start<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    asked: ListPartitionReassignmentsRequest,
-) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListPartitionReassignmentsRequest) -> Step {
     let topics: Vec<OngoingTopicReassignment> = match asked.topics {
         None => shard.context.image.topics().filter_map(|topic| moving(topic, None)).collect(),
         Some(topics) => topics

@@ -2,7 +2,7 @@
 //! for their ids (KIP-1152).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::names::TRANSACTION_STATE;
 use coordinator::transaction::command::{List, Listed};
@@ -15,7 +15,7 @@ use wire::{ListTransactionsRequest, ListTransactionsResponse};
 /// States of Kafka's coordinator that no transactional id is ever seen in.
 const UNSEEN: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: ListTransactionsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListTransactionsRequest) -> Step {
     let pattern = match asked.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty()) {
         None => None,
         Some(pattern) => match regex_lite::Regex::new(&format!("^(?:{pattern})$")) {
@@ -65,12 +65,12 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: List
     })
 }
 
-fn answer<D: Disk>(
-    shard: &mut Shard<D>,
+fn answer(
+    shard: &mut Shard,
     request: &Request,
     listed: Result<Vec<Listed>, ErrorCode>,
     unknown_state_filters: Vec<Text>,
-) -> Step<D> {
+) -> Step {
     let error_code = listed.as_ref().err().copied().unwrap_or(ErrorCode::NONE);
     shard.context.metrics.error(request.key, error_code);
     let state = |listed: Listed| TransactionState {

@@ -6,7 +6,7 @@
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
-use super::{ControllerOp, Disk, Outcome, Request, Shard, ShardOp, Step, reached};
+use super::{ControllerOp, Outcome, Request, Shard, ShardOp, Step, reached};
 use crate::api::endpoints::Reachable;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::controller::Reply;
@@ -16,7 +16,7 @@ use types::{ErrorCode, NodeId, Text, TopicId};
 use wire::metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
 use wire::{MetadataRequest, MetadataResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: MetadataRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: MetadataRequest) -> Step {
     let ids = asked.topics.iter().flatten().map(|topic| topic.topic_id).filter(|id| !id.is_zero());
     if let Some(refused) = refuse_repeats(&request, ids) {
         return refused;
@@ -55,7 +55,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Meta
 }
 
 /// The names that are not there yet and may be created by being asked for.
-fn topics_to_create<D: Disk>(shard: &Shard<D>, request: &Request, asked: &MetadataRequest) -> Vec<Text> {
+fn topics_to_create(shard: &Shard, request: &Request, asked: &MetadataRequest) -> Vec<Text> {
     let allowed = request.version < 4 || asked.allow_auto_topic_creation;
     if !allowed || !shard.context.settings.values.boolean("auto.create.topics.enable") {
         return Vec::new();
@@ -67,12 +67,7 @@ fn topics_to_create<D: Disk>(shard: &Shard<D>, request: &Request, asked: &Metada
     missing.into_iter().take(types::limits::TOPICS_PER_REQUEST_MAX).collect()
 }
 
-fn answer<D: Disk>(
-    shard: &mut Shard<D>,
-    request: &Request,
-    asked: &MetadataRequest,
-    failed: &[(Text, ErrorCode)],
-) -> Step<D> {
+fn answer(shard: &mut Shard, request: &Request, asked: &MetadataRequest, failed: &[(Text, ErrorCode)]) -> Step {
     let all = match &asked.topics {
         None => true,
         Some(topics) => request.version == 0 && topics.is_empty(),
@@ -121,8 +116,8 @@ fn answer<D: Disk>(
     request.reply(&response)
 }
 
-fn one<D: Disk>(
-    shard: &Shard<D>,
+fn one(
+    shard: &Shard,
     id: TopicId,
     name: Option<&Text>,
     view: &View,
@@ -178,7 +173,7 @@ struct View {
     caller: Caller,
 }
 
-fn describe<D: Disk>(shard: &Shard<D>, topic: &::metadata::Topic, view: &View) -> MetadataResponseTopic {
+fn describe(shard: &Shard, topic: &::metadata::Topic, view: &View) -> MetadataResponseTopic {
     let partition = |(index, partition): (i32, &std::sync::Arc<::metadata::Partition>)| {
         let (leader, error_code) =
             match partition.leader.filter(|leader| !shard.replication.is_suspected(&shard.context, *leader)) {

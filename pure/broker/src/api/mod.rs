@@ -103,11 +103,11 @@ macro_rules! serve {
         $($(#[$why])* $visible const $table: &[(ApiKey, i16, i16)] = &[$((ApiKey::$key, $min, $max)),*];)*
 
         /// Takes a request to its file.
-        fn dispatch<D: Disk>(
-            shard: &mut Shard<D>,
+        fn dispatch(
+            shard: &mut Shard,
             request: Request,
             body: Reader,
-        ) -> Result<Step<D>, DecodeError> {
+        ) -> Result<Step, DecodeError> {
             match request.key {
                 $($(ApiKey::$key => $start(shard, request, body),)*)*
             }
@@ -179,8 +179,8 @@ serve! {
         (UpdateFeatures, 0, 2) => decoded(update_features::start),
         (UnregisterBroker, 0, 0) => decoded(unregister_broker::start),
         (DescribeQuorum, 0, 2) => decoded(describe_quorum::start),
-        (AddRaftVoter, 0, 1) => decoded(quorum::start::<D, wire::AddRaftVoterRequest>),
-        (RemoveRaftVoter, 0, 0) => decoded(quorum::start::<D, wire::RemoveRaftVoterRequest>),
+        (AddRaftVoter, 0, 1) => decoded(quorum::start::<wire::AddRaftVoterRequest>),
+        (RemoveRaftVoter, 0, 0) => decoded(quorum::start::<wire::RemoveRaftVoterRequest>),
         (ConsumerGroupHeartbeat, 0, 1) => decoded(consumer_group_heartbeat::start),
         (ConsumerGroupDescribe, 0, 1) => decoded(consumer_group_describe::start),
         (ShareGroupHeartbeat, 1, 1) => decoded(share_group_heartbeat::start),
@@ -201,23 +201,23 @@ serve! {
 
     /// The APIs that only nodes use. They are not advertised to clients.
     pub(crate) const BETWEEN_NODES = [
-        (Vote, 0, 2) => decoded(quorum::start::<D, wire::VoteRequest>),
-        (BeginQuorumEpoch, 0, 1) => decoded(quorum::start::<D, wire::BeginQuorumEpochRequest>),
-        (EndQuorumEpoch, 0, 1) => decoded(quorum::start::<D, wire::EndQuorumEpochRequest>),
+        (Vote, 0, 2) => decoded(quorum::start::<wire::VoteRequest>),
+        (BeginQuorumEpoch, 0, 1) => decoded(quorum::start::<wire::BeginQuorumEpochRequest>),
+        (EndQuorumEpoch, 0, 1) => decoded(quorum::start::<wire::EndQuorumEpochRequest>),
         (AlterPartition, 2, 3) => decoded(alter_partition::start),
         (Envelope, 0, 0) => envelope::start,
-        (FetchSnapshot, 0, 1) => decoded(quorum::start::<D, wire::FetchSnapshotRequest>),
+        (FetchSnapshot, 0, 1) => decoded(quorum::start::<wire::FetchSnapshotRequest>),
         (BrokerRegistration, 0, 4) => decoded(broker_registration::start),
         (BrokerHeartbeat, 0, 2) => decoded(broker_heartbeat::start),
         (AllocateProducerIds, 0, 0) => decoded(allocate_producer_ids::start),
         (ControllerRegistration, 0, 0) => decoded(controller_registration::start),
-        (UpdateRaftVoter, 0, 0) => decoded(quorum::start::<D, wire::UpdateRaftVoterRequest>),
+        (UpdateRaftVoter, 0, 0) => decoded(quorum::start::<wire::UpdateRaftVoterRequest>),
         (AssignReplicasToDirs, 0, 0) => decoded(assign_replicas_to_dirs::start),
     ];
 }
 
 /// Starts a request: its first step, or what is wrong with its bytes.
-fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Reader) -> Result<Step<D>, DecodeError> {
+fn start(shard: &mut Shard, request: Request, body: Reader) -> Result<Step, DecodeError> {
     if let Some(refused) = request_limits::refuse_size(shard, &request) {
         return Ok(refused);
     }
@@ -234,11 +234,7 @@ fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Reader) -> Resul
     }
 }
 
-fn authorize_and_dispatch<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    body: Reader,
-) -> Result<Step<D>, DecodeError> {
+fn authorize_and_dispatch(shard: &mut Shard, request: Request, body: Reader) -> Result<Step, DecodeError> {
     match sasl::refuse_versions(shard, &request).or_else(|| authorization::refuse(shard, &request)) {
         Some(refused) => Ok(refused),
         None => dispatch(shard, request, body),
@@ -246,21 +242,21 @@ fn authorize_and_dispatch<D: Disk>(
 }
 
 /// All of this folder that a shard needs, which knows no request's meaning.
-pub(crate) fn api<D: Disk>() -> Api<D> {
+pub(crate) fn api() -> Api {
     Api {
         open,
-        start: start::<D>,
+        start: start,
         is_served_early,
         route: alter_configs::route,
-        refuse_envelope: envelope::refuse_envelope::<D>,
-        on_raw_sasl: sasl::on_raw_sasl::<D>,
+        refuse_envelope: envelope::refuse_envelope,
+        on_raw_sasl: sasl::on_raw_sasl,
     }
 }
 
 /// What nearly every key begins with: reading the body.
-fn decoded<D: Disk, M: wire::Call>(
-    start: fn(&mut Shard<D>, Request, M) -> Step<D>,
-) -> impl FnOnce(&mut Shard<D>, Request, Reader) -> Result<Step<D>, DecodeError> {
+fn decoded<M: wire::Call>(
+    start: fn(&mut Shard, Request, M) -> Step,
+) -> impl FnOnce(&mut Shard, Request, Reader) -> Result<Step, DecodeError> {
     move |shard, request, body| {
         let asked = request.decode(body)?;
         Ok(start(shard, request, asked))
@@ -317,13 +313,13 @@ fn open(slot: SlotId, frame: Bytes) -> Result<(Request, Reader), Refused> {
 }
 
 /// A request about partitions: one operation and one answer for each, by topic and in the order of the request.
-fn of_each<D: Disk, P: Send + 'static, R: 'static, M: Body + 'static>(
+fn of_each<P: Send + 'static, R: 'static, M: Body + 'static>(
     request: Request,
     topics: Vec<(Text, Vec<P>)>,
     shard_op: impl Fn(&Text, &P) -> ShardOp,
-    answer: fn(P, Outcome<D>) -> (ErrorCode, R),
+    answer: fn(P, Outcome) -> (ErrorCode, R),
     reply: fn(Vec<(Text, Vec<R>)>) -> M,
-) -> Step<D> {
+) -> Step {
     let shard_ops = topics.iter().flat_map(|(name, parts)| parts.iter().map(|part| shard_op(name, part))).collect();
     Step::all(shard_ops, move |shard, outcomes| {
         let mut outcomes = outcomes.into_iter();
@@ -357,12 +353,12 @@ impl Request {
         M::decode(&mut body, self.version)
     }
 
-    pub fn reply<D: Disk>(&self, response: &dyn Body) -> Step<D> {
+    pub fn reply(&self, response: &dyn Body) -> Step {
         self.reply_with(response, &[])
     }
 
     /// Encodes the answer; its spliced records are the ranges of `files` that their slots name.
-    pub fn reply_with<D: Disk>(&self, response: &dyn Body, files: &[Vec<FileRange<D::File>>]) -> Step<D> {
+    pub fn reply_with(&self, response: &dyn Body, files: &[Vec<FileRange>]) -> Step {
         let writer = wire::encode_response(self.correlation_id, self.version, response);
         match &self.envelope {
             Some(envelope) => Step::Reply(Frame::of(envelope::seal(envelope, writer))),
@@ -372,7 +368,7 @@ impl Request {
 }
 
 /// Puts the ranges of files where the writer left room for them.
-fn splice<F: log::DiskFile>(writer: Writer, files: &[Vec<FileRange<F>>]) -> Frame<F> {
+fn splice(writer: Writer, files: &[Vec<FileRange>]) -> Frame {
     let mut buffer = writer.buffer.freeze();
     if writer.splices.is_empty() {
         return Frame::of(buffer);

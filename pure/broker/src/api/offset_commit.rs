@@ -4,7 +4,7 @@
 //! protocol (KIP-848), 10 names topics by id (KIP-516).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{
@@ -15,7 +15,7 @@ use wire::offset_commit_request::OffsetCommitRequestTopic;
 use wire::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use wire::{OffsetCommitRequest, OffsetCommitResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: OffsetCommitRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: OffsetCommitRequest) -> Step {
     let caller = Caller::of(shard, &request);
     let allowed = caller.may(shard, Operation::Read, ResourceType::Group, &asked.group_id);
     let mut known = Vec::with_capacity(asked.topics.len());
@@ -80,8 +80,8 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Offs
     })
 }
 
-fn find<D: Disk>(
-    shard: &Shard<D>,
+fn find(
+    shard: &Shard,
     request: &Request,
     caller: &Caller,
     topic: &OffsetCommitRequestTopic,

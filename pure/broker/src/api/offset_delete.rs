@@ -1,7 +1,7 @@
 //! OffsetDelete 0 (KIP-496).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{Command, OffsetDelete, OffsetDeleteReply, Reply};
@@ -11,7 +11,7 @@ use wire::{OffsetDeleteRequest, OffsetDeleteResponse};
 
 type TopicResults = (Text, Vec<(PartitionIndex, ErrorCode)>);
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: OffsetDeleteRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: OffsetDeleteRequest) -> Step {
     let caller = Caller::of(shard, &request);
     let allowed = caller.may(shard, Operation::Delete, ResourceType::Group, &asked.group_id);
     let mut known = Vec::with_capacity(asked.topics.len());

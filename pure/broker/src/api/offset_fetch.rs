@@ -5,7 +5,7 @@
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
-use super::{Disk, Outcome, Request, Shard, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::Image;
 use ::metadata::acl::{Operation, ResourceType};
@@ -21,7 +21,7 @@ use wire::{OffsetFetchRequest, OffsetFetchResponse};
 /// A group, the answers for topics whose id nobody knows, and what it was asked for.
 type Shape = (Text, Vec<OffsetFetchResponseTopics>, Vec<OffsetFetchRequestTopics>);
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: OffsetFetchRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: OffsetFetchRequest) -> Step {
     let requires_stable = asked.require_stable;
     let groups = if request.version >= 8 { asked.groups } else { vec![only_group(asked)] };
     if let Some(refused) = refuse_repeats(&request, groups.iter().flat_map(entries)) {
@@ -42,7 +42,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Offs
         shape.push((group.group_id, refused, asked));
     }
     Step::all(shard_ops, move |shard, outcomes| {
-        let answer = |((group_id, refused, asked), outcome): (Shape, Outcome<D>)| {
+        let answer = |((group_id, refused, asked), outcome): (Shape, Outcome)| {
             let reply = match outcome {
                 Outcome::Group(Reply::OffsetFetch(reply)) => reply,
                 other => OffsetFetchReply { error: other.into_failure().0, topics: Vec::new() },
@@ -91,8 +91,8 @@ fn only_group(asked: OffsetFetchRequest) -> OffsetFetchRequestGroup {
 }
 
 /// The coordinator's question, and the answers for topics whose id nobody knows or that the client may not see.
-fn translate<D: Disk>(
-    shard: &Shard<D>,
+fn translate(
+    shard: &Shard,
     (request, caller): (&Request, &Caller),
     group: &OffsetFetchRequestGroup,
     requires_stable: bool,

@@ -3,14 +3,14 @@
 //! 3 names the replica, 4 is flexible.
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, PartitionOp, Request, Shard, ShardOp, Step, of_each};
+use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step, of_each};
 use ::metadata::acl::{Operation, ResourceType};
 use types::{ErrorCode, LeaderEpoch, PartitionIndex, Text, Uuid};
 use wire::offset_for_leader_epoch_request::OffsetForLeaderPartition;
 use wire::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use wire::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: OffsetForLeaderEpochRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: OffsetForLeaderEpochRequest) -> Step {
     let topics = asked.topics.into_iter().map(|topic| (topic.topic, topic.partitions)).collect();
     // Replicas ask as well, and consumers.
     let caller = Caller::of(shard, &request);
@@ -31,7 +31,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: Offs
     })
 }
 
-fn answer<D: Disk>(asked: OffsetForLeaderPartition, outcome: Outcome<D>) -> (ErrorCode, EpochEndOffset) {
+fn answer(asked: OffsetForLeaderPartition, outcome: Outcome) -> (ErrorCode, EpochEndOffset) {
     let (error_code, leader_epoch, end_offset) = match outcome {
         Outcome::EpochEnd { epoch, end_offset } => (ErrorCode::NONE, epoch.0, end_offset.0),
         other => (other.into_failure().0, -1, -1),

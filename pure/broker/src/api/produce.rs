@@ -5,7 +5,7 @@
 
 use super::authorization::Caller;
 use super::leader_hints::Leaders;
-use super::{Disk, Outcome, PartitionOp, Request, Shard, ShardOp, Step, produce_in_transaction, reached};
+use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step, produce_in_transaction, reached};
 use crate::api::endpoints::Reachable;
 use crate::interface::Frame;
 use crate::interface::operation::{Acknowledge, Claim};
@@ -31,7 +31,7 @@ struct Asked {
     partitions: Vec<i32>,
 }
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Reader) -> Result<Step<D>, DecodeError> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result<Step, DecodeError> {
     if request.version < 3 {
         return answer_old(&request, body);
     }
@@ -87,7 +87,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Reade
 }
 
 /// What is wrong with the request as a whole.
-fn refuse<D: Disk>(shard: &Shard<D>, caller: &Caller, asked: &ProduceRequest) -> Option<(ErrorCode, String)> {
+fn refuse(shard: &Shard, caller: &Caller, asked: &ProduceRequest) -> Option<(ErrorCode, String)> {
     let batches =
         asked.topic_data.iter().flat_map(|topic| &topic.partition_data).filter_map(|data| match &data.records {
             Some(Records::Bytes(records)) => Some(records),
@@ -107,8 +107,8 @@ fn refuse<D: Disk>(shard: &Shard<D>, caller: &Caller, asked: &ProduceRequest) ->
     batches.into_iter().any(|records| is_transactional(records)).then(|| (code, message.to_owned()))
 }
 
-fn produce_op<D: Disk>(
-    shard: &Shard<D>,
+fn produce_op(
+    shard: &Shard,
     (request, caller): (&Request, &Caller),
     id: TopicId,
     name: &Text,
@@ -169,13 +169,7 @@ fn is_transactional(records: &[u8]) -> bool {
     Header::parse(records).is_ok_and(|header| header.attributes.is_transactional())
 }
 
-fn finish<D: Disk>(
-    shard: &mut Shard<D>,
-    request: &Request,
-    acks: i16,
-    shape: Vec<Asked>,
-    outcomes: Vec<Outcome<D>>,
-) -> Step<D> {
+fn finish(shard: &mut Shard, request: &Request, acks: i16, shape: Vec<Asked>, outcomes: Vec<Outcome>) -> Step {
     let mut outcomes = outcomes.into_iter();
     let mut failed = None;
     let mut leaders = Leaders::default();
@@ -217,7 +211,7 @@ fn finish<D: Disk>(
     }
 }
 
-fn partition_response<D: Disk>(index: i32, outcome: Outcome<D>) -> PartitionProduceResponse {
+fn partition_response(index: i32, outcome: Outcome) -> PartitionProduceResponse {
     let mut response = PartitionProduceResponse {
         index,
         base_offset: -1,
@@ -248,7 +242,7 @@ fn partition_response<D: Disk>(index: i32, outcome: Outcome<D>) -> PartitionProd
 }
 
 /// Versions 0 to 2, which Kafka no longer defines: every partition is answered UNSUPPORTED_VERSION in their format.
-fn answer_old<D: Disk>(request: &Request, mut body: Reader) -> Result<Step<D>, DecodeError> {
+fn answer_old(request: &Request, mut body: Reader) -> Result<Step, DecodeError> {
     let (_acks, _timeout_ms) = (body.i16()?, body.i32()?);
     let mut writer = Writer::default();
     writer.i32(0);

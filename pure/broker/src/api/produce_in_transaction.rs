@@ -2,7 +2,7 @@
 //! coordinator has added the partition, which prevents hanging transactions.
 
 use super::transactions::{Joining, join};
-use super::{Disk, Outcome, PartitionOp, Request, Shard, ShardOp, Step};
+use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
 use crate::interface::operation::{Acknowledge, Claim};
 use bytes::Bytes;
 use coordinator::machine::Producer;
@@ -15,7 +15,7 @@ const ADDS: i16 = 12;
 const KNOWS_ABORTABLE: i16 = 11;
 
 /// Whether records of a transaction need its coordinator's word.
-pub(super) fn claim<D: Disk>(shard: &Shard<D>, request: &Request, id: Option<&Text>) -> Claim {
+pub(super) fn claim(shard: &Shard, request: &Request, id: Option<&Text>) -> Claim {
     let verifies = || {
         request.version >= ADDS || shard.context.settings.values.boolean("transaction.partition.verification.enable")
     };
@@ -33,15 +33,15 @@ struct Waiting {
 }
 
 /// Has what was not verified verified, and then stored. `partitions` are those of the outcomes.
-pub(super) fn verify<D: Disk>(
-    shard: &mut Shard<D>,
+pub(super) fn verify(
+    shard: &mut Shard,
     request: &Request,
     id: &Text,
     acknowledge: Option<Acknowledge>,
     partitions: &[Option<TopicPartition>],
-    mut outcomes: Vec<Outcome<D>>,
-    then: impl FnOnce(&mut Shard<D>, Vec<Outcome<D>>) -> Step<D> + Send + 'static,
-) -> Step<D> {
+    mut outcomes: Vec<Outcome>,
+    then: impl FnOnce(&mut Shard, Vec<Outcome>) -> Step + Send + 'static,
+) -> Step {
     let mut waiting = Vec::new();
     let mut asks: Option<Producer> = None;
     for (at, outcome) in outcomes.iter_mut().enumerate() {

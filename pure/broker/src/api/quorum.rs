@@ -1,10 +1,10 @@
 //! The quorum's own keys: Vote 0 to 2, BeginQuorumEpoch and EndQuorumEpoch 0 and 1, Fetch of the metadata log,
 //! FetchSnapshot 0 and 1, AddRaftVoter 0 and 1, RemoveRaftVoter 0, UpdateRaftVoter 0. Shard 0 answers them all.
 
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::raft::Rpc;
 
-pub(crate) fn start<D: Disk, Q>(_: &mut Shard<D>, request: Request, asked: Q) -> Step<D>
+pub(crate) fn start<Q>(_: &mut Shard, request: Request, asked: Q) -> Step
 where
     Q: Rpc + Send + 'static,
 {

@@ -3,7 +3,7 @@
 //! SASL tokens are sent raw after handshake 0, and in requests after handshake 1. SaslAuthenticate 1 adds session
 //! lifetimes and re-authentication (KIP-368).
 
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use crate::interface::audit::{AuditAction, AuditEvent};
 use crate::interface::{ConnId, Frame};
 use crate::requests::calls::{Call, Until};
@@ -28,7 +28,7 @@ const MECHANISM_CHARS_MAX: usize = 20;
 /// The response to a SASL message and the session lifetime; none while the message is being validated.
 type Response = Option<(Vec<u8>, i64)>;
 
-pub(crate) fn start_handshake<D: Disk>(shard: &mut Shard<D>, request: Request, asked: SaslHandshakeRequest) -> Step<D> {
+pub(crate) fn start_handshake(shard: &mut Shard, request: Request, asked: SaslHandshakeRequest) -> Step {
     let now = shard.context.now.at;
     let session = shard.sasl_sessions.session(request.slot.connection).filter(|session| session.may_begin(now));
     let Some(session) = session else {
@@ -59,11 +59,7 @@ pub(crate) fn start_handshake<D: Disk>(shard: &mut Shard<D>, request: Request, a
     request.reply(&SaslHandshakeResponse { mechanisms, ..Default::default() })
 }
 
-pub(crate) fn start_authenticate<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    asked: SaslAuthenticateRequest,
-) -> Step<D> {
+pub(crate) fn start_authenticate(shard: &mut Shard, request: Request, asked: SaslAuthenticateRequest) -> Step {
     let connection = request.slot.connection;
     if !is_authenticating(shard, connection) {
         let error_code = ErrorCode::ILLEGAL_SASL_STATE;
@@ -93,7 +89,7 @@ pub(crate) fn start_authenticate<D: Disk>(
 }
 
 /// The answer to who asks for versions in the midst of a login.
-pub(super) fn refuse_versions<D: Disk>(shard: &mut Shard<D>, request: &Request) -> Option<Step<D>> {
+pub(super) fn refuse_versions(shard: &mut Shard, request: &Request) -> Option<Step> {
     if request.key != ApiKey::ApiVersions || !is_authenticating(shard, request.slot.connection) {
         return None;
     }
@@ -104,7 +100,7 @@ pub(super) fn refuse_versions<D: Disk>(shard: &mut Shard<D>, request: &Request) 
 }
 
 /// A message that is no request.
-pub(crate) fn on_raw_sasl<D: Disk>(shard: &mut Shard<D>, connection: ConnId, message: Bytes) -> Step<D> {
+pub(crate) fn on_raw_sasl(shard: &mut Shard, connection: ConnId, message: Bytes) -> Step {
     if must_wait(shard, &message) {
         return after(shard, RETRY_MS, move |shard| on_raw_sasl(shard, connection, message));
     }
@@ -122,18 +118,18 @@ pub(crate) fn on_raw_sasl<D: Disk>(shard: &mut Shard<D>, connection: ConnId, mes
     }
 }
 
-fn is_authenticating<D: Disk>(shard: &mut Shard<D>, connection: ConnId) -> bool {
+fn is_authenticating(shard: &mut Shard, connection: ConnId) -> bool {
     shard.sasl_sessions.session(connection).is_some_and(|session| matches!(session.stage, Stage::Authenticating { .. }))
 }
 
 /// Whether a user may be somebody of whom this node only has not heard yet. Nodes know each other without that.
-fn must_wait<D: Disk>(shard: &Shard<D>, message: &[u8]) -> bool {
+fn must_wait(shard: &Shard, message: &[u8]) -> bool {
     let user = sasl::user_of_scram(message).filter(|_| !shard.membership.knows_image());
     user.is_some_and(|user| !shard.context.node.node_credentials.iter().any(|(_, name, _)| *name == user))
 }
 
 /// Takes a message of a login: the answer to it, and how long the login is good where it is done.
-fn hear<D: Disk>(shard: &mut Shard<D>, connection: ConnId, message: &[u8]) -> Result<Response, Refusal> {
+fn hear(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Response, Refusal> {
     let mechanism = shard.sasl_sessions.session(connection).and_then(|session| match &session.stage {
         Stage::Authenticating { login, .. } => Some(login.mechanism().name()),
         _ => None,
@@ -155,7 +151,7 @@ fn hear<D: Disk>(shard: &mut Shard<D>, connection: ConnId, message: &[u8]) -> Re
     heard
 }
 
-fn listen<D: Disk>(shard: &mut Shard<D>, connection: ConnId, message: &[u8]) -> Result<Response, Refusal> {
+fn listen(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Response, Refusal> {
     let refused = |why: &str| Refusal { told: why.to_owned(), why: why.to_owned() };
     let session =
         shard.sasl_sessions.session(connection).ok_or_else(|| refused("no SASL authentication is in progress"))?;
@@ -206,17 +202,13 @@ fn check_unchanged(session: &SaslSession, principal: &Text) -> Result<(), Refusa
 }
 
 /// Sends the answer a little later and closes then, so that passwords cannot be tried out in a hurry.
-fn refuse<D: Disk>(shard: &Shard<D>, step: Step<D>, why: String) -> Step<D> {
+fn refuse(shard: &Shard, step: Step, why: String) -> Step {
     let delay_ms = shard.context.settings.unsigned("connection.failed.authentication.delay.ms");
     let Step::Reply(frame) = step else { return after(shard, delay_ms, |_| Step::Close(why)) };
     after(shard, delay_ms, |_| Step::Last(frame, why))
 }
 
-fn after<D: Disk>(
-    shard: &Shard<D>,
-    delay_ms: u64,
-    then: impl FnOnce(&mut Shard<D>) -> Step<D> + Send + 'static,
-) -> Step<D> {
+fn after(shard: &Shard, delay_ms: u64, then: impl FnOnce(&mut Shard) -> Step + Send + 'static) -> Step {
     let until = Until::Time(shard.context.now.at.plus_ms(delay_ms));
     Step::Call(Call { shard_ops: Vec::new(), until, then: Box::new(move |shard, _| then(shard)) })
 }

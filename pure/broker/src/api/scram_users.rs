@@ -3,7 +3,7 @@
 //! Clients send salted passwords. Only the keys derived from them are stored.
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step, error_fields};
+use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
 use ::metadata::acl::Operation;
 use ::metadata::controller::{Command, PasswordChange, Reply};
 use ::metadata::users::{SCRAM_SHA_256, SCRAM_SHA_512};
@@ -22,11 +22,7 @@ use wire::{
 const NODE_USER: &str = "The nodes authenticate as this user, with the password in their configuration. Give them another \
                          credential first: see `vltava secure rotate node-credential --help`";
 
-pub(crate) fn start_describe<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    asked: DescribeUserScramCredentialsRequest,
-) -> Step<D> {
+pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: DescribeUserScramCredentialsRequest) -> Step {
     let users = shard.context.image.users();
     // How often each is asked for; all there are where nobody is.
     let mut named: BTreeMap<Text, usize> = BTreeMap::new();
@@ -59,11 +55,7 @@ pub(crate) fn start_describe<D: Disk>(
     request.reply(&DescribeUserScramCredentialsResponse { error_message: None, results, ..Default::default() })
 }
 
-pub(crate) fn start_alter<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    asked: AlterUserScramCredentialsRequest,
-) -> Step<D> {
+pub(crate) fn start_alter(shard: &mut Shard, request: Request, asked: AlterUserScramCredentialsRequest) -> Step {
     let remove = asked
         .deletions
         .iter()
@@ -105,7 +97,7 @@ fn user(change: &PasswordChange) -> &Text {
 
 /// A stored credential overrides the one in the nodes' configuration. Adding a different one would lock the nodes out, and
 /// deleting one would revive the configured password. One that is already stored can be replaced, as in Kafka.
-fn is_protected<D: Disk>(shard: &Shard<D>, change: &PasswordChange) -> bool {
+fn is_protected(shard: &Shard, change: &PasswordChange) -> bool {
     let (node, user) = (&shard.context.node, user(change));
     let mut configured =
         node.node_credentials.iter().filter(|(_, name, _)| **name == **user).map(|(digest, ..)| match digest {
@@ -141,7 +133,7 @@ fn change(new: &ScramCredentialUpsertion) -> PasswordChange {
     }))
 }
 
-fn altered<D: Disk>(shard: &mut Shard<D>, request: &Request, results: Vec<(Text, Result<(), Refused>)>) -> Step<D> {
+fn altered(shard: &mut Shard, request: &Request, results: Vec<(Text, Result<(), Refused>)>) -> Step {
     let result = |(user, result)| {
         let (error_code, error_message) = error_fields(result);
         shard.context.metrics.error(request.key, error_code);

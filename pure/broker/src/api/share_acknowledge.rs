@@ -5,14 +5,14 @@ use super::endpoints::Reachable;
 use super::leader_hints::Leaders;
 use super::share_fetch::acknowledgements::{self, Acknowledgements, Results};
 use super::share_fetch::session::{self, error_message};
-use super::{Disk, Request, Shard, Step, reached};
+use super::{Request, Shard, Step, reached};
 use crate::interface::share::SessionUpdate;
 use ::metadata::Refused;
 use types::{ErrorCode, PartitionIndex, Text, TopicPartition};
 use wire::share_acknowledge_response::{NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse};
 use wire::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: ShareAcknowledgeRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ShareAcknowledgeRequest) -> Step {
     let (caller, epoch) = (Caller::of(shard, &request), body.share_session_epoch);
     let member = match session::authorize_member(shard, &caller, body.group_id.as_ref(), body.member_id.as_ref()) {
         Ok(member) => member,
@@ -23,7 +23,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Share
         return fail(shard, &request, Refused::new(ErrorCode::INVALID_SHARE_SESSION_EPOCH, message));
     }
     let (acknowledgements, reader) = (parse(&body), member.clone());
-    let then: session::Then<D> = Box::new(move |shard, session| match session {
+    let then: session::Then = Box::new(move |shard, session| match session {
         Ok(session) => {
             let closing = (epoch == SessionUpdate::FINAL_EPOCH).then_some(session.id);
             acknowledgements::apply(shard, (&caller, &reader), acknowledgements, closing)
@@ -47,7 +47,7 @@ fn parse(body: &ShareAcknowledgeRequest) -> Acknowledgements {
     all
 }
 
-fn respond<D: Disk>(shard: &mut Shard<D>, request: &Request, group: &Text, results: Results) -> Step<D> {
+fn respond(shard: &mut Shard, request: &Request, group: &Text, results: Results) -> Step {
     let (mut responses, mut leaders) = (Vec::<ShareAcknowledgeTopicResponse>::new(), Leaders::default());
     for (key, result) in results {
         let mut data = PartitionData { partition_index: key.partition.0, ..Default::default() };
@@ -76,7 +76,7 @@ fn respond<D: Disk>(shard: &mut Shard<D>, request: &Request, group: &Text, resul
     })
 }
 
-fn fail<D: Disk>(shard: &mut Shard<D>, request: &Request, refused: Refused) -> Step<D> {
+fn fail(shard: &mut Shard, request: &Request, refused: Refused) -> Step {
     shard.context.metrics.error(request.key, refused.code);
     let (error_code, error_message) = (refused.code, error_message(refused));
     request.reply(&ShareAcknowledgeResponse { error_code, error_message, ..Default::default() })

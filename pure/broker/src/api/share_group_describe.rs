@@ -3,14 +3,14 @@
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
 use super::share_group_heartbeat::{authorize, error_of, group_op, reply_of};
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::share::{self, Command, Described, Reply, by_topic};
 use types::{ErrorCode, Text};
 use wire::share_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
 use wire::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: ShareGroupDescribeRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ShareGroupDescribeRequest) -> Step {
     if let Some(refused) = refuse_repeats(&request, body.group_ids.iter()) {
         return refused;
     }
@@ -40,7 +40,7 @@ fn failed((error_code, error_message): (ErrorCode, Option<Text>)) -> DescribedGr
     DescribedGroup { error_code, error_message, ..Default::default() }
 }
 
-fn visible<D: Disk>(shard: &Shard<D>, caller: &Caller, group: DescribedGroup) -> DescribedGroup {
+fn visible(shard: &Shard, caller: &Caller, group: DescribedGroup) -> DescribedGroup {
     let mut topics = group.members.iter().flat_map(|member| &member.assignment.topic_partitions);
     let message = "The group has described topic(s) that the client is not authorized to describe.";
     match topics.try_for_each(|topic| caller.may(shard, Operation::Describe, ResourceType::Topic, &topic.topic_name)) {
@@ -49,7 +49,7 @@ fn visible<D: Disk>(shard: &Shard<D>, caller: &Caller, group: DescribedGroup) ->
     }
 }
 
-fn described_group<D: Disk>(shard: &Shard<D>, group: Described) -> DescribedGroup {
+fn described_group(shard: &Shard, group: Described) -> DescribedGroup {
     let topic = |(topic_id, partitions)| {
         Some(TopicPartitions { topic_id, topic_name: shard.topic_name(topic_id)?, partitions, ..Default::default() })
     };

@@ -1,7 +1,7 @@
 //! ShareGroupHeartbeat 1 (KIP-932).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::coordinators::Groups;
 use ::metadata::GroupProtocol;
 use ::metadata::acl::{Operation, ResourceType};
@@ -12,7 +12,7 @@ use types::{ErrorCode, Text};
 use wire::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use wire::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: ShareGroupHeartbeatRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ShareGroupHeartbeatRequest) -> Step {
     let caller = Caller::of(shard, &request);
     let allowed = authorize(shard, &caller, Operation::Read, &body.group_id).and_then(|()| {
         let mut topics = body.subscribed_topic_names.iter().flatten();
@@ -53,12 +53,7 @@ fn assignment(partitions: &Partitions) -> Assignment {
 }
 
 /// The checks that every request about a share group starts with.
-pub(super) fn authorize<D: Disk>(
-    shard: &Shard<D>,
-    caller: &Caller,
-    operation: Operation,
-    group: &Text,
-) -> Result<(), Failure> {
+pub(super) fn authorize(shard: &Shard, caller: &Caller, operation: Operation, group: &Text) -> Result<(), Failure> {
     shard
         .context
         .require_protocol(GroupProtocol::Share)
@@ -66,14 +61,14 @@ pub(super) fn authorize<D: Disk>(
     Ok(caller.may(shard, operation, ResourceType::Group, group)?)
 }
 
-pub(super) fn group_op<D: Disk>(shard: &Shard<D>, group: &Text, command: Result<Command, Failure>) -> ShardOp {
+pub(super) fn group_op(shard: &Shard, group: &Text, command: Result<Command, Failure>) -> ShardOp {
     match command {
         Ok(command) => Groups::shard_op(&shard.context, group, group::Command::Share(command)),
         Err(Failure { code, message }) => ShardOp::refused(code, message.unwrap_or_default()),
     }
 }
 
-pub(super) fn reply_of<D: Disk>(outcome: Outcome<D>) -> Result<Reply, Failure> {
+pub(super) fn reply_of(outcome: Outcome) -> Result<Reply, Failure> {
     match outcome {
         Outcome::Group(group::Reply::Share(Reply::Failed(failure))) => Err(failure),
         Outcome::Group(group::Reply::Share(reply)) => Ok(reply),

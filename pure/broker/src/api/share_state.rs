@@ -5,7 +5,7 @@
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
-use super::{Disk, Request, Shard, ShardOp, Step};
+use super::{Request, Shard, ShardOp, Step};
 use crate::coordinators::share_state::{partition, reply_of};
 use crate::interface::share_state;
 use ::metadata::acl::Operation;
@@ -27,7 +27,7 @@ macro_rules! handler {
         |$data:ident| $op:expr
         $(, |$result:ident, $state:ident| $fill:block)?
     ) => {
-        pub(crate) fn $name<D: Disk>(shard: &mut Shard<D>, request: Request, body: wire::$request) -> Step<D> {
+        pub(crate) fn $name(shard: &mut Shard, request: Request, body: wire::$request) -> Step {
             let mut topics = Vec::with_capacity(body.topics.len());
             for topic in &body.topics {
                 topics.push((topic.topic_id, topic.partitions.iter().map(|$data| ($data.partition, $op)).collect()));
@@ -99,13 +99,13 @@ handler! {
     }
 }
 
-fn start<D: Disk, M: Body + 'static>(
-    shard: &mut Shard<D>,
+fn start<M: Body + 'static>(
+    shard: &mut Shard,
     request: Request,
     group: &Text,
     topics: Topics<Op>,
     response: fn(Topics<Reply>) -> M,
-) -> Step<D> {
+) -> Step {
     let allowed = Caller::of(shard, &request).may_on_cluster(shard, Operation::ClusterAction);
     let may_be_empty = request.key == wire::ApiKey::InitializeShareGroupState;
     if allowed.is_ok() && (group.is_empty() || !may_be_empty && topics.iter().any(|(_, ops)| ops.is_empty())) {
@@ -139,7 +139,7 @@ fn start<D: Disk, M: Body + 'static>(
     })
 }
 
-fn local_op<D: Disk>(shard: &Shard<D>, command: Command) -> ShardOp {
+fn local_op(shard: &Shard, command: Command) -> ShardOp {
     if command.key.group.len() > types::limits::GROUP_TEXT_BYTES_MAX {
         return ShardOp::refused(ErrorCode::INVALID_GROUP_ID, String::new());
     }

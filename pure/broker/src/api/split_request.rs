@@ -1,6 +1,6 @@
 //! A request of which this node handles one part, and the active controller the rest.
 
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use crate::requests::forwarding::{Remainder, Route};
 use bytes::Bytes;
 use types::codec::{DecodeError, Reader};
@@ -15,9 +15,9 @@ pub(super) struct Split<C> {
 impl<C: Call> Split<C> {
     /// Runs the local part as a request of its own, so that it is authorized and audited. `merge` adds its response to the
     /// controller's.
-    pub fn route<D: Disk>(
+    pub fn route(
         self,
-        shard: &mut Shard<D>,
+        shard: &mut Shard,
         request: &Request,
         merge: impl FnOnce(&mut C::Response, C::Response) + Send + 'static,
     ) -> Route {

@@ -2,7 +2,7 @@
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::coordinators::Groups;
 use ::metadata::GroupProtocol;
 use ::metadata::acl::{Operation, ResourceType};
@@ -18,7 +18,7 @@ use wire::streams_group_describe_response::{
 };
 use wire::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: StreamsGroupDescribeRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: StreamsGroupDescribeRequest) -> Step {
     if let Some(refused) = refuse_repeats(&request, body.group_ids.iter()) {
         return refused;
     }
@@ -52,7 +52,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Strea
     })
 }
 
-fn visible_group<D: Disk>(shard: &Shard<D>, caller: &Caller, outcome: Outcome<D>) -> Result<Box<Described>, Failure> {
+fn visible_group(shard: &Shard, caller: &Caller, outcome: Outcome) -> Result<Box<Described>, Failure> {
     let group = match outcome {
         Outcome::Group(Reply::Streams(streams::Reply::Describe(result))) => result?,
         other => return Err(other.into_failure().0.into()),

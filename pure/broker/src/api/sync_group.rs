@@ -3,14 +3,14 @@
 //! 3 has static members (KIP-345), 4 is flexible, 5 checks the protocol (KIP-559).
 
 use super::authorization::Caller;
-use super::{Disk, Outcome, Request, Shard, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{Command, Generation, Reply, Sync, SyncReply};
 use types::{ErrorCode, Text};
 use wire::{SyncGroupRequest, SyncGroupResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: SyncGroupRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: SyncGroupRequest) -> Step {
     // From version 5 on both are mandatory (KIP-559).
     if request.version >= 5 && (asked.protocol_type.is_none() || asked.protocol_name.is_none()) {
         let error_code = ErrorCode::INCONSISTENT_GROUP_PROTOCOL;

@@ -2,7 +2,7 @@
 //!
 //! What a client pushes is checked against its subscription and counted; nothing reads its contents yet.
 
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use ::metadata::telemetry::{Client, Subscription, Subscriptions};
 use types::{ErrorCode, Uuid};
 use wire::{
@@ -12,11 +12,11 @@ use wire::{
 /// zstd, lz4, gzip, snappy, in the order that we prefer, by the numbers that batches use.
 const COMPRESSION_TYPES: [i8; 4] = [4, 3, 1, 2];
 
-pub(crate) fn start_subscriptions<D: Disk>(
-    shard: &mut Shard<D>,
+pub(crate) fn start_subscriptions(
+    shard: &mut Shard,
     request: Request,
     asked: GetTelemetrySubscriptionsRequest,
-) -> Step<D> {
+) -> Step {
     let instance = if asked.client_instance_id.is_zero() {
         Uuid::random(&mut shard.context.rng)
     } else {
@@ -35,7 +35,7 @@ pub(crate) fn start_subscriptions<D: Disk>(
     })
 }
 
-pub(crate) fn start_push<D: Disk>(shard: &mut Shard<D>, request: Request, asked: PushTelemetryRequest) -> Step<D> {
+pub(crate) fn start_push(shard: &mut Shard, request: Request, asked: PushTelemetryRequest) -> Step {
     let max_bytes = usize::try_from(shard.context.settings.telemetry_max_bytes()).unwrap_or(0);
     let error_code = if asked.client_instance_id.is_zero() {
         ErrorCode::INVALID_REQUEST
@@ -53,7 +53,7 @@ pub(crate) fn start_push<D: Disk>(shard: &mut Shard<D>, request: Request, asked:
     request.reply(&PushTelemetryResponse { error_code, ..Default::default() })
 }
 
-fn subscription<D: Disk>(shard: &Shard<D>, request: &Request, instance_id: Uuid) -> Subscription {
+fn subscription(shard: &Shard, request: &Request, instance_id: Uuid) -> Subscription {
     let mut client =
         Client { instance_id, client_id: request.client_id.clone().unwrap_or_default(), ..Client::default() };
     if let Some(peer) = shard.connections.peer(request.slot.connection) {

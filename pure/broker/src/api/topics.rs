@@ -1,9 +1,9 @@
 //! Resolves a request's topics: by name in older versions, by id in newer ones.
 
-use super::{Disk, Shard};
+use super::Shard;
 use types::{ErrorCode, PartitionIndex, Text, TopicId, TopicPartition};
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// The partition that a request names, by id where it has one.
     pub(crate) fn resolve(
         &self,

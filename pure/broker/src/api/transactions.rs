@@ -1,6 +1,6 @@
 //! Steps shared by the transaction APIs: producer id allocation, internal topic creation and calls to the coordinator.
 
-use super::{ControllerOp, Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{ControllerOp, Outcome, Request, Shard, ShardOp, Step};
 use crate::coordinators::Transactions;
 use crate::membership::producer_ids;
 use ::metadata::controller::Reply as Decided;
@@ -16,10 +16,10 @@ pub(super) fn producer(id: i64, epoch: i16) -> Producer {
 }
 
 /// Gets a producer id that nobody else has.
-pub(super) fn with_producer_id<D: Disk>(
-    shard: &mut Shard<D>,
-    then: impl FnOnce(&mut Shard<D>, Result<ProducerId, ErrorCode>) -> Step<D> + Send + 'static,
-) -> Step<D> {
+pub(super) fn with_producer_id(
+    shard: &mut Shard,
+    then: impl FnOnce(&mut Shard, Result<ProducerId, ErrorCode>) -> Step + Send + 'static,
+) -> Step {
     if let Some(id) = shard.membership.producer_ids.next() {
         return then(shard, Ok(ProducerId(id)));
     }
@@ -46,12 +46,12 @@ fn retriable(code: ErrorCode) -> ErrorCode {
 }
 
 /// Asks the coordinator of a transactional id. Where it wants a producer id for that, it is asked again with one.
-pub(super) fn coordinate<D: Disk>(
-    shard: &mut Shard<D>,
+pub(super) fn coordinate(
+    shard: &mut Shard,
     id: &Text,
     command: Command,
-    then: impl FnOnce(&mut Shard<D>, Result<Reply, ErrorCode>) -> Step<D> + Send + 'static,
-) -> Step<D> {
+    then: impl FnOnce(&mut Shard, Result<Reply, ErrorCode>) -> Step + Send + 'static,
+) -> Step {
     if let Err(gated) = shard.context.image.require(TRANSACTIONS) {
         return then(shard, Err(gated.code));
     }
@@ -68,7 +68,7 @@ pub(super) fn coordinate<D: Disk>(
     })
 }
 
-fn reply<D: Disk>(outcome: Outcome<D>) -> Result<Reply, ErrorCode> {
+fn reply(outcome: Outcome) -> Result<Reply, ErrorCode> {
     match outcome {
         Outcome::Transaction(Reply::WantsProducerId) => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
         Outcome::Transaction(reply) => Ok(reply),
@@ -85,11 +85,11 @@ pub(super) fn as_known(request: &Request, knows_fenced: i16, code: ErrorCode) ->
 }
 
 /// Makes an internal topic where it is not there yet; then what it was needed for is tried again by the client.
-pub(super) fn with_topic<D: Disk>(
-    shard: &mut Shard<D>,
+pub(super) fn with_topic(
+    shard: &mut Shard,
     name: &'static str,
-    then: impl FnOnce(&mut Shard<D>, ErrorCode) -> Step<D> + Send + 'static,
-) -> Step<D> {
+    then: impl FnOnce(&mut Shard, ErrorCode) -> Step + Send + 'static,
+) -> Step {
     if shard.context.image.topic_by_name(name).is_some() {
         return then(shard, ErrorCode::NONE);
     }
@@ -104,12 +104,12 @@ pub(super) fn with_topic<D: Disk>(
 }
 
 /// Has partitions taken into a transaction for a client that adds them itself.
-pub(super) fn add<D: Disk>(
-    shard: &mut Shard<D>,
+pub(super) fn add(
+    shard: &mut Shard,
     (id, producer): (&Text, Producer),
     partitions: BTreeSet<Place>,
-    then: impl FnOnce(&mut Shard<D>, ErrorCode) -> Step<D> + Send + 'static,
-) -> Step<D> {
+    then: impl FnOnce(&mut Shard, ErrorCode) -> Step + Send + 'static,
+) -> Step {
     let add = AddPartitions { id: id.detached(), producer, partitions, bumps_epoch: false, is_patient: true };
     coordinate(shard, id, Command::AddPartitions(add), |shard, reply| {
         let code = match reply {
@@ -136,13 +136,13 @@ pub(super) enum Joining {
 }
 
 /// Asks whether these partitions are in a producer's transaction, or has them taken in: an error for each that is not.
-pub(super) fn join<D: Disk>(
-    shard: &mut Shard<D>,
+pub(super) fn join(
+    shard: &mut Shard,
     (id, producer): (&Text, Producer),
     partitions: BTreeSet<Place>,
     how: Joining,
-    then: impl FnOnce(&mut Shard<D>, &dyn Fn(&Place) -> ErrorCode) -> Step<D> + Send + 'static,
-) -> Step<D> {
+    then: impl FnOnce(&mut Shard, &dyn Fn(&Place) -> ErrorCode) -> Step + Send + 'static,
+) -> Step {
     let bumps_epoch = how == Joining::Add;
     let add = AddPartitions { id: id.detached(), producer, partitions, bumps_epoch, is_patient: true };
     let command = if bumps_epoch { Command::AddPartitions(add) } else { Command::Verify(add) };

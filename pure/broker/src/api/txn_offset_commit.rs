@@ -5,7 +5,7 @@
 
 use super::authorization::Caller;
 use super::transactions::{Joining, join, producer};
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::names::CONSUMER_OFFSETS;
@@ -21,7 +21,7 @@ use wire::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 /// The partitions that were asked for, by topic, with what is wrong with them.
 type Shape = Vec<(Text, Vec<(i32, ErrorCode)>)>;
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: TxnOffsetCommitRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: TxnOffsetCommitRequest) -> Step {
     let mut shape: Shape = Vec::with_capacity(asked.topics.len());
     let mut topics = Vec::new();
     let caller = Caller::of(shard, &request);
@@ -93,7 +93,7 @@ fn as_known(request: &Request, code: ErrorCode) -> ErrorCode {
     }
 }
 
-fn reply<D: Disk>(outcome: Outcome<D>) -> Result<OffsetCommitReply, ErrorCode> {
+fn reply(outcome: Outcome) -> Result<OffsetCommitReply, ErrorCode> {
     match outcome {
         Outcome::Group(Reply::OffsetCommit(reply)) => Ok(reply),
         other => Err(other.into_failure().0),
@@ -101,8 +101,8 @@ fn reply<D: Disk>(outcome: Outcome<D>) -> Result<OffsetCommitReply, ErrorCode> {
 }
 
 /// The partitions that are there, and for all what is wrong with them so far.
-fn known<D: Disk>(
-    shard: &Shard<D>,
+fn known(
+    shard: &Shard,
     may: Result<(), ErrorCode>,
     topic: &TxnOffsetCommitRequestTopic,
 ) -> (CommitTopic, Vec<(i32, ErrorCode)>) {
@@ -125,12 +125,7 @@ fn known<D: Disk>(
     (CommitTopic { name: topic.name.detached(), id, partitions }, errors.collect())
 }
 
-fn answer<D: Disk>(
-    shard: &mut Shard<D>,
-    request: &Request,
-    shape: Shape,
-    reply: Result<OffsetCommitReply, ErrorCode>,
-) -> Step<D> {
+fn answer(shard: &mut Shard, request: &Request, shape: Shape, reply: Result<OffsetCommitReply, ErrorCode>) -> Step {
     let code = |topic: &Text, index: i32| match &reply {
         Err(code) => *code,
         Ok(reply) => {

@@ -1,11 +1,11 @@
 //! UnregisterBroker 0: removes the registration of a decommissioned broker.
 
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::controller::{Command, Reply};
 use types::NodeId;
 use wire::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
-pub(crate) fn start<D: Disk>(_: &mut Shard<D>, request: Request, asked: UnregisterBrokerRequest) -> Step<D> {
+pub(crate) fn start(_: &mut Shard, request: Request, asked: UnregisterBrokerRequest) -> Step {
     let command = Command::UnregisterBroker { broker: NodeId(asked.broker_id) };
     Step::one(ShardOp::controller(command), move |shard, outcome| {
         let mut response = UnregisterBrokerResponse::default();

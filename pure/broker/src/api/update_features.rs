@@ -2,13 +2,13 @@
 //!
 //! 1 can be tried without being done and names the kind of change, 2 answers for all updates at once (KIP-1022).
 
-use super::{Disk, Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::controller::{Command, FeatureUpdate, Reply, UpgradeType};
 use types::{ErrorCode, Text};
 use wire::update_features_response::UpdatableFeatureResult;
 use wire::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-pub(crate) fn start<D: Disk>(_: &mut Shard<D>, request: Request, asked: UpdateFeaturesRequest) -> Step<D> {
+pub(crate) fn start(_: &mut Shard, request: Request, asked: UpdateFeaturesRequest) -> Step {
     let mut updates = Vec::with_capacity(asked.feature_updates.len());
     for update in &asked.feature_updates {
         let upgrade_type = match request.version {

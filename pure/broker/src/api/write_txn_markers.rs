@@ -5,7 +5,7 @@
 
 use super::authorization::Caller;
 use super::transactions::producer;
-use super::{Disk, Outcome, PartitionOp, Request, Shard, ShardOp, Step};
+use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
 use crate::interface::operation::Marker;
 use ::metadata::acl::Operation;
 use ::metadata::upgrade::TRANSACTIONS;
@@ -19,7 +19,7 @@ use wire::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 /// How long a marker may wait for its followers. The coordinator sends it again.
 const COMMIT_MS: u64 = 9_000;
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, asked: WriteTxnMarkersRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, asked: WriteTxnMarkersRequest) -> Step {
     let by = shard.context.now.at.plus_ms(COMMIT_MS);
     let caller = Caller::of(shard, &request);
     let allowed = match caller.runs(shard, Operation::Alter) {

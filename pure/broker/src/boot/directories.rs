@@ -8,7 +8,7 @@ use crate::replicas::{
     put_aside, read_ids, read_properties, topic_of_folder, was_kafka,
 };
 use crate::takeover;
-use log::{Disk, Trust};
+use log::{Disk, DynDisk, Trust};
 use metadata::controller::LastStop;
 use metadata::names::CLUSTER_METADATA;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,24 +18,25 @@ use types::{Rng, Text, Uuid};
 const DIRECTORIES: &str = ".vltava_directories";
 
 /// The log directories of a node that starts; the metadata directory is the first.
-pub(super) struct Opened<D: Disk> {
+pub(super) struct Opened {
     pub identity: Identity,
-    pub directories: Vec<Directory<D>>,
+    pub directories: Vec<Directory>,
     pub last_stop: LastStop,
     pub notes: Vec<(Level, String)>,
 }
 
 /// Whether a node with these log directories has never run.
 pub fn is_new<D: Disk>(disks: &[Result<D, Missing>]) -> bool {
-    metadata_dir(disks)
+    let disks: Vec<_> = disks.iter().map(|disk| disk.as_ref().map(DynDisk::new).map_err(Missing::clone)).collect();
+    metadata_dir(&disks)
         .is_ok_and(|metadata_dir| disks[metadata_dir].as_ref().is_ok_and(|disk| !disk.exists(META_PROPERTIES)))
 }
 
-pub(super) fn open_directories<D: Disk>(
-    start: &Start<D>,
+pub(super) fn open_directories(
+    start: &Start,
     bucket: Option<&dyn remote::Bucket>,
     rng: &mut Rng,
-) -> Result<Opened<D>, BootError> {
+) -> Result<Opened, BootError> {
     takeover::compatibility::check(&start.disks, &start.settings).map_err(BootError)?;
     let metadata_dir = metadata_dir(&start.disks)?;
     let disks = refuse_old_formats(&start.disks)?;
@@ -92,7 +93,7 @@ pub(super) fn open_directories<D: Disk>(
 
 /// The directory with the metadata log, or the first one of a new node. One that cannot be read may be it: beginning
 /// another log then would make this node forget its cluster.
-fn metadata_dir<D: Disk>(disks: &[Result<D, Missing>]) -> Result<usize, BootError> {
+fn metadata_dir(disks: &[Result<DynDisk, Missing>]) -> Result<usize, BootError> {
     if let Some(at) = disks.iter().position(|disk| disk.as_ref().is_ok_and(has_metadata_log)) {
         return Ok(at);
     }
@@ -103,11 +104,11 @@ fn metadata_dir<D: Disk>(disks: &[Result<D, Missing>]) -> Result<usize, BootErro
 }
 
 /// A node with replicas but no metadata must not start an empty cluster, in which all of them would be strays.
-fn guard_missing_metadata<D: Disk>(start: &Start<D>, metadata_dir: &D) -> Result<(), BootError> {
+fn guard_missing_metadata(start: &Start, metadata_dir: &DynDisk) -> Result<(), BootError> {
     if start.in_zookeeper.is_some() || has_metadata_log(metadata_dir) {
         return Ok(());
     }
-    let replica_in = |disk: &D| {
+    let replica_in = |disk: &DynDisk| {
         let has_log =
             |name: &String| disk.list(name).is_ok_and(|files| files.iter().any(|file| file.ends_with(".log")));
         let names = disk.list("").ok().filter(|_| disk.exists(META_PROPERTIES))?;
@@ -125,7 +126,7 @@ fn guard_missing_metadata<D: Disk>(start: &Start<D>, metadata_dir: &D) -> Result
 
 /// Before anything is changed in directories that are Kafka's so far: records from before Kafka 0.11 cannot be served.
 /// Gives the disks back; one that does not answer counts as missing from here on.
-fn refuse_old_formats<D: Disk>(disks: &[Result<D, Missing>]) -> Result<Vec<Result<D, Missing>>, BootError> {
+fn refuse_old_formats(disks: &[Result<DynDisk, Missing>]) -> Result<Vec<Result<DynDisk, Missing>>, BootError> {
     let mut old = BTreeSet::new();
     let mut answering = Vec::new();
     for disk in disks {
@@ -151,7 +152,7 @@ fn refuse_old_formats<D: Disk>(disks: &[Result<D, Missing>]) -> Result<Vec<Resul
 /// The folders of partitions that do not say of which topic. A power loss can take that, as long as no sync has covered
 /// anything in them: they may be what a deleted topic left, and a later one of that name must not take them for its own. A
 /// disk that does not answer is left to the opening of its logs, which says what is wrong with it.
-fn nameless<D: Disk>(disk: &D) -> Vec<String> {
+fn nameless(disk: &DynDisk) -> Vec<String> {
     let mut folders = disk.list("").unwrap_or_default();
     folders.retain(|folder| {
         let (topic, index) = folder.rsplit_once('-').unwrap_or_default();
@@ -161,19 +162,19 @@ fn nameless<D: Disk>(disk: &D) -> Vec<String> {
 }
 
 /// A directory besides the metadata directory, and whether it is new.
-struct Attached<D: Disk> {
-    directory: Directory<D>,
+struct Attached {
+    directory: Directory,
     is_new: bool,
     missing: Option<Missing>,
 }
 
 /// Opens a directory besides the metadata directory. One whose disk fails is offline; one of another node or cluster is a mistake.
-fn attach<D: Disk>(
-    disk: Result<D, Missing>,
+fn attach(
+    disk: Result<DynDisk, Missing>,
     metadata_dir: &Identity,
     known: &BTreeMap<Text, Uuid>,
     rng: &mut Rng,
-) -> Result<Attached<D>, BootError> {
+) -> Result<Attached, BootError> {
     let offline = |missing: Missing| {
         let id = known.get(&missing.path).copied().unwrap_or(Uuid::ZERO);
         let directory =
@@ -219,9 +220,9 @@ fn attach<D: Disk>(
 }
 
 /// Written where there is more than the metadata directory, and where something has changed.
-fn write_directories<D: Disk>(
-    metadata_dir: &D,
-    directories: &[Directory<D>],
+fn write_directories(
+    metadata_dir: &DynDisk,
+    directories: &[Directory],
     known: &BTreeMap<Text, Uuid>,
 ) -> Result<(), log::DiskError> {
     let ids = directories.iter().filter(|directory| !directory.id.is_zero());
@@ -232,7 +233,7 @@ fn write_directories<D: Disk>(
     metadata_dir.write_small(DIRECTORIES, &encode_ids(&now), true)
 }
 
-fn check_ids<D: Disk>(directories: &[Directory<D>]) -> Result<(), BootError> {
+fn check_ids(directories: &[Directory]) -> Result<(), BootError> {
     for (at, directory) in directories.iter().enumerate() {
         let twin = directories[..at].iter().find(|other| other.id == directory.id && !directory.id.is_zero());
         if let Some(twin) = twin {

@@ -4,7 +4,7 @@ use crate::boot::{BootError, Start, stored_image};
 use crate::membership::auto_join::NEWCOMER;
 use crate::replicas::{META_PROPERTIES, has_metadata_log, read_properties};
 use crate::takeover;
-use log::Disk;
+use log::{Disk, DynDisk};
 use remote::Bucket;
 use std::hash::Hasher;
 use types::{NodeId, Rng, Text, Uuid};
@@ -20,7 +20,7 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    pub(super) fn write<D: Disk>(&self, disk: &D) -> Result<(), log::DiskError> {
+    pub(super) fn write(&self, disk: &DynDisk) -> Result<(), log::DiskError> {
         let text = format!(
             "version=1\ncluster.id={}\nnode.id={}\ndirectory.id={}\n",
             self.cluster_id, self.node_id, self.directory_id
@@ -30,15 +30,15 @@ impl Identity {
     }
 
     /// Puts a file that is there already into the form that is wanted by now, with the id that its directory has been given.
-    pub(super) fn refresh<D: Disk>(&self, disk: &D) -> Result<(), log::DiskError> {
+    pub(super) fn refresh(&self, disk: &DynDisk) -> Result<(), log::DiskError> {
         let text = read_properties(disk)?;
         let is_newer = takeover::older_properties(&text).is_some();
         if !text.contains("directory.id=") || self.in_zookeeper && is_newer { self.write(disk) } else { Ok(()) }
     }
 
-    pub(super) fn parse<D: Disk>(
+    pub(super) fn parse(
         text: &str,
-        disk: &D,
+        disk: &DynDisk,
         (node_id, in_zookeeper): (NodeId, bool),
         rng: &mut Rng,
     ) -> Result<Identity, BootError> {
@@ -63,9 +63,9 @@ impl Identity {
 }
 
 /// Reads `meta.properties` of the metadata directory, or makes it in a new directory.
-pub(super) fn identity<D: Disk>(
-    start: &Start<D>,
-    disk: &D,
+pub(super) fn identity(
+    start: &Start,
+    disk: &DynDisk,
     bucket: Option<&dyn Bucket>,
     rng: &mut Rng,
 ) -> Result<Identity, BootError> {
@@ -115,7 +115,7 @@ pub(super) fn identity<D: Disk>(
 }
 
 /// Marks a new directory that joins an existing quorum. This comes before `meta.properties`, which makes it an old one.
-fn mark_joining<D: Disk>(start: &Start<D>, metadata_dir: &D, is_backed_up: bool) -> Result<(), log::DiskError> {
+fn mark_joining(start: &Start, metadata_dir: &DynDisk, is_backed_up: bool) -> Result<(), log::DiskError> {
     if start.in_zookeeper.is_some() || start.join_cluster_id.is_none() && !is_backed_up {
         return Ok(());
     }
@@ -133,7 +133,7 @@ fn mark_joining<D: Disk>(start: &Start<D>, metadata_dir: &D, is_backed_up: bool)
 
 /// Whether the bucket shows that the cluster of these static voters exists. If they formed it anew after losing their disks, a
 /// restored node would later replace whatever they had acknowledged. A new node has already proved that it can list the bucket.
-fn is_backed_up<D: Disk>(start: &Start<D>, bucket: Option<&dyn Bucket>, cluster_id: &str) -> bool {
+fn is_backed_up(start: &Start, bucket: Option<&dyn Bucket>, cluster_id: &str) -> bool {
     start.voters.len() > 1 && bucket.is_some_and(|bucket| remote::cluster::require_backup(bucket, cluster_id).is_ok())
 }
 

@@ -3,7 +3,6 @@
 use crate::boot::{BootError, Start};
 use crate::interface::Level;
 use crate::interface::node::Listener;
-use log::Disk;
 use metadata::config::Settings;
 use std::collections::BTreeMap;
 use types::Text;
@@ -15,7 +14,7 @@ pub fn controller_listener(settings: &Settings) -> Option<Text> {
 }
 
 /// The address that other nodes are told to reach this one at.
-pub(super) fn peer_endpoint<D: Disk>(start: &Start<D>, inter_broker: &Text) -> quorum::Endpoint {
+pub(super) fn peer_endpoint(start: &Start, inter_broker: &Text) -> quorum::Endpoint {
     let named = start.listeners.iter().find(|listener| listener.name == *inter_broker);
     let own = start.voters.iter().find(|(id, ..)| *id == start.settings.node_id());
     match (own, start.peer.as_ref().or(named)) {
@@ -26,7 +25,7 @@ pub(super) fn peer_endpoint<D: Disk>(start: &Start<D>, inter_broker: &Text) -> q
     }
 }
 
-pub(super) fn controller_endpoint<D: Disk>(start: &Start<D>, inter_broker: &Text) -> Option<metadata::Endpoint> {
+pub(super) fn controller_endpoint(start: &Start, inter_broker: &Text) -> Option<metadata::Endpoint> {
     let name = controller_listener(&start.settings)?;
     let listener = start.peer.iter().chain(&start.listeners).find(|listener| listener.name == name)?;
     let quorum::Endpoint { host, port } = peer_endpoint(start, inter_broker);

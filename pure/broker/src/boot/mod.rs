@@ -25,7 +25,7 @@ use crate::membership::{Membership, relocation};
 use crate::replicas::{Directory, METADATA_DIR, Missing, has_metadata_log};
 use crate::shard::{Parts, Shard};
 use crate::takeover;
-use log::{Disk, Trust};
+use log::{Disk, DynDisk, Trust};
 use metadata::config::{METADATA_HOME, Settings};
 use metadata::controller::SUPPORTED_FEATURES;
 use metadata::{Broker, Endpoint, Image};
@@ -35,7 +35,7 @@ use std::sync::Arc;
 use types::{NodeId, Now, Rng, ShardId, Text, Uuid};
 
 /// What a broker starts from.
-pub struct Start<D: Disk> {
+pub struct Start<D: Disk = DynDisk> {
     /// The log directories, with the reason those that cannot be used. The one with the metadata log must be there.
     pub disks: Vec<Result<D, Missing>>,
     pub settings: Settings,
@@ -67,14 +67,12 @@ pub struct Start<D: Disk> {
     pub security: Security,
 }
 
-/// A broker about to run: each shard gets `Input::Started` first.
-pub struct Booted<D: Disk> {
-    pub shards: Vec<Shard<D>>,
+/// The contents of the public `Booted`.
+pub(crate) struct Booted {
+    pub shards: Vec<Shard>,
     pub node_id: NodeId,
     pub cluster_id: Text,
-    /// Where clients are told to connect to, as far as it was set.
     pub advertised: Vec<(Text, u16)>,
-    /// For the operator.
     pub notes: Vec<(Level, String)>,
 }
 
@@ -90,16 +88,7 @@ impl fmt::Display for BootError {
 
 impl std::error::Error for BootError {}
 
-/// Makes the shards of a broker without remote storage.
-pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
-    boot_with_bucket(start, None)
-}
-
-/// Makes the shards of a broker. `storage` is the bucket that `vltava.remote.storage.url` names.
-pub fn boot_with_bucket<D: Disk>(
-    start: Start<D>,
-    storage: Option<Arc<remote::Storage>>,
-) -> Result<Booted<D>, BootError> {
+pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Result<Booted, BootError> {
     let mut rng = Rng::new(start.seed);
     let (settings, now) = (start.settings.clone(), start.now);
     if settings.is_set(METADATA_HOME) {
@@ -202,7 +191,7 @@ pub fn boot_with_bucket<D: Disk>(
     Ok(Booted { shards, node_id: identity.node_id, cluster_id: identity.cluster_id, advertised, notes })
 }
 
-fn quorum_config<D: Disk>(start: &Start<D>, node: &Node) -> quorum::Config {
+fn quorum_config(start: &Start, node: &Node) -> quorum::Config {
     let ms = |name: &str| u64::try_from(start.settings.i64(name)).unwrap_or(1).max(1);
     let mut config = quorum::Config::new(
         node.id,
@@ -233,7 +222,7 @@ fn quorum_config<D: Disk>(start: &Start<D>, node: &Node) -> quorum::Config {
     config
 }
 
-fn registration<D: Disk>(node: &Node, directories: &[Directory<D>], rng: &mut Rng) -> Broker {
+fn registration(node: &Node, directories: &[Directory], rng: &mut Rng) -> Broker {
     let endpoint = |listener: &Listener| {
         let bound = || (listener.host.clone(), listener.port);
         let (host, port) = node.advertised.get(&listener.name).cloned().unwrap_or_else(bound);
@@ -261,10 +250,11 @@ fn registration<D: Disk>(node: &Node, directories: &[Directory<D>], rng: &mut Rn
 /// that cannot be read is left to `boot`, which recovers or reports it.
 #[must_use]
 pub fn stored_settings<D: Disk>(disks: &[D], given: &Settings) -> Option<Settings> {
+    let disks = &DynDisk::all(disks);
     let metadata_dir = disks.iter().find(|disk| has_metadata_log(*disk))?;
     Some(given.with_dynamic(&stored_image(metadata_dir)?))
 }
 
-fn stored_image<D: Disk>(metadata_dir: &D) -> Option<Image> {
+fn stored_image(metadata_dir: &DynDisk) -> Option<Image> {
     takeover::image_of(quorum::read_at_rest(metadata_dir).ok()?).ok()
 }

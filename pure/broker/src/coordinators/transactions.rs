@@ -12,7 +12,6 @@ use crate::replicas::Replicas;
 use bytes::Bytes;
 use coordinator::transaction::command::AddPartitions;
 use coordinator::transaction::{Command, Coordinator, Next, Place, Reply};
-use log::Disk;
 use metadata::names::TRANSACTION_STATE;
 use std::collections::VecDeque;
 use types::{ErrorCode, Instant, PartitionIndex, Text, Timestamp, TopicPartition};
@@ -27,12 +26,12 @@ const OPEN_MS_MAX: i64 = 10 * 60 * 1000;
 /// Transactions that are named at most.
 const NAMED_MAX: usize = 5;
 
-pub(crate) struct Transactions<D: Disk> {
+pub(crate) struct Transactions {
     pub(super) host: Host<Coordinator>,
     pub(super) markers: Markers,
     /// Requests to retry, because the last transaction was not completed.
     again: Vec<PendingRpc>,
-    pub(super) events: VecDeque<Event<D>>,
+    pub(super) events: VecDeque<Event>,
 }
 
 struct PendingRpc {
@@ -43,14 +42,14 @@ struct PendingRpc {
 }
 
 /// What comes back to this part.
-pub(crate) type Then<D, T> = Box<dyn FnOnce(&mut Transactions<D>, &mut Context<D>, &mut Replicas<D>, T) + Send>;
+pub(crate) type Then<T> = Box<dyn FnOnce(&mut Transactions, &mut Context, &mut Replicas, T) + Send>;
 
 /// An action for the shard to route.
-pub(crate) enum Event<D: Disk> {
+pub(crate) enum Event {
     /// Run operations on this node.
-    Perform { shard_ops: Vec<ShardOp>, then: Then<D, Vec<Outcome<D>>> },
+    Perform { shard_ops: Vec<ShardOp>, then: Then<Vec<Outcome>> },
     /// Send a request to another node.
-    SendRpc { encoded: EncodedRpc, then: Then<D, RpcResult> },
+    SendRpc { encoded: EncodedRpc, then: Then<RpcResult> },
 }
 
 impl HostedCoordinator for Coordinator {
@@ -61,37 +60,37 @@ impl HostedCoordinator for Coordinator {
         JobFor::LoadTransactions(partition)
     }
 
-    fn outcome<D: Disk>(reply: Reply) -> Outcome<D> {
+    fn outcome(reply: Reply) -> Outcome {
         Outcome::Transaction(reply)
     }
 }
 
-impl<D: Disk> Default for Transactions<D> {
+impl Default for Transactions {
     fn default() -> Self {
         Transactions { host: Host::default(), markers: Markers::default(), again: Vec::new(), events: VecDeque::new() }
     }
 }
 
-impl<D: Disk> Transactions<D> {
+impl Transactions {
     /// The machines with their logs.
     pub(crate) fn host(&mut self) -> &mut Host<Coordinator> {
         &mut self.host
     }
 
     /// The partition of `__transaction_state` that a transactional id belongs to, where that topic is there.
-    pub(crate) fn partition(context: &Context<D>, id: &str) -> Option<TopicPartition> {
+    pub(crate) fn partition(context: &Context, id: &str) -> Option<TopicPartition> {
         partition_of(context, TRANSACTION_STATE, id)
     }
 
     /// A command for the coordinator of a transactional id.
-    pub(crate) fn shard_op(context: &Context<D>, id: &str, command: Command) -> ShardOp {
+    pub(crate) fn shard_op(context: &Context, id: &str, command: Command) -> ShardOp {
         match Transactions::partition(context, id) {
             Some(partition) => ShardOp::Transaction { partition: partition.partition, command: Box::new(command) },
             None => ShardOp::refused(ErrorCode::NOT_COORDINATOR, String::new()),
         }
     }
 
-    pub(crate) fn next_event(&mut self) -> Option<Event<D>> {
+    pub(crate) fn next_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
 
@@ -102,14 +101,14 @@ impl<D: Disk> Transactions<D> {
     /// Does what a coordinator is asked, here or by way of the node that has it.
     pub(crate) fn perform(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: PartitionIndex,
         command: Command,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         if matches!(command, Command::AddPartitions(_) | Command::Verify(_))
-            && leader_of::<Coordinator, D>(context, partition).is_some_and(|leader| leader != context.node.id)
+            && leader_of::<Coordinator>(context, partition).is_some_and(|leader| leader != context.node.id)
         {
             let until = context.now.at.plus_ms(context.settings.unsigned("add.partitions.to.txn.retry.backoff.max.ms"));
             return self.ask(context, PendingRpc { partition, command, to, until });
@@ -128,8 +127,8 @@ impl<D: Disk> Transactions<D> {
     /// This shard leads a partition of `__transaction_state` now, or no longer.
     pub(crate) fn lead(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: TopicPartition,
         leads: bool,
     ) {
@@ -146,8 +145,8 @@ impl<D: Disk> Transactions<D> {
 
     pub(crate) fn was_read(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: TopicPartition,
         read: Result<Bytes, log::DiskError>,
     ) {
@@ -158,8 +157,8 @@ impl<D: Disk> Transactions<D> {
     /// What a waiter of a coordinator waited for is committed, or will never be. False where it is none of theirs.
     pub(crate) fn fired(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         waiter: u64,
         code: ErrorCode,
     ) -> bool {
@@ -168,15 +167,15 @@ impl<D: Disk> Transactions<D> {
         was_ours
     }
 
-    pub(crate) fn tick(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) {
+    pub(crate) fn tick(&mut self, context: &mut Context, replicas: &mut Replicas) {
         self.host.tick(context, replicas);
         self.begin_marking(context, replicas);
     }
 
     pub(super) fn go_on(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: PartitionIndex,
         next: Next,
     ) {
@@ -185,7 +184,7 @@ impl<D: Disk> Transactions<D> {
     }
 
     /// The settings of transactions have changed.
-    pub(crate) fn configure(&mut self, context: &Context<D>) {
+    pub(crate) fn configure(&mut self, context: &Context) {
         let config = context.transaction_config();
         self.host.machines_mut().for_each(|machine| machine.configure(config.clone()));
     }
@@ -201,7 +200,7 @@ impl<D: Disk> Transactions<D> {
     }
 
     /// Names transactions that keep readers waiting.
-    pub(crate) fn health_issues(&self, context: &Context<D>) -> Option<HealthIssue> {
+    pub(crate) fn health_issues(&self, context: &Context) -> Option<HealthIssue> {
         let is_old = |(_, started): &(&Text, Timestamp)| context.now.wall.0 - started.0 > OPEN_MS_MAX;
         let open = self.host.machines().flat_map(Coordinator::open).filter(is_old);
         let named: Vec<&str> = open.take(NAMED_MAX).map(|(id, _)| id.as_str()).collect();
@@ -211,8 +210,8 @@ impl<D: Disk> Transactions<D> {
     }
 
     /// Asks the coordinator on another node whether partitions are in a transaction, or to take them in.
-    fn ask(&mut self, context: &mut Context<D>, asked: PendingRpc) -> Option<Outcome<D>> {
-        let leader = leader_of::<Coordinator, D>(context, asked.partition);
+    fn ask(&mut self, context: &mut Context, asked: PendingRpc) -> Option<Outcome> {
+        let leader = leader_of::<Coordinator>(context, asked.partition);
         let Some(to) = leader.and_then(|leader| context.broker_address(leader)) else {
             return Some(Outcome::refused(
                 ErrorCode::COORDINATOR_NOT_AVAILABLE,
@@ -231,18 +230,16 @@ impl<D: Disk> Transactions<D> {
             timeout_ms: ANSWER_MS,
         };
         let encoded = rpc.encode(&context.node.peer_name);
-        let then = Box::new(
-            move |transactions: &mut Transactions<D>, context: &mut Context<D>, _: &mut Replicas<D>, answer| {
-                transactions.answered(context, asked, decode_result::<AddPartitionsToTxnRequest>(answer));
-            },
-        );
+        let then = Box::new(move |transactions: &mut Transactions, context: &mut Context, _: &mut Replicas, answer| {
+            transactions.answered(context, asked, decode_result::<AddPartitionsToTxnRequest>(answer));
+        });
         self.events.push_back(Event::SendRpc { encoded, then });
         None
     }
 
     fn answered(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         asked: PendingRpc,
         answer: Result<AddPartitionsToTxnResponse, RpcError>,
     ) {
@@ -266,7 +263,7 @@ impl<D: Disk> Transactions<D> {
     }
 
     /// Asks again what was refused because the last transaction was not completed.
-    pub(crate) fn ask_again(&mut self, context: &mut Context<D>) {
+    pub(crate) fn ask_again(&mut self, context: &mut Context) {
         for asked in std::mem::take(&mut self.again) {
             let to = asked.to;
             if let Some(outcome) = self.ask(context, asked) {
@@ -277,7 +274,7 @@ impl<D: Disk> Transactions<D> {
 }
 
 /// The partition of this name, where there is one.
-pub(crate) fn find<D: Disk>(context: &Context<D>, (topic, partition): &Place) -> Option<TopicPartition> {
+pub(crate) fn find(context: &Context, (topic, partition): &Place) -> Option<TopicPartition> {
     let topic = context.image.topic_by_name(topic)?.id;
     let known = TopicPartition { topic, partition: *partition };
     context.image.partition(known).map(|_| known)

@@ -9,7 +9,6 @@ use crate::interface::operation::{Marker, Outcome, PartitionOp, ShardOp};
 use crate::interface::rpc::{Rpc, RpcChannel, decode_result};
 use crate::replicas::Replicas;
 use coordinator::transaction::{Coordinator, Marking, Next, Place, Producer};
-use log::Disk;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text};
 use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
@@ -44,9 +43,9 @@ impl Markers {
     }
 }
 
-impl<D: Disk> Transactions<D> {
+impl Transactions {
     /// Writes the markers that coordinators want.
-    pub(super) fn begin_marking(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) {
+    pub(super) fn begin_marking(&mut self, context: &mut Context, replicas: &mut Replicas) {
         for (partition, marking) in self.host.take_effects() {
             let key = (partition, marking.id.clone());
             self.markers.in_flight.insert(key.clone(), InFlight { marking, asked: 0 });
@@ -55,7 +54,7 @@ impl<D: Disk> Transactions<D> {
     }
 
     /// Sends markers again that were not taken.
-    pub(crate) fn mark_again(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) {
+    pub(crate) fn mark_again(&mut self, context: &mut Context, replicas: &mut Replicas) {
         self.markers.retry_at = None;
         let waiting = self.markers.in_flight.iter().filter(|(_, in_flight)| in_flight.asked == 0);
         let waiting: Vec<Key> = waiting.map(|(key, _)| key.clone()).collect();
@@ -65,13 +64,13 @@ impl<D: Disk> Transactions<D> {
     }
 
     /// Sends a transaction's markers to the leaders of all partitions that have none yet.
-    fn mark(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, key: Key) {
+    fn mark(&mut self, context: &mut Context, replicas: &mut Replicas, key: Key) {
         let Some(InFlight { marking, asked }) = self.markers.in_flight.get_mut(&key) else {
             return;
         };
         // The leader epoch can advance while the coordinator stays loaded. If another broker led in between and wrote
         // markers, partitions would reject the epoch of the load forever.
-        if let Some(replica) = host::place::<Coordinator, D>(context, key.0).and_then(|own| replicas.leader(own)) {
+        if let Some(replica) = host::place::<Coordinator>(context, key.0).and_then(|own| replicas.leader(own)) {
             marking.coordinator_epoch = replica.leader_epoch();
         }
         // What is gone needs none.
@@ -96,7 +95,7 @@ impl<D: Disk> Transactions<D> {
         }
     }
 
-    fn mark_here(&mut self, context: &Context<D>, key: &Key, marking: &Marking, places: Vec<Place>) {
+    fn mark_here(&mut self, context: &Context, key: &Key, marking: &Marking, places: Vec<Place>) {
         let marker = Marker {
             producer: marking.producer,
             commit: marking.commit,
@@ -110,20 +109,18 @@ impl<D: Disk> Transactions<D> {
         };
         let shard_ops = places.iter().map(shard_op).collect();
         let (key, producer) = (key.clone(), marking.producer);
-        let then = Box::new(
-            move |it: &mut Transactions<D>, context: &mut Context<D>, replicas: &mut Replicas<D>, outcomes| {
-                let outcomes: Vec<Outcome<D>> = outcomes;
-                let codes = outcomes.into_iter().map(|outcome| match outcome {
-                    Outcome::Produced(_) => ErrorCode::NONE,
-                    other => other.into_failure().0,
-                });
-                it.heard(context, replicas, &key, producer, places.into_iter().zip(codes).collect());
-            },
-        );
+        let then = Box::new(move |it: &mut Transactions, context: &mut Context, replicas: &mut Replicas, outcomes| {
+            let outcomes: Vec<Outcome> = outcomes;
+            let codes = outcomes.into_iter().map(|outcome| match outcome {
+                Outcome::Produced(_) => ErrorCode::NONE,
+                other => other.into_failure().0,
+            });
+            it.heard(context, replicas, &key, producer, places.into_iter().zip(codes).collect());
+        });
         self.events.push_back(Event::Perform { shard_ops, then });
     }
 
-    fn mark_at(&mut self, context: &mut Context<D>, key: &Key, marking: &Marking, leader: NodeId, places: Vec<Place>) {
+    fn mark_at(&mut self, context: &mut Context, key: &Key, marking: &Marking, leader: NodeId, places: Vec<Place>) {
         let (key, producer) = (key.clone(), marking.producer);
         let request = request(marking, &places);
         let Some(to) = context.broker_address(leader) else {
@@ -136,19 +133,18 @@ impl<D: Disk> Transactions<D> {
         let rpc =
             Rpc { to: &to, channel: RpcChannel::Markers, version: VERSION, request: &request, timeout_ms: ANSWER_MS };
         let encoded = rpc.encode(&context.node.peer_name);
-        let then =
-            Box::new(move |it: &mut Transactions<D>, context: &mut Context<D>, replicas: &mut Replicas<D>, answer| {
-                let answer = decode_result::<WriteTxnMarkersRequest>(answer);
-                it.heard(context, replicas, &key, producer, answer.map(results).unwrap_or_default());
-            });
+        let then = Box::new(move |it: &mut Transactions, context: &mut Context, replicas: &mut Replicas, answer| {
+            let answer = decode_result::<WriteTxnMarkersRequest>(answer);
+            it.heard(context, replicas, &key, producer, answer.map(results).unwrap_or_default());
+        });
         self.events.push_back(Event::SendRpc { encoded, then });
     }
 
     /// A node has answered, or has not.
     fn heard(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         key: &Key,
         producer: Producer,
         results: Vec<(Place, ErrorCode)>,
@@ -160,13 +156,7 @@ impl<D: Disk> Transactions<D> {
         }
     }
 
-    fn marked(
-        &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
-        key: &Key,
-        results: Vec<(Place, ErrorCode)>,
-    ) {
+    fn marked(&mut self, context: &mut Context, replicas: &mut Replicas, key: &Key, results: Vec<(Place, ErrorCode)>) {
         let Some(InFlight { marking, asked }) = self.markers.in_flight.get_mut(key) else {
             return;
         };
@@ -184,7 +174,7 @@ impl<D: Disk> Transactions<D> {
         }
     }
 
-    fn plan_marking(&mut self, context: &mut Context<D>) {
+    fn plan_marking(&mut self, context: &mut Context) {
         if self.markers.retry_at.is_none() {
             context.reset_timer(&mut self.markers.retry_at, context.now.at.plus_ms(RETRY_MS), Deadline::Markers);
         }

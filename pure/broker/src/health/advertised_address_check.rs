@@ -4,7 +4,6 @@ use crate::context::Context;
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
 use crate::requests::connections::Peer;
-use log::Disk;
 use std::net::IpAddr;
 use types::Instant;
 
@@ -18,7 +17,7 @@ pub(crate) struct AdvertisedAddressCheck {
 
 impl AdvertisedAddressCheck {
     /// Called for each Metadata request.
-    pub fn check<D: Disk>(&mut self, context: &mut Context<D>, peer: &Peer) {
+    pub fn check(&mut self, context: &mut Context, peer: &Peer) {
         let (from, to) = (peer.address.ip().to_canonical(), peer.local.ip().to_canonical());
         let Some(listener) = context.node.listener_at(peer.local).filter(|_| !from.is_loopback() && from != to) else {
             return;

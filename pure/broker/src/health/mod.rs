@@ -8,7 +8,6 @@ use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
 use advertised_address_check::AdvertisedAddressCheck;
-use log::Disk;
 use std::collections::{BTreeMap, BTreeSet};
 use unauthenticated_clients::UnauthenticatedClients;
 
@@ -53,7 +52,7 @@ pub(crate) struct Health {
 
 impl Health {
     /// Logs what changed since the last check, and schedules the next one.
-    pub fn update<D: Disk>(&mut self, context: &mut Context<D>, issues: Vec<HealthIssue>) {
+    pub fn update(&mut self, context: &mut Context, issues: Vec<HealthIssue>) {
         let found: BTreeMap<&'static str, String> = issues.into_iter().map(|issue| (issue.kind, issue.text)).collect();
         for &(kind, over) in LOGGED_KINDS {
             match found.get(kind) {
@@ -70,7 +69,7 @@ impl Health {
 }
 
 /// An operator who changed it in a node's file alone should know why nothing changes.
-pub(crate) fn warn_of_ignored_min_isr<D: Disk>(context: &mut Context<D>) {
+pub(crate) fn warn_of_ignored_min_isr(context: &mut Context) {
     let name = "min.insync.replicas";
     if let Some((given, counts)) = context.settings.values.overruled(name) {
         let text = format!(

@@ -6,7 +6,6 @@ use crate::interface::metrics::HealthIssue;
 use crate::interface::{ConnId, Level};
 use crate::requests::Request;
 use crate::requests::connections::Connections;
-use log::Disk;
 use std::collections::{BTreeMap, BTreeSet};
 use types::Instant;
 
@@ -24,7 +23,7 @@ pub(crate) struct UnauthenticatedClients {
 
 impl UnauthenticatedClients {
     /// Called for each Metadata request.
-    pub fn check<D: Disk>(&mut self, context: &mut Context<D>, connections: &Connections<D>, request: &Request) {
+    pub fn check(&mut self, context: &mut Context, connections: &Connections, request: &Request) {
         let connection = request.slot.connection;
         if !self.has(connection) {
             return;

@@ -2,7 +2,7 @@
 
 use crate::interface::operation::CheckpointRow;
 use log::checkpoint::{Offsets, encode_offsets};
-use log::{Disk, DiskError, ErrorKind};
+use log::{Disk, DiskError, DynDisk, ErrorKind};
 use std::collections::BTreeMap;
 use types::{Offset, Text, Uuid};
 
@@ -15,13 +15,13 @@ pub(crate) const TOPICS: &str = ".vltava_topics";
 /// A checkpoint of a million partitions with the longest names fits.
 pub(crate) const SMALL_FILE_BYTES_MAX: usize = 512 << 20;
 
-pub struct Checkpoint<D> {
-    pub(crate) disk: D,
+pub struct Checkpoint {
+    pub(crate) disk: DynDisk,
     /// None if nothing has changed.
     pub(crate) rows: Option<Vec<CheckpointRow>>,
 }
 
-impl<D: Disk> Checkpoint<D> {
+impl Checkpoint {
     /// Continues after any error but a disk failure: smaller files may still fit on a full disk.
     pub(crate) fn run(self) -> Vec<DiskError> {
         let Some(rows) = &self.rows else { return Vec::from_iter(self.probe().err()) };

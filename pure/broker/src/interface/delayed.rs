@@ -4,13 +4,12 @@
 //! ends when it fires, times out or is cancelled.
 
 use crate::interface::operation::{CallId, ChangeWatch, PartitionOp, ReplyTo};
-use log::Disk;
 use replica::Slice;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{HashMap, Instant, ShardId, TopicPartition};
 
 /// What a waiter stands for.
-pub(crate) enum Wait<D: Disk> {
+pub(crate) enum Wait {
     /// A produce request that waits for its records to be committed.
     Produce { partition: TopicPartition, appended: replica::Appended, deadline: Instant },
     /// A fetch that waits for a change of the partition.
@@ -18,7 +17,7 @@ pub(crate) enum Wait<D: Disk> {
     /// A fetch of many partitions that waits for a change of any on this shard.
     Changes(ChangeWatch),
     /// A fetch that waits until what it found is in the page cache.
-    Warm { partition: TopicPartition, slice: Slice<D::File> },
+    Warm { partition: TopicPartition, slice: Slice },
     /// A fetch from beyond a leader's end: the controller is asked whether it leads, and the reader waits for that until then.
     Leadership { partition: TopicPartition, read: replica::Read, until: Instant, again_at: Instant },
     /// A fetch or a lookup by time that waits for a download.
@@ -29,30 +28,30 @@ pub(crate) enum Wait<D: Disk> {
     Share,
 }
 
-pub(crate) struct Waiting<D: Disk> {
+pub(crate) struct Waiting {
     pub to: ReplyTo,
-    pub wait: Wait<D>,
+    pub wait: Wait,
 }
 
-pub(crate) struct Waits<D: Disk> {
-    waiting: HashMap<u64, Waiting<D>>,
+pub(crate) struct Waits {
+    waiting: HashMap<u64, Waiting>,
     /// By who asked, so that all of a call's waiters can be dropped.
     by_call: BTreeMap<(ShardId, CallId), BTreeSet<u64>>,
 }
 
-impl<D: Disk> Default for Waits<D> {
+impl Default for Waits {
     fn default() -> Self {
         Waits { waiting: HashMap::default(), by_call: BTreeMap::new() }
     }
 }
 
-impl<D: Disk> Waits<D> {
-    pub fn insert(&mut self, waiter: u64, waiting: Waiting<D>) {
+impl Waits {
+    pub fn insert(&mut self, waiter: u64, waiting: Waiting) {
         self.by_call.entry((waiting.to.shard, waiting.to.call)).or_default().insert(waiter);
         self.waiting.insert(waiter, waiting);
     }
 
-    pub fn take(&mut self, waiter: u64) -> Option<Waiting<D>> {
+    pub fn take(&mut self, waiter: u64) -> Option<Waiting> {
         let waiting = self.waiting.remove(&waiter)?;
         let key = (waiting.to.shard, waiting.to.call);
         if let Some(waiters) = self.by_call.get_mut(&key) {
@@ -73,7 +72,7 @@ impl<D: Disk> Waits<D> {
     }
 
     /// Everything that a call still waits for.
-    pub fn take_call(&mut self, shard: ShardId, call: CallId) -> Vec<(u64, Waiting<D>)> {
+    pub fn take_call(&mut self, shard: ShardId, call: CallId) -> Vec<(u64, Waiting)> {
         let waiters = self.by_call.remove(&(shard, call)).unwrap_or_default();
         waiters.into_iter().filter_map(|waiter| Some((waiter, self.waiting.remove(&waiter)?))).collect()
     }

@@ -1,20 +1,21 @@
 //! Jobs: slow or blocking disk work that a shard hands to another thread, and their results.
 
+use crate::interface::Opaque;
 use crate::interface::backup::{BackedUp, BackupJob};
 use crate::interface::checkpoint::Checkpoint;
 use crate::interface::log_swap::{Swap, Swapping};
 use bytes::Bytes;
-use log::{Disk, DiskError, DiskFile, FileRange, Log, Recovery, Report, Synced};
+use log::{Disk, DiskError, DiskFile, DynDisk, FileRange, Log, Recovery, Report, Synced};
 use metadata::Image;
 use quorum::{SnapshotWriter, WrittenSnapshot};
 use types::TopicPartition;
 
 /// A job, to be run on another thread or by the simulator.
-pub enum Job<D: Disk> {
+pub enum Job<D: Disk = DynDisk> {
     /// Opens a partition's log.
-    Recover(Box<Recovery<D>>),
+    Recover(Box<Recovery>),
     /// Syncs, removals and compactions of a partition's log.
-    Log(log::Job<D>),
+    Log(log::Job),
     /// Brings cold ranges into the page cache.
     Warm(Vec<FileRange<D::File>>),
     /// Reads ranges into memory, for a coordinator that loads.
@@ -22,13 +23,13 @@ pub enum Job<D: Disk> {
     /// Removes the folder of a deleted partition.
     RemoveFolder { disk: D, path: String },
     /// Puts the copy of a log in the place of the log.
-    Swap(Box<Swap<D>>),
+    Swap(Box<Swap>),
     /// Writes the checkpoint files of a log directory.
-    Checkpoint(Checkpoint<D>),
+    Checkpoint(Checkpoint),
     /// Writes a snapshot of the metadata.
-    Snapshot(Box<(SnapshotWriter<D>, Image)>),
+    Snapshot(Box<(SnapshotWriter, Image)>),
     /// A request to the bucket for a partition.
-    Remote(remote::Job<D>),
+    Remote(remote::Job),
     /// Uploads the metadata, and deletes the objects of deleted topics.
     Backup(Box<BackupJob>),
 }
@@ -53,8 +54,8 @@ pub enum JobTarget<'a, D: Disk> {
 }
 
 /// The outcome of a job.
-pub enum JobDone<D: Disk> {
-    Recovered(Result<Box<(Log<D>, Report)>, log::Error>),
+pub enum JobDone<D: Disk = DynDisk> {
+    Recovered(Result<Box<(Opaque<D, Log>, Report)>, log::Error>),
     Log(log::JobDone),
     Warmed(Result<(), DiskError>),
     Read(Result<Bytes, DiskError>),
@@ -62,7 +63,7 @@ pub enum JobDone<D: Disk> {
     Swapped(Result<Synced, DiskError>),
     Checkpointed(Vec<DiskError>),
     Snapshot(WrittenSnapshot),
-    Remote(Box<remote::Done<D>>),
+    Remote(Box<remote::Done>),
     BackedUp(remote::Result<BackedUp>),
 }
 
@@ -145,21 +146,6 @@ impl<D: Disk> Job<D> {
         }
     }
 
-    /// None if it waits for no log directory.
-    #[must_use]
-    pub fn target(&self) -> Option<JobTarget<'_, D>> {
-        Some(JobTarget::Disk(match self {
-            Job::Warm(ranges) | Job::Read(ranges) => return ranges.first().map(|range| JobTarget::File(&range.file)),
-            Job::Remote(_) | Job::Backup(_) => return None,
-            Job::Recover(recovery) => &recovery.disk,
-            Job::Log(job) => job.disk(),
-            Job::RemoveFolder { disk, .. } => disk,
-            Job::Swap(swap) => &swap.to,
-            Job::Checkpoint(checkpoint) => &checkpoint.disk,
-            Job::Snapshot(snapshot) => snapshot.0.disk(),
-        }))
-    }
-
     #[must_use]
     pub fn class(&self) -> JobClass {
         match self {
@@ -176,15 +162,15 @@ impl<D: Disk> Job<D> {
             | Job::Swap(_) => JobClass::Foreground,
         }
     }
+}
 
-    /// Does the work; waits for the disk.
-    #[must_use]
-    pub fn run(self) -> JobDone<D> {
+impl Job {
+    pub(crate) fn execute(self) -> JobDone {
         match self {
             Job::Recover(recovery) => JobDone::Recovered(recovery.run().map(Box::new)),
             Job::Log(job) => JobDone::Log(job.run()),
             Job::Warm(ranges) => {
-                let warm = |range: &FileRange<D::File>| range.file.warm(range.position, u64::from(range.length));
+                let warm = |range: &FileRange| range.file.warm(range.position, u64::from(range.length));
                 JobDone::Warmed(ranges.iter().try_for_each(warm))
             }
             Job::Read(ranges) => JobDone::Read(read_ranges(&ranges)),
@@ -201,7 +187,7 @@ impl<D: Disk> Job<D> {
     }
 }
 
-pub(crate) fn read_ranges<F: DiskFile>(ranges: &[FileRange<F>]) -> Result<Bytes, DiskError> {
+pub(crate) fn read_ranges(ranges: &[FileRange]) -> Result<Bytes, DiskError> {
     let mut bytes = Vec::new();
     for range in ranges {
         let start = bytes.len();

@@ -1,20 +1,20 @@
 //! The job that completes a move between log directories by replacing the current log with the future log.
 
-use log::{Disk, DiskError, SyncJob, Synced};
+use log::{Disk, DiskError, DynDisk, SyncJob, Synced};
 use types::TopicPartition;
 
 /// The last step.
-pub struct Swap<D: Disk> {
-    pub(crate) sync: SyncJob<D>,
-    pub(crate) from: D,
-    pub(crate) to: D,
+pub struct Swap {
+    pub(crate) sync: SyncJob,
+    pub(crate) from: DynDisk,
+    pub(crate) to: DynDisk,
     pub(crate) future: String,
     pub(crate) folder: String,
     /// What the present folder is called until it is removed.
     pub(crate) doomed: String,
 }
 
-impl<D: Disk> Swap<D> {
+impl Swap {
     /// Waits for the disk: from here on the new folder is the replica, also after a power loss.
     pub(crate) fn run(self) -> Result<Synced, DiskError> {
         let synced = self.sync.run();

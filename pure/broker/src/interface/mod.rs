@@ -27,11 +27,23 @@ use crate::interface::rpc::Address;
 use crate::interface::security::{ConnectionSecurity, PeerListener};
 use bytes::Bytes;
 use core::net::SocketAddr;
-use log::{Disk, DiskFile};
+use log::{Disk, DiskFile, DynDisk, DynFile};
 use metadata::config::Settings;
 use metadata::{Delta, Image};
 use std::sync::Arc;
 use types::{NodeId, PartitionIndex, ShardId, Text};
+
+/// `T`, whatever the disk `D` is. It marks a payload that the shell only passes on, and that therefore keeps its `DynDisk`.
+pub type Opaque<D, T> = <D as Independent<T>>::Type;
+
+/// Lets `Opaque` have a parameter that it does not depend on.
+pub trait Independent<T> {
+    type Type;
+}
+
+impl<D, T> Independent<T> for D {
+    type Type = T;
+}
 
 /// A connection, unique in the process for as long as it runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -47,7 +59,7 @@ pub struct LinkId(pub u64);
 pub struct Ticket(pub u64);
 
 /// An event for a shard to handle.
-pub enum Input<D: Disk> {
+pub enum Input<D: Disk = DynDisk> {
     /// The first input of a shard: it may start its jobs.
     Started,
     /// A connection was accepted: from whom, and at which of our addresses (which clients are told to come back to
@@ -114,7 +126,7 @@ pub enum Input<D: Disk> {
 }
 
 /// An action for the shell to execute.
-pub enum Output<D: Disk> {
+pub enum Output<D: Disk = DynDisk> {
     /// Send a response; frames of one connection leave in the order given.
     Send {
         connection: ConnId,
@@ -224,7 +236,7 @@ impl LogFields {
 }
 
 /// The outputs of one input, in order.
-pub struct Outbox<D: Disk> {
+pub struct Outbox<D: Disk = DynDisk> {
     pub outputs: Vec<Output<D>>,
 }
 
@@ -250,13 +262,13 @@ impl<D: Disk> Outbox<D> {
 
 /// A response with its length prefix: bytes, and ranges of segment files that are never copied into memory.
 #[derive(Clone)]
-pub struct Frame<F> {
+pub struct Frame<F = DynFile> {
     pub head: Bytes,
     pub rest: Vec<Part<F>>,
 }
 
 #[derive(Clone)]
-pub enum Part<F> {
+pub enum Part<F = DynFile> {
     Bytes(Bytes),
     File { file: F, position: u64, length: u32 },
 }
@@ -298,14 +310,14 @@ impl<F: DiskFile> Frame<F> {
 
 /// A message between shards. The outcomes of a `Call` come back in one `Return`, except that each delayed outcome has
 /// its own.
-pub enum Message<D: Disk> {
+pub enum Message<D: Disk = DynDisk> {
     Call {
         call: CallId,
         works: Vec<(u32, ShardOp)>,
     },
     Return {
         call: CallId,
-        outcomes: Vec<(u32, Outcome<D>)>,
+        outcomes: Vec<(u32, Opaque<D, Outcome>)>,
     },
     /// The caller no longer waits.
     Cancel {

@@ -3,7 +3,7 @@
 use crate::interface::{ConnId, share, share_state};
 use coordinator::machine::Producer;
 use coordinator::{group, transaction};
-use log::Disk;
+use log::{Disk, DynDisk};
 use metadata::controller::{self, LastStop};
 use metadata::{Broker, Refused};
 use record::Rejected;
@@ -254,7 +254,7 @@ impl PartitionOp {
     }
 }
 
-pub enum Outcome<D: Disk> {
+pub enum Outcome<D: Disk = DynDisk> {
     /// Not there yet, or never waited for.
     Pending,
     Refused {
@@ -320,8 +320,8 @@ impl ShardOp {
     }
 }
 
-impl<D: Disk> Outcome<D> {
-    pub(crate) fn refused(code: ErrorCode, message: impl Into<String>) -> Outcome<D> {
+impl Outcome {
+    pub(crate) fn refused(code: ErrorCode, message: impl Into<String>) -> Outcome {
         Outcome::Refused { code, message: message.into() }
     }
 

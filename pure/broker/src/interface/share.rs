@@ -125,13 +125,13 @@ impl Acquired {
 
 /// Locked records, and the whole batches that hold them.
 #[derive(Debug)]
-pub struct Delivery<F> {
+pub struct Delivery<F = log::DynFile> {
     pub acquired: Vec<Acquired>,
     pub pieces: Vec<FileRange<F>>,
 }
 
 #[derive(Debug)]
-pub struct Fetched<F> {
+pub struct Fetched<F = log::DynFile> {
     /// Only partitions with records or an error.
     pub partitions: Vec<(TopicPartition, Result<Delivery<F>, Refused>)>,
     pub left: FetchLimits,
@@ -141,7 +141,7 @@ pub struct Fetched<F> {
 
 /// Operations without a result complete with `Outcome::Changed`.
 #[derive(Debug)]
-pub enum Reply<F> {
+pub enum Reply<F = log::DynFile> {
     /// The number of sessions on the shard.
     Sessions(usize),
     /// `None` if the shard does not have the session.

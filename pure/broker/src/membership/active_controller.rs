@@ -4,16 +4,11 @@ use crate::context::Context;
 use crate::interface::rpc::Address;
 use crate::interface::{ActiveController, Message};
 use crate::membership::{Event, Membership};
-use log::Disk;
 use types::NodeId;
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// Tells all shards who is the active controller now.
-    pub(super) fn announce_controller(
-        &mut self,
-        context: &mut Context<D>,
-        active_controller: Option<ActiveController>,
-    ) {
+    pub(super) fn announce_controller(&mut self, context: &mut Context, active_controller: Option<ActiveController>) {
         if self.active_controller == active_controller {
             return;
         }
@@ -27,7 +22,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Whether this node decides for the cluster.
-    pub fn is_active_controller(&self, context: &Context<D>) -> bool {
+    pub fn is_active_controller(&self, context: &Context) -> bool {
         self.active_controller.as_ref().is_some_and(|active_controller| active_controller.holder == context.node.id)
     }
 

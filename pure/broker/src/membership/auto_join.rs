@@ -40,25 +40,25 @@ pub(crate) struct AutoJoin {
     wake_at: Option<Instant>,
 }
 
-pub(super) fn is_broker_only<D: Disk>(context: &Context<D>) -> bool {
+pub(super) fn is_broker_only(context: &Context) -> bool {
     matches!(context.given.list("process.roles"), [role] if *role == "broker")
 }
 
-fn may_join<D: Disk>(context: &Context<D>) -> bool {
+fn may_join(context: &Context) -> bool {
     !is_broker_only(context) && (!context.given.is_set(AUTO_JOIN) || context.given.boolean(AUTO_JOIN))
 }
 
-fn may_change_voters<D: Disk>(context: &Context<D>, quorum: &Quorum<D>) -> bool {
+fn may_change_voters(context: &Context, quorum: &Quorum) -> bool {
     context.given.is_set(AUTO_JOIN)
         || context.image.kafka_nodes(quorum.voters().iter().map(|voter| voter.id)).is_empty()
 }
 
-impl<D: Disk> Membership<D> {
-    pub(super) fn quorum(&mut self) -> Option<&mut Quorum<D>> {
+impl Membership {
+    pub(super) fn quorum(&mut self) -> Option<&mut Quorum> {
         self.controller_host.as_mut()?.store.quorum()
     }
 
-    pub(super) fn start_voting(&mut self, context: &mut Context<D>) {
+    pub(super) fn start_voting(&mut self, context: &mut Context) {
         let Some(disk) = self.controller_host.as_ref().map(|controller_host| controller_host.store.disk()) else {
             return;
         };
@@ -68,14 +68,14 @@ impl<D: Disk> Membership<D> {
     }
 
     /// A quorum that began while brokers were away may have too few voters.
-    pub(crate) fn ask_for_vote(&mut self, context: &mut Context<D>) {
+    pub(crate) fn ask_for_vote(&mut self, context: &mut Context) {
         if self.lifecycle.is_some() {
             self.auto_join.is_newcomer = true;
             self.consider_voting(context);
         }
     }
 
-    pub(crate) fn consider_voting(&mut self, context: &mut Context<D>) {
+    pub(crate) fn consider_voting(&mut self, context: &mut Context) {
         context.reset_timer(&mut self.auto_join.wake_at, context.now.at.plus_ms(INTERVAL_MS), Deadline::AutoJoin);
         self.register_controller(context);
         // Until then its voter set may be an old one, and another running node may own its id.
@@ -110,7 +110,7 @@ impl<D: Disk> Membership<D> {
         });
     }
 
-    fn on_described(&mut self, context: &mut Context<D>, to: &Address, described: &Described) {
+    fn on_described(&mut self, context: &mut Context, to: &Address, described: &Described) {
         let voters = described.current_voters.len();
         match described.current_voters.iter().find(|voter| voter.replica_id == context.node.id.0) {
             Some(own) if own.replica_directory_id.is_zero() => self.auto_join.is_unlisted = true,
@@ -128,14 +128,14 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Whether the former directory has not fetched for a whole fetch timeout: a mistyped node id must not unseat a live voter.
-    fn is_gone(&mut self, context: &Context<D>, former: &ReplicaState) -> bool {
+    fn is_gone(&mut self, context: &Context, former: &ReplicaState) -> bool {
         let unchanged = self.auto_join.former_fetch.filter(|(fetch, _)| *fetch == former.last_fetch_timestamp);
         let (_, since) =
             *self.auto_join.former_fetch.insert(unchanged.unwrap_or((former.last_fetch_timestamp, context.now.at)));
         context.now.at.ms_since(since) >= context.settings.unsigned("controller.quorum.fetch.timeout.ms")
     }
 
-    fn remove_former(&mut self, context: &mut Context<D>, to: Address, directory: Uuid) {
+    fn remove_former(&mut self, context: &mut Context, to: Address, directory: Uuid) {
         let Some(controller_host) = &self.controller_host else { return };
         if let Err(error) = controller_host.store.disk().write_small(REPLACING, &[], true) {
             return context.log(Level::Warn, format!("cannot restore this node's vote: {error}"));
@@ -160,7 +160,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// The leader accepts only a replica that has caught up.
-    fn add_self(&mut self, context: &mut Context<D>, to: &Address) {
+    fn add_self(&mut self, context: &mut Context, to: &Address) {
         let Some(quorum) = self.quorum().filter(|quorum| !quorum.is_static()) else { return };
         let (name, endpoint) = (quorum.voters().listener().clone(), quorum.endpoint().clone());
         let request = AddRaftVoterRequest {
@@ -182,7 +182,7 @@ impl<D: Disk> Membership<D> {
         });
     }
 
-    fn stop_asking_to_vote(&mut self, context: &mut Context<D>) {
+    fn stop_asking_to_vote(&mut self, context: &mut Context) {
         self.auto_join = AutoJoin { wake_at: self.auto_join.wake_at, ..AutoJoin::default() };
         let Some(disk) = self.controller_host.as_ref().map(|controller_host| controller_host.store.disk()) else {
             return;
@@ -193,7 +193,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Why the quorum tolerates fewer failures than the operator expects, as far as this node knows.
-    pub(crate) fn quorum_warning(&mut self, context: &Context<D>) -> Option<HealthIssue> {
+    pub(crate) fn quorum_warning(&mut self, context: &Context) -> Option<HealthIssue> {
         let AutoJoin { is_newcomer, is_replacing, is_unlisted, .. } = self.auto_join;
         let is_controller_only = self.lifecycle.is_none() && self.image_known;
         let (outdated, me) = (self.outdated_voter.clone(), context.node.id);

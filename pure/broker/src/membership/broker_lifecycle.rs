@@ -5,7 +5,6 @@ use crate::context::Deadline;
 use crate::interface::Level;
 use crate::interface::operation::{ControllerOp, Outcome};
 use crate::membership::{Event, Membership};
-use log::Disk;
 use metadata::controller::{Command, Heartbeat, HeartbeatReply, LastStop, Registration, Reply};
 use metadata::{Broker, upgrade};
 use types::{ErrorCode, Instant, Offset, ShardId, Uuid};
@@ -90,14 +89,14 @@ pub(crate) fn previous_epoch(last_stop: LastStop, last_epoch: i64) -> i64 {
     }
 }
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// The epoch of this broker's latest registration, which may be that of the previous run.
     pub(crate) fn last_broker_epoch(&self) -> Option<i64> {
         self.lifecycle.as_ref()?.last_epoch
     }
 
     /// Does what is next in this broker's life, unless an answer is waited for.
-    pub(crate) fn tick_lifecycle(&mut self, context: &mut Context<D>) {
+    pub(crate) fn tick_lifecycle(&mut self, context: &mut Context) {
         let Some(lifecycle) = &mut self.lifecycle else {
             return;
         };
@@ -124,7 +123,7 @@ impl<D: Disk> Membership<D> {
         self.events.push_back(Event::Decide(shard_op));
     }
 
-    fn heartbeat(&self, context: &Context<D>, epoch: i64) -> Heartbeat {
+    fn heartbeat(&self, context: &Context, epoch: i64) -> Heartbeat {
         let applied =
             self.controller_host.as_ref().map_or(Offset::NONE, |controller_host| controller_host.applied_offset());
         Heartbeat {
@@ -141,7 +140,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// What the controller said to this broker itself.
-    pub fn lifecycle_answered(&mut self, context: &mut Context<D>, outcome: Outcome<D>) {
+    pub fn lifecycle_answered(&mut self, context: &mut Context, outcome: Outcome) {
         let Some(lifecycle) = &mut self.lifecycle else {
             return;
         };
@@ -178,7 +177,7 @@ impl<D: Disk> Membership<D> {
         }
     }
 
-    fn on_heartbeat_response(&mut self, context: &mut Context<D>, reply: HeartbeatReply) {
+    fn on_heartbeat_response(&mut self, context: &mut Context, reply: HeartbeatReply) {
         let interval_ms = context.settings.unsigned("broker.heartbeat.interval.ms").max(1);
         let Some(lifecycle) = &mut self.lifecycle else {
             return;
@@ -202,7 +201,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Another broker wants to stop, and may do so once heartbeats have told that everybody knows who leads instead.
-    pub(crate) fn is_waited_for(&self, context: &Context<D>) -> bool {
+    pub(crate) fn is_waited_for(&self, context: &Context) -> bool {
         context
             .image
             .brokers()
@@ -217,11 +216,11 @@ impl<D: Disk> Membership<D> {
     }
 
     /// A directory has failed: who leads there must not wait for the next heartbeat.
-    pub(crate) fn report_failures(&mut self, context: &mut Context<D>) {
+    pub(crate) fn report_failures(&mut self, context: &mut Context) {
         self.tick_lifecycle_in(context, 0);
     }
 
-    pub(crate) fn tick_lifecycle_in(&mut self, context: &mut Context<D>, ms: u64) {
+    pub(crate) fn tick_lifecycle_in(&mut self, context: &mut Context, ms: u64) {
         let at = context.now.at.plus_ms(ms).max(Instant(context.now.at.0 + 1));
         let Some(lifecycle) = &mut self.lifecycle else {
             return;
@@ -230,7 +229,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// The operator wants the broker to stop: what it leads moves to others first, where there are any.
-    pub(crate) fn stop_asked(&mut self, context: &mut Context<D>) {
+    pub(crate) fn stop_asked(&mut self, context: &mut Context) {
         if context.me != ShardId(0) {
             // Shard 0 says when.
             return;

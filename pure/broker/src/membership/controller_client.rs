@@ -7,7 +7,6 @@ use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
 use crate::membership::Membership;
 use crate::membership::broker_lifecycle::previous_epoch;
 use crate::probe;
-use log::Disk;
 use metadata::controller::{
     Command, CreatedTopic, Heartbeat, HeartbeatReply, IsrChange, LastStop, NewTopic, PartitionState, ProducerIds,
     Reply, auto_topic,
@@ -32,13 +31,13 @@ const TIMEOUT_MS: u64 = 10_000;
 /// Shorter than a session, so that a controller that is silent is asked again in time.
 const HEARTBEAT_TIMEOUT_MS: u64 = 3_000;
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     pub(super) fn ask_controller(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         shard_op: ControllerOp,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         if self.controller_address().is_none() {
             return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, "there is no active controller"));
         }
@@ -89,7 +88,7 @@ impl<D: Disk> Membership<D> {
 
     pub(super) fn alter_partition(
         &self,
-        context: &Context<D>,
+        context: &Context,
         image: &Image,
         proposals: Vec<(TopicPartition, IsrProposal)>,
     ) -> Command {
@@ -108,23 +107,17 @@ impl<D: Disk> Membership<D> {
     }
 }
 
-fn failed<D: Disk>(error: &RpcError) -> Outcome<D> {
+fn failed(error: &RpcError) -> Outcome {
     Outcome::refused(ErrorCode::NOT_CONTROLLER, format!("request to the controller failed: {error}"))
 }
 
-fn refusal<D: Disk>(code: ErrorCode) -> Outcome<D> {
+fn refusal(code: ErrorCode) -> Outcome {
     Outcome::refused(code, "")
 }
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// A Kafka controller stores no upgrade level, so the registration records that it was made with one.
-    fn identify_and_register(
-        &mut self,
-        context: &mut Context<D>,
-        mut broker: Broker,
-        last_stop: LastStop,
-        to: ReplyTo,
-    ) {
+    fn identify_and_register(&mut self, context: &mut Context, mut broker: Broker, last_stop: LastStop, to: ReplyTo) {
         let Some(address) = &self.controller_address() else {
             return context.done.push((to, refusal(ErrorCode::NOT_CONTROLLER)));
         };
@@ -143,7 +136,7 @@ impl<D: Disk> Membership<D> {
         });
     }
 
-    fn ask_to_register(&mut self, context: &mut Context<D>, broker: &Broker, last_stop: LastStop, to: ReplyTo) {
+    fn ask_to_register(&mut self, context: &mut Context, broker: &Broker, last_stop: LastStop, to: ReplyTo) {
         let listener = |endpoint: &metadata::Endpoint| Listener {
             name: endpoint.name.clone(),
             host: endpoint.host.clone(),
@@ -175,7 +168,7 @@ impl<D: Disk> Membership<D> {
         });
     }
 
-    fn send_heartbeat(&mut self, context: &mut Context<D>, heartbeat: Heartbeat, to: ReplyTo) {
+    fn send_heartbeat(&mut self, context: &mut Context, heartbeat: Heartbeat, to: ReplyTo) {
         let request = BrokerHeartbeatRequest {
             broker_id: heartbeat.broker.0,
             broker_epoch: heartbeat.epoch,
@@ -196,7 +189,7 @@ impl<D: Disk> Membership<D> {
         });
     }
 
-    fn ask_for_producer_ids(&mut self, context: &mut Context<D>, broker: NodeId, epoch: i64, to: ReplyTo) {
+    fn ask_for_producer_ids(&mut self, context: &mut Context, broker: NodeId, epoch: i64, to: ReplyTo) {
         let request = AllocateProducerIdsRequest { broker_id: broker.0, broker_epoch: epoch, ..Default::default() };
         self.ask_active(context, RpcChannel::Controller, 0, &request, to, |answer| match answer.error_code {
             ErrorCode::NONE => {
@@ -207,14 +200,7 @@ impl<D: Disk> Membership<D> {
         });
     }
 
-    fn ask_for_isrs(
-        &mut self,
-        context: &mut Context<D>,
-        broker: NodeId,
-        epoch: i64,
-        changes: &[IsrChange],
-        to: ReplyTo,
-    ) {
+    fn ask_for_isrs(&mut self, context: &mut Context, broker: NodeId, epoch: i64, changes: &[IsrChange], to: ReplyTo) {
         let mut topics: Vec<TopicData> = Vec::new();
         for change in changes {
             let data = isr_data(change);
@@ -233,7 +219,7 @@ impl<D: Disk> Membership<D> {
 
     fn ask_for_directories(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         broker: NodeId,
         epoch: i64,
         assignments: &[(TopicPartition, Uuid)],
@@ -259,7 +245,7 @@ impl<D: Disk> Membership<D> {
         self.ask_active(context, RpcChannel::Controller, 0, &request, to, assigned);
     }
 
-    fn create_topics(&mut self, context: &mut Context<D>, wanted: Vec<NewTopic>, to: ReplyTo) {
+    fn create_topics(&mut self, context: &mut Context, wanted: Vec<NewTopic>, to: ReplyTo) {
         let (mut topics, mut results) = (Vec::new(), Vec::new());
         for topic in wanted {
             let name = topic.name.clone();
@@ -284,12 +270,12 @@ impl<D: Disk> Membership<D> {
 
     fn ask_active<C: wire::Call>(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         channel: RpcChannel,
         version: i16,
         request: &C,
         to: ReplyTo,
-        read: impl FnOnce(C::Response) -> Outcome<D> + Send + 'static,
+        read: impl FnOnce(C::Response) -> Outcome + Send + 'static,
     ) {
         let Some(at) = self.controller_address() else {
             return context.done.push((to, refusal(ErrorCode::NOT_CONTROLLER)));
@@ -322,7 +308,7 @@ fn isr_data(change: &IsrChange) -> PartitionData {
     }
 }
 
-fn assigned<D: Disk>(answer: AssignReplicasToDirsResponse) -> Outcome<D> {
+fn assigned(answer: AssignReplicasToDirsResponse) -> Outcome {
     if !answer.error_code.is_ok() {
         return refusal(answer.error_code);
     }
@@ -339,7 +325,7 @@ fn assigned<D: Disk>(answer: AssignReplicasToDirsResponse) -> Outcome<D> {
     Outcome::Controller(Reply::AssignReplicasToDirs(Ok(answers)))
 }
 
-fn altered<D: Disk>(answer: AlterPartitionResponse) -> Outcome<D> {
+fn altered(answer: AlterPartitionResponse) -> Outcome {
     if !answer.error_code.is_ok() {
         return refusal(answer.error_code);
     }

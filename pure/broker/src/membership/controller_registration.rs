@@ -6,7 +6,6 @@ use crate::interface::Level;
 use crate::interface::rpc::{Rpc, RpcChannel};
 use crate::membership::Membership;
 use crate::membership::auto_join::is_broker_only;
-use log::Disk;
 use metadata::controller::Command;
 use metadata::register_controller_record::{ControllerEndpoint, ControllerFeature};
 use metadata::{Broker, Endpoint, Image, RegisterControllerRecord, upgrade};
@@ -24,9 +23,9 @@ pub(super) struct ControllerRegistration {
     not_before: Option<Instant>,
 }
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// Registers unless the metadata shows this process's registration. Called periodically.
-    pub(super) fn register_controller(&mut self, context: &mut Context<D>) {
+    pub(super) fn register_controller(&mut self, context: &mut Context) {
         let (id, now) = (context.node.id, context.now.at);
         let is_due = self.controller_registration.not_before.is_none_or(|at| at <= now);
         let is_controller = !is_broker_only(context) && self.quorum().is_some();
@@ -71,7 +70,7 @@ fn may_register(image: &Image, id: NodeId) -> bool {
     image.supports_controller_registration() && (image.finalized_level() > upgrade::SECOND_RELEASE || replaces_kafka())
 }
 
-fn record<D: Disk>(context: &Context<D>, incarnation_id: Uuid, endpoint: Endpoint) -> RegisterControllerRecord {
+fn record(context: &Context, incarnation_id: Uuid, endpoint: Endpoint) -> RegisterControllerRecord {
     let Endpoint { name, host, port, security_protocol } = endpoint;
     let feature = |(name, min_supported_version, max_supported_version)| ControllerFeature {
         name,

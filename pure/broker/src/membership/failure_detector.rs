@@ -12,15 +12,14 @@ use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
 use crate::interface::security::PeerListener;
 use crate::interface::{Level, LogFields};
 use crate::membership::{Event, Membership};
-use log::Disk;
 use types::NodeId;
 use wire::ApiVersionsRequest;
 
 /// How long a suspect may take to say anything.
 const ANSWER_MS: u64 = 800;
 
-impl<D: Disk> Membership<D> {
-    pub(crate) fn heartbeats_lost(&mut self, context: &mut Context<D>, broker: NodeId, epoch: i64) {
+impl Membership {
+    pub(crate) fn heartbeats_lost(&mut self, context: &mut Context, broker: NodeId, epoch: i64) {
         if let Some(active) = self.controller_host.as_mut().and_then(|controller_host| controller_host.active.as_mut())
         {
             active.lost.insert(broker);
@@ -30,7 +29,7 @@ impl<D: Disk> Membership<D> {
 
     /// With ZooKeeper, a killed controller stays elected until its session expires, so a node that cannot reach it
     /// forces an election. A false positive costs only that election.
-    pub(crate) fn link_closed(&mut self, context: &mut Context<D>, to: &Address) {
+    pub(crate) fn link_closed(&mut self, context: &mut Context, to: &Address) {
         let Some(holder) =
             self.active_controller.as_ref().filter(|active_controller| active_controller.address.as_ref() == Some(to))
         else {
@@ -72,7 +71,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// A new controller has heard of nobody yet.
-    pub(crate) fn suspect_all(&mut self, context: &mut Context<D>) {
+    pub(crate) fn suspect_all(&mut self, context: &mut Context) {
         let Some(controller_host) = &self.controller_host else {
             return;
         };
@@ -84,7 +83,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Asks a broker whether it lives; fences it where it does not say so and has not been heard of since.
-    pub(crate) fn suspect(&mut self, context: &mut Context<D>, broker: NodeId, epoch: i64) {
+    pub(crate) fn suspect(&mut self, context: &mut Context, broker: NodeId, epoch: i64) {
         let since = context.now.at;
         let Some(controller_host) = &self.controller_host else {
             return;

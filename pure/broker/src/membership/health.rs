@@ -3,7 +3,6 @@
 use crate::context::Context;
 use crate::interface::metrics::{ClusterMetrics, HealthIssue};
 use crate::membership::Membership;
-use log::Disk;
 use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use types::{PartitionIndex, TopicPartition};
 
@@ -14,8 +13,8 @@ const INTERNAL_TOPICS: [(&str, &str, &str); 3] = [
     (SHARE_GROUP_STATE, "share groups", "share.coordinator.state.topic.replication.factor"),
 ];
 
-impl<D: Disk> Membership<D> {
-    pub fn cluster_metrics(&self, context: &Context<D>) -> ClusterMetrics {
+impl Membership {
+    pub fn cluster_metrics(&self, context: &Context) -> ClusterMetrics {
         let image = &context.image;
         ClusterMetrics {
             brokers: image.alive_brokers().count(),
@@ -28,7 +27,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Why the cluster does not go on, or goes on without this broker.
-    pub fn health_issues(&self, context: &Context<D>) -> Vec<HealthIssue> {
+    pub fn health_issues(&self, context: &Context) -> Vec<HealthIssue> {
         let mut found = self.zookeeper_issues(context);
         if self.active_controller.is_none() {
             let in_zookeeper =
@@ -71,7 +70,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// The health checks of a cluster whose metadata is in ZooKeeper, or may return there.
-    fn zookeeper_issues(&self, context: &Context<D>) -> Vec<HealthIssue> {
+    fn zookeeper_issues(&self, context: &Context) -> Vec<HealthIssue> {
         let Some(store) = self.controller_host.as_ref().map(|controller_host| &controller_host.store) else {
             return Vec::new();
         };
@@ -102,7 +101,7 @@ impl<D: Disk> Membership<D> {
 }
 
 /// Internal topics that cannot be created because too few brokers have registered.
-fn blocked_internal_topics<D: Disk>(context: &Context<D>) -> Option<HealthIssue> {
+fn blocked_internal_topics(context: &Context) -> Option<HealthIssue> {
     let brokers = context.image.brokers().count() as u64;
     let blocked = INTERNAL_TOPICS.iter().filter_map(|(topic, users, setting)| {
         let factor = context.settings.unsigned(setting);

@@ -26,7 +26,6 @@ use crate::interface::rpc::{Address, EncodedRpc, Rpc, RpcChannel, RpcError, RpcR
 use crate::interface::{ActiveController, Level};
 use crate::membership::broker_lifecycle::Lifecycle;
 use crate::membership::controller::ControllerHost;
-use log::Disk;
 use metadata::{Delta, Image};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -37,13 +36,13 @@ const SETTLING_MAX_MS: u64 = 3_000;
 /// How often it looks whether that is done.
 const SETTLED_AGAIN_MS: u64 = 10;
 
-pub(crate) struct Membership<D: Disk> {
+pub(crate) struct Membership {
     /// Who is the active controller.
     active_controller: Option<ActiveController>,
     /// An image of the cluster was seen.
     image_known: bool,
     /// Only shard 0 has the metadata log and this broker's life.
-    controller_host: Option<Box<ControllerHost<D>>>,
+    controller_host: Option<Box<ControllerHost>>,
     /// None on a node that is no broker.
     lifecycle: Option<Box<Lifecycle>>,
     /// A liveness probe of the active controller is in flight.
@@ -58,19 +57,19 @@ pub(crate) struct Membership<D: Disk> {
     pub has_dynamic_quorum: bool,
     /// Describes a voter whose Kafka release is too old, until it responds again.
     outdated_voter: Option<(Address, String)>,
-    events: VecDeque<Event<D>>,
+    events: VecDeque<Event>,
     /// This node stops then at the latest.
     leaves_at: Option<Instant>,
 }
 
 /// What shard 0 has: the metadata log, and this broker's life where the node is one.
-pub(crate) type FirstShardState<D> = (Box<ControllerHost<D>>, Option<Box<Lifecycle>>);
+pub(crate) type FirstShardState = (Box<ControllerHost>, Option<Box<Lifecycle>>);
 
 /// What comes back to this part: the answer of another node, or why there is none.
-pub(crate) type RpcCallback<D> = Box<dyn FnOnce(&mut Membership<D>, &mut Context<D>, RpcResult) + Send>;
+pub(crate) type RpcCallback = Box<dyn FnOnce(&mut Membership, &mut Context, RpcResult) + Send>;
 
 /// An action or change for the shard to route.
-pub(crate) enum Event<D: Disk> {
+pub(crate) enum Event {
     /// The cluster's metadata has changed.
     Image { image: Arc<Image>, delta: Arc<Delta> },
     /// The active controller changed. `last` is the previous one's address.
@@ -78,20 +77,20 @@ pub(crate) enum Event<D: Disk> {
     /// The controller is to decide something of this broker's own life: `lifecycle_answered` gets what it says.
     Decide(ControllerOp),
     /// Send a request to another node.
-    SendRpc { encoded: EncodedRpc, then: RpcCallback<D> },
+    SendRpc { encoded: EncodedRpc, then: RpcCallback },
     /// This connection to another node is not needed any longer.
     HangUp { channel: RpcChannel, to: Address },
     /// Nothing holds this broker any longer: it may stop.
     Leave,
 }
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// `front` is what shard 0 has.
     pub fn new(
         active_controller: Option<ActiveController>,
         image_known: bool,
-        front: Option<FirstShardState<D>>,
-    ) -> Membership<D> {
+        front: Option<FirstShardState>,
+    ) -> Membership {
         let (controller_host, lifecycle) = front.unzip();
         let lifecycle = lifecycle.flatten();
         Membership {
@@ -113,7 +112,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Begins what goes on by itself, on shard 0.
-    pub fn started(&mut self, context: &mut Context<D>) {
+    pub fn started(&mut self, context: &mut Context) {
         // What a lone node found at its start may have ended with that.
         self.move_back(context);
         self.drive_quorum(context);
@@ -124,7 +123,7 @@ impl<D: Disk> Membership<D> {
 
     /// Whether this node may stop now; if not, it looks again soon. Its session with a ZooKeeper ends with it, and what it has not
     /// shown there by then Kafka would not know, should that go on from there.
-    pub fn may_leave(&mut self, context: &mut Context<D>) -> bool {
+    pub fn may_leave(&mut self, context: &mut Context) -> bool {
         let latest = *self.leaves_at.get_or_insert(context.now.at.plus_ms(SETTLING_MAX_MS));
         let is_settled = self.controller_host.as_ref().is_none_or(|controller_host| controller_host.store.is_settled());
         if !is_settled && context.now.at < latest {
@@ -140,7 +139,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// The oldest event that has not been routed.
-    pub fn next_event(&mut self) -> Option<Event<D>> {
+    pub fn next_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
 
@@ -166,11 +165,11 @@ impl<D: Disk> Membership<D> {
     /// Asks another node. `then` is called once: with the answer, or with why there is none.
     fn send_rpc<C: wire::Call>(
         &mut self,
-        context: &Context<D>,
+        context: &Context,
         rpc: &Rpc<'_, C>,
-        then: impl FnOnce(&mut Membership<D>, &mut Context<D>, Result<C::Response, RpcError>) + Send + 'static,
+        then: impl FnOnce(&mut Membership, &mut Context, Result<C::Response, RpcError>) + Send + 'static,
     ) {
-        let then: RpcCallback<D> =
+        let then: RpcCallback =
             Box::new(move |membership, context, result| then(membership, context, decode_result::<C>(result)));
         self.events.push_back(Event::SendRpc { encoded: rpc.encode(&context.node.peer_name), then });
     }

@@ -2,7 +2,6 @@
 
 use crate::context::Context;
 use crate::interface::operation::ShardOp;
-use log::Disk;
 use metadata::controller::{Command, ProducerIds};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -56,7 +55,7 @@ impl ProducerIdPool {
 }
 
 /// The operation that requests another block from the controller.
-pub(crate) fn allocate<D: Disk>(context: &Context<D>) -> ShardOp {
+pub(crate) fn allocate(context: &Context) -> ShardOp {
     let broker = context.node.id;
     let epoch = context.image.broker(broker).map_or(-1, |broker| broker.epoch);
     ShardOp::controller(Command::AllocateProducerIds { broker, epoch })

@@ -13,7 +13,6 @@ use crate::membership::metadata_store::StoreOutput;
 use crate::membership::{Event, Membership, RpcCallback};
 use crate::probe::outdated_kafka;
 use crate::raft::{self, Rpc as RaftRpc};
-use log::Disk;
 use quorum::{Call, Input, LeaderView, Output as QuorumOutput, Peer, Request};
 use types::ErrorCode;
 use wire::ApiKey;
@@ -21,14 +20,9 @@ use wire::ApiKey;
 /// The shortest timeout of a link to another quorum node. The quorum gives up on a request sooner.
 const TIMEOUT_MS: u64 = 5_000;
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// A node or a tool asks the quorum.
-    pub(crate) fn perform_quorum(
-        &mut self,
-        context: &mut Context<D>,
-        request: Request,
-        to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    pub(crate) fn perform_quorum(&mut self, context: &mut Context, request: Request, to: ReplyTo) -> Option<Outcome> {
         let (now, token) = (context.now, context.next_id());
         let Some(controller_host) = &mut self.controller_host else {
             return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
@@ -43,7 +37,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// How the quorum stands, where this node leads it.
-    pub(crate) fn describe_quorum(&self, context: &Context<D>) -> Outcome<D> {
+    pub(crate) fn describe_quorum(&self, context: &Context) -> Outcome {
         match self.controller_host.as_ref().map(|controller_host| controller_host.store.describe(context.now)) {
             Some(Ok(described)) => Outcome::QuorumView(described.map(Box::new)),
             Some(Err((code, message))) => Outcome::refused(code, message),
@@ -52,7 +46,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Lets others take over, and writes out what a clean stop must leave.
-    pub(crate) fn close(&mut self, context: &mut Context<D>) {
+    pub(crate) fn close(&mut self, context: &mut Context) {
         let now = context.now;
         if let Some(controller_host) = &mut self.controller_host {
             controller_host.store.stop(now);
@@ -61,7 +55,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// What a ZooKeeper says, where the metadata is there.
-    pub(crate) fn on_zookeeper_input(&mut self, context: &mut Context<D>, heard: zookeeper_log::Input) {
+    pub(crate) fn on_zookeeper_input(&mut self, context: &mut Context, heard: zookeeper_log::Input) {
         let now = context.now;
         if let Some(zookeeper_log) =
             self.controller_host.as_mut().and_then(|controller_host| controller_host.store.zookeeper_log())
@@ -71,7 +65,7 @@ impl<D: Disk> Membership<D> {
         }
     }
 
-    pub(crate) fn wake_quorum(&mut self, context: &mut Context<D>) {
+    pub(crate) fn wake_quorum(&mut self, context: &mut Context) {
         let now = context.now;
         if let Some(controller_host) = &mut self.controller_host {
             controller_host.woken_at = None;
@@ -80,7 +74,7 @@ impl<D: Disk> Membership<D> {
         }
     }
 
-    pub(crate) fn quorum_job_done(&mut self, context: &mut Context<D>, done: log::JobDone) {
+    pub(crate) fn quorum_job_done(&mut self, context: &mut Context, done: log::JobDone) {
         let now = context.now;
         if let Some(quorum) = self.controller_host.as_mut().and_then(|controller_host| controller_host.store.quorum()) {
             quorum.handle(now, Input::JobDone(done));
@@ -89,7 +83,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Carries out what the quorum wants until it wants nothing more.
-    pub(crate) fn drive_quorum(&mut self, context: &mut Context<D>) {
+    pub(crate) fn drive_quorum(&mut self, context: &mut Context) {
         loop {
             self.consider_moving(context);
             self.apply_kraft_version(context);
@@ -132,7 +126,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// A static quorum becomes dynamic only once the operator has raised the feature.
-    fn apply_kraft_version(&mut self, context: &mut Context<D>) {
+    fn apply_kraft_version(&mut self, context: &mut Context) {
         if !self.has_dynamic_quorum && self.quorum().is_some_and(|quorum| quorum.has_recorded_voters()) {
             self.has_dynamic_quorum = true;
             context.broadcast(|| Message::DynamicQuorum);
@@ -147,20 +141,19 @@ impl<D: Disk> Membership<D> {
 
     /// Answers who still waits for a quorum that was left: what comes behind a request over the same connection waits for
     /// its answer.
-    fn refuse_asked(&mut self, context: &mut Context<D>) {
+    fn refuse_asked(&mut self, context: &mut Context) {
         let Some(controller_host) = &mut self.controller_host else { return };
         let refused = |to| (to, Outcome::refused(ErrorCode::NOT_CONTROLLER, "the cluster's metadata has moved"));
         context.done.extend(std::mem::take(&mut controller_host.asked).into_values().map(refused));
     }
 
-    fn take_outputs(&mut self) -> Vec<StoreOutput<D>> {
-        let pending = |controller_host: &mut Box<ControllerHost<D>>| {
-            controller_host.store.take_outputs(controller_host.applied())
-        };
+    fn take_outputs(&mut self) -> Vec<StoreOutput> {
+        let pending =
+            |controller_host: &mut Box<ControllerHost>| controller_host.store.take_outputs(controller_host.applied());
         self.controller_host.as_mut().map_or_else(Vec::new, pending)
     }
 
-    fn handle_output(&mut self, context: &mut Context<D>, output: QuorumOutput<D>) {
+    fn handle_output(&mut self, context: &mut Context, output: QuorumOutput) {
         match output {
             QuorumOutput::Send { to, request, token } => self.send_to_peer(context, &to, request, token),
             QuorumOutput::Reply { token, response } => {
@@ -206,13 +199,13 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Metadata that cannot be applied must not be passed over: what follows would be built on something else.
-    fn must_apply(&mut self, context: &mut Context<D>, applied: Result<(), String>) {
+    fn must_apply(&mut self, context: &mut Context, applied: Result<(), String>) {
         if let Err(reason) = applied {
             context.out.push(Output::Fatal { reason: format!("failed to apply the metadata log: {reason}") });
         }
     }
 
-    fn leader_changed(&mut self, context: &mut Context<D>, view: LeaderView) {
+    fn leader_changed(&mut self, context: &mut Context, view: LeaderView) {
         // Its own leadership begins when it has applied everything: `BecameLeader`.
         let other = view.leader.filter(|leader| *leader != context.node.id);
         let address =
@@ -225,7 +218,7 @@ impl<D: Disk> Membership<D> {
         self.tick_lifecycle(context);
     }
 
-    fn send_to_peer(&mut self, context: &mut Context<D>, to: &Peer, request: Request, token: u64) {
+    fn send_to_peer(&mut self, context: &mut Context, to: &Peer, request: Request, token: u64) {
         let Request { cluster_id: id, call } = request;
         let address =
             Address { host: to.endpoint.host.clone(), port: to.endpoint.port, side: context.node.security.voters };
@@ -255,7 +248,7 @@ impl<D: Disk> Membership<D> {
 
     fn ask_quorum<C: RaftRpc>(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         (to, node, token): (&Address, Option<types::NodeId>, u64),
         channel: RpcChannel,
         request: &C,
@@ -266,7 +259,7 @@ impl<D: Disk> Membership<D> {
         let encoded = Rpc { to, channel, version: C::VERSION, request, timeout_ms }.encode(&context.node.peer_name);
         let is_pre_vote = request.is_pre_vote();
         let to = to.clone();
-        let then: RpcCallback<D> = Box::new(move |membership, context, result| {
+        let then: RpcCallback = Box::new(move |membership, context, result| {
             let input = match &result {
                 Err(RpcError::Unsupported(_)) if is_pre_vote => Input::Unsupported { token },
                 _ => Input::Failed { token },
@@ -293,7 +286,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// A node that already serves clients only reports the voter: one stray process must not stop the cluster.
-    fn on_outdated_voter(&mut self, context: &mut Context<D>, address: Address, why: &str) {
+    fn on_outdated_voter(&mut self, context: &mut Context, address: Address, why: &str) {
         let reason = outdated_kafka(why);
         if !self.image_known {
             context.out.push(Output::Fatal { reason: reason.clone() });
@@ -301,7 +294,7 @@ impl<D: Disk> Membership<D> {
         self.outdated_voter = Some((address, reason));
     }
 
-    fn plan_quorum_wake(&mut self, context: &mut Context<D>) {
+    fn plan_quorum_wake(&mut self, context: &mut Context) {
         let Some(controller_host) = &mut self.controller_host else { return };
         // What is due in this very moment is due once the clock has moved on.
         let soonest = types::Instant(context.now.at.0 + 1);

@@ -3,14 +3,13 @@
 use crate::context::Context;
 use crate::interface::{Level, Output};
 use crate::membership::Membership;
-use log::Disk;
 use metadata::Refused;
 use metadata::feature_support::{Unsupported, unsupported_feature};
 use types::ErrorCode;
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// Stops a starting broker if the cause is certain and permanent, so that its clients fail over instead of waiting.
-    pub(super) fn report_rejection(&self, context: &mut Context<D>, refused: &Refused) {
+    pub(super) fn report_rejection(&self, context: &mut Context, refused: &Refused) {
         let image = self.controller_host.as_ref().map(|controller_host| controller_host.image());
         let unsupported =
             image.and_then(|image| image.features().find_map(|(name, level)| unsupported_feature(name, level)));

@@ -8,12 +8,11 @@ use crate::context::Context;
 use crate::interface::Output;
 use crate::membership::Membership;
 use crate::membership::controller::ControllerHost;
-use log::Disk;
 use metadata::controller::Command;
 use metadata::{Broker, Image};
 use types::{Now, Rng};
 
-impl<D: Disk> ControllerHost<D> {
+impl ControllerHost {
     /// Call on becoming the active controller. `own` is this node's broker as it is about to register.
     pub fn fence_after_relocation(&mut self, now: Now, own: Option<&Broker>, rng: &mut Rng) -> Result<(), String> {
         let has_moved = match own {
@@ -33,9 +32,9 @@ impl<D: Disk> ControllerHost<D> {
     }
 }
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// The controller has refused this broker's id as a duplicate. A copy must not wait to take over when the original restarts.
-    pub(super) fn stop_if_copy(&mut self, context: &mut Context<D>) {
+    pub(super) fn stop_if_copy(&mut self, context: &mut Context) {
         let (Some(controller_host), Some(lifecycle)) = (&self.controller_host, &self.lifecycle) else { return };
         let (image, own) = (controller_host.image(), &lifecycle.broker);
         let is_copy =

@@ -5,7 +5,6 @@
 use crate::context::{Context, Deadline};
 use crate::interface::{Level, Message};
 use crate::membership::Membership;
-use log::Disk;
 use std::collections::BTreeMap;
 use types::ShardId;
 
@@ -48,8 +47,8 @@ impl ShardWatchdog {
     }
 }
 
-impl<D: Disk> Membership<D> {
-    pub(crate) fn probe_shards(&mut self, context: &mut Context<D>) {
+impl Membership {
+    pub(crate) fn probe_shards(&mut self, context: &mut Context) {
         if context.stopping {
             return;
         }

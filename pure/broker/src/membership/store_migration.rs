@@ -12,7 +12,6 @@ use crate::context::Context;
 use crate::interface::{Level, Output};
 use crate::membership::Membership;
 use crate::membership::metadata_store::{MetadataStore, local_copy};
-use log::Disk;
 use metadata::config::{METADATA_HOME, Resource, ResourceKind};
 use metadata::{Image, Record, wire_version};
 use quorum::{SnapshotId, Voter};
@@ -35,7 +34,7 @@ fn wanted(image: &Image) -> Option<&str> {
 }
 
 /// Whether the metadata may move there now.
-pub fn check<D: Disk>(store: &MetadataStore<D>, image: &Image, place: &str) -> Result<(), &'static str> {
+pub fn check(store: &MetadataStore, image: &Image, place: &str) -> Result<(), &'static str> {
     let came_from_zookeeper = wanted(image) == Some(QUORUM);
     match (store.is_zookeeper(), place) {
         (true, QUORUM | ZOOKEEPER) => Ok(()),
@@ -51,9 +50,9 @@ pub fn check<D: Disk>(store: &MetadataStore<D>, image: &Image, place: &str) -> R
     }
 }
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// The log has ended in ZooKeeper.
-    pub(crate) fn move_to_quorum(&mut self, context: &mut Context<D>, id: SnapshotId, voters: Vec<Voter>) {
+    pub(crate) fn move_to_quorum(&mut self, context: &mut Context, id: SnapshotId, voters: Vec<Voter>) {
         let rng = Rng::new(context.rng.next_u64());
         let Some(controller_host) = &mut self.controller_host else { return };
         let votes = voters.iter().any(|voter| voter.id == context.node.id);
@@ -73,7 +72,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// True where the quorum's log has just ended, for the metadata goes back to the ZooKeeper that it came from.
-    pub(crate) fn move_back(&mut self, context: &mut Context<D>) -> bool {
+    pub(crate) fn move_back(&mut self, context: &mut Context) -> bool {
         let Some(id) = self.controller_host.as_mut().and_then(|controller_host| controller_host.ended.take()) else {
             return false;
         };
@@ -90,7 +89,7 @@ impl<D: Disk> Membership<D> {
         true
     }
 
-    pub(crate) fn returned(&mut self, context: &mut Context<D>) {
+    pub(crate) fn returned(&mut self, context: &mut Context) {
         context.log(Level::Info, "the cluster's metadata is in ZooKeeper again".to_owned());
         if let Some(epoch) = self.controller_host.as_ref().and_then(|controller_host| controller_host.active_epoch()) {
             self.resign(context, epoch);
@@ -99,7 +98,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Does what is next where the metadata is not yet where it is to be.
-    pub(crate) fn consider_moving(&mut self, context: &mut Context<D>) {
+    pub(crate) fn consider_moving(&mut self, context: &mut Context) {
         self.update_local_copy(context);
         let Some(controller_host) = &mut self.controller_host else { return };
         if !controller_host.is_snapshotting
@@ -137,7 +136,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Has a session with a ZooKeeper for as long as this node looks at one.
-    fn plan_session(&mut self, context: &mut Context<D>) {
+    fn plan_session(&mut self, context: &mut Context) {
         let Some(controller_host) = &mut self.controller_host else { return };
         let is_wanted = controller_host.store.zookeeper_log().is_some();
         if std::mem::replace(&mut controller_host.has_session, is_wanted) != is_wanted {

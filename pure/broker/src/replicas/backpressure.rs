@@ -59,7 +59,7 @@ impl Backpressure {
         self.has_stale = !self.producing.is_empty() || !self.following.is_empty();
     }
 
-    fn push<D: Disk>(&mut self, context: &mut Context<D>, directory: usize, delayed: Delayed) {
+    fn push(&mut self, context: &mut Context, directory: usize, delayed: Delayed) {
         let queue = self.queues.entry(directory).or_default();
         for earlier in queue.iter_mut().rev().take_while(|earlier| earlier.until > delayed.until) {
             earlier.until = delayed.until;
@@ -96,18 +96,18 @@ impl Backpressure {
         }
     }
 
-    fn plan_poll<D: Disk>(&mut self, context: &mut Context<D>) {
+    fn plan_poll(&mut self, context: &mut Context) {
         if self.poll_at.is_none() && !self.queues.is_empty() {
             context.set_timer(*self.poll_at.insert(context.now.at.plus_ms(POLL_MS)), Deadline::Backpressure);
         }
     }
 }
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// Queues a produce request for a congested directory. Returns the operation if it can run now.
     pub(super) fn delay_produce(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         op: PartitionOp,
         to: ReplyTo,
@@ -132,7 +132,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Makes a follower that has appended to a congested directory wait for its turn. Coordinators must not wait for that.
-    pub(crate) fn delay_follower(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    pub(crate) fn delay_follower(&mut self, context: &mut Context, partition: TopicPartition) {
         if let Some(directory) = self.congested_directory(context, partition)
             && self.partitions.hosted.get(&partition).is_some_and(|hosted| !names::is_internal(&hosted.topic))
             && self.backpressure.following.insert(partition)
@@ -146,7 +146,7 @@ impl<D: Disk> Replicas<D> {
         self.backpressure.following.contains(&partition)
     }
 
-    fn congested_directory(&self, context: &Context<D>, partition: TopicPartition) -> Option<usize> {
+    fn congested_directory(&self, context: &Context, partition: TopicPartition) -> Option<usize> {
         let directory = self.partitions.hosted.get(&partition).filter(|_| !context.stopping)?.directory;
         (self.backpressure.queues.contains_key(&directory) || self.is_congested(directory)).then_some(directory)
     }
@@ -156,7 +156,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Lets the appends proceed whose turn has come, or all at shutdown.
-    pub(crate) fn release_delayed(&mut self, context: &mut Context<D>) {
+    pub(crate) fn release_delayed(&mut self, context: &mut Context) {
         self.backpressure.poll_at = None;
         // The other half of the request memory stays available for other directories and requests.
         let memory = u64::try_from(context.settings.values.i64("queued.max.request.bytes")).ok().filter(|all| *all > 0);
@@ -187,7 +187,7 @@ impl<D: Disk> Replicas<D> {
         leads == Some(delayed.request.is_some()) && self.partitions.hosted[&delayed.partition].directory == directory
     }
 
-    fn release(&mut self, context: &mut Context<D>, Delayed { partition, request, .. }: Delayed) {
+    fn release(&mut self, context: &mut Context, Delayed { partition, request, .. }: Delayed) {
         let Some((op, to)) = request else {
             self.backpressure.following.remove(&partition);
             return self.events.push(Event::MayFetch(partition));

@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::{ChangeWatch, Outcome, ReplyTo};
 use crate::replicas::Replicas;
-use log::{Disk, Log};
+use log::Log;
 use replica::Replica;
 use std::collections::BTreeMap;
 use types::{Instant, LeaderEpoch, Offset, PartitionEpoch, TopicPartition};
@@ -94,8 +94,8 @@ impl Changes {
     }
 }
 
-fn mark<D: Disk>(replica: &Replica<D>) -> Mark {
-    let log = |of: fn(&Log<D>) -> Offset| replica.log().map_or(Offset::NONE, of);
+fn mark(replica: &Replica) -> Mark {
+    let log = |of: fn(&Log) -> Offset| replica.log().map_or(Offset::NONE, of);
     Some(Visible {
         is_leader: replica.is_leader(),
         is_offline: replica.offline_reason().is_some(),
@@ -105,9 +105,9 @@ fn mark<D: Disk>(replica: &Replica<D>) -> Mark {
     })
 }
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// What has changed from this number on. All may have where the number is not given or too old.
-    pub(crate) fn changes_since(&mut self, context: &mut Context<D>, since: Option<u64>) -> Outcome<D> {
+    pub(crate) fn changes_since(&mut self, context: &mut Context, since: Option<u64>) -> Outcome {
         let changes = &mut self.changes;
         changes.asked = Some(context.now.at);
         let partitions = since
@@ -117,12 +117,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Completes at once if anything changed since the watch began, and otherwise with the next change.
-    pub(crate) fn watch_changes(
-        &mut self,
-        context: &mut Context<D>,
-        watch: ChangeWatch,
-        to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    pub(crate) fn watch_changes(&mut self, context: &mut Context, watch: ChangeWatch, to: ReplyTo) -> Option<Outcome> {
         let waiter = context.next_id();
         if self.changes.completes(watch) {
             return Some(Outcome::Changed);
@@ -141,7 +136,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Answers those who wait for a change, where there was one since they asked. True where anybody was answered.
-    pub(crate) fn tell_changes(&mut self, context: &mut Context<D>) -> bool {
+    pub(crate) fn tell_changes(&mut self, context: &mut Context) -> bool {
         let waiters = std::mem::take(&mut self.changes.waiters);
         let mut told = false;
         for waiter in waiters {

@@ -36,9 +36,9 @@ pub(crate) struct Checkpoints {
     running: BTreeMap<usize, Option<Vec<CheckpointRow>>>,
 }
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// A start offset has moved: it is written down soon, so that what was deleted stays so after a crash.
-    pub(crate) fn checkpoint_soon(&mut self, context: &mut Context<D>) {
+    pub(crate) fn checkpoint_soon(&mut self, context: &mut Context) {
         let writer = context.node.first_data_shard();
         if context.me != writer {
             context.send_to_shard(writer, Message::CheckpointSoon);
@@ -48,7 +48,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Tells the writing shard, once, that the rows of this one may have changed.
-    pub(crate) fn report_outdated_checkpoints(&mut self, context: &mut Context<D>) {
+    pub(crate) fn report_outdated_checkpoints(&mut self, context: &mut Context) {
         if !self.partitions.schedule.take_changed() || std::mem::replace(&mut self.checkpoints.is_reported, true) {
             return;
         }
@@ -63,7 +63,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Whether the rows of all shards must be gathered. If not, it only checks that the disks work.
-    pub(crate) fn begin_checkpoint(&mut self, context: &mut Context<D>) -> bool {
+    pub(crate) fn begin_checkpoint(&mut self, context: &mut Context) -> bool {
         let was_current = std::mem::replace(&mut self.checkpoints.is_current, true);
         if was_current {
             for directory in self.online_directories().collect::<Vec<_>>() {
@@ -73,7 +73,7 @@ impl<D: Disk> Replicas<D> {
         !was_current
     }
 
-    pub(crate) fn write_checkpoints(&mut self, context: &mut Context<D>, rows: impl Iterator<Item = CheckpointRow>) {
+    pub(crate) fn write_checkpoints(&mut self, context: &mut Context, rows: impl Iterator<Item = CheckpointRow>) {
         for (directory, rows) in self.by_directory(rows) {
             self.start_checkpoint(context, directory, Some(rows));
         }
@@ -89,7 +89,7 @@ impl<D: Disk> Replicas<D> {
         all
     }
 
-    fn start_checkpoint(&mut self, context: &mut Context<D>, directory: usize, rows: Option<Vec<CheckpointRow>>) {
+    fn start_checkpoint(&mut self, context: &mut Context, directory: usize, rows: Option<Vec<CheckpointRow>>) {
         if let Some(next) = self.checkpoints.running.get_mut(&directory) {
             *next = rows.or(next.take());
         } else if !context.stopping && self.is_online(directory) {
@@ -99,7 +99,7 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    pub(crate) fn checkpoint_done(&mut self, context: &mut Context<D>, directory: usize, errors: &[DiskError]) {
+    pub(crate) fn checkpoint_done(&mut self, context: &mut Context, directory: usize, errors: &[DiskError]) {
         self.checkpoint_failed(context, directory, errors);
         if let Some(Some(rows)) = self.checkpoints.running.remove(&directory) {
             self.start_checkpoint(context, directory, Some(rows));
@@ -107,7 +107,7 @@ impl<D: Disk> Replicas<D> {
         self.finish_closing(context);
     }
 
-    fn checkpoint_failed(&mut self, context: &mut Context<D>, directory: usize, errors: &[DiskError]) {
+    fn checkpoint_failed(&mut self, context: &mut Context, directory: usize, errors: &[DiskError]) {
         for error in errors {
             self.outdate_checkpoints();
             context.log(Level::Warn, format!("failed to write a checkpoint: {error}"));
@@ -118,12 +118,12 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Closes the logs and hands their rows to shard 0, once no job can overwrite the final checkpoints.
-    pub(crate) fn close(&mut self, context: &mut Context<D>) {
+    pub(crate) fn close(&mut self, context: &mut Context) {
         self.closing.is_pending = true;
         self.finish_closing(context);
     }
 
-    pub(super) fn finish_closing(&mut self, context: &mut Context<D>) {
+    pub(super) fn finish_closing(&mut self, context: &mut Context) {
         let is_writing = self.checkpoints.running.keys().any(|directory| self.is_online(*directory));
         if is_writing || !std::mem::take(&mut self.closing.is_pending) {
             return;
@@ -147,7 +147,7 @@ impl<D: Disk> Replicas<D> {
 
     /// A shard has stopped; with the last one the mark of a clean stop is set, unless something was not recovered yet:
     /// then the next start must look at it as this one would have.
-    pub(crate) fn shard_closed(&mut self, context: &mut Context<D>, rows: Vec<CheckpointRow>, recovered: bool) {
+    pub(crate) fn shard_closed(&mut self, context: &mut Context, rows: Vec<CheckpointRow>, recovered: bool) {
         self.closing.rows.extend(rows);
         self.closing.unrecovered |= !recovered;
         self.closing.shards += 1;
@@ -181,7 +181,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// A log that failed to open keeps the offsets of the last run.
-    pub(super) fn checkpoint_row(&self, partition: TopicPartition, hosted: &Hosted<D>) -> CheckpointRow {
+    pub(super) fn checkpoint_row(&self, partition: TopicPartition, hosted: &Hosted) -> CheckpointRow {
         let Hosted { directory, topic, state, .. } = hosted;
         match state {
             State::Opening { row, .. } => (**row).clone(),

@@ -12,9 +12,9 @@ use log::Disk;
 use metadata::names;
 use types::{ErrorCode, TopicPartition};
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// The partition lives here no longer: everyone who waits is told `code`, and its files go.
-    pub(super) fn drop_partition(&mut self, context: &mut Context<D>, partition: TopicPartition, code: ErrorCode) {
+    pub(super) fn drop_partition(&mut self, context: &mut Context, partition: TopicPartition, code: ErrorCode) {
         let Some(hosted) = self.partitions.remove(partition) else {
             return;
         };
@@ -45,7 +45,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The folder of a partition that is gone goes as soon as no job names files in it.
-    pub(crate) fn finish_deletion(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    pub(crate) fn finish_deletion(&mut self, context: &mut Context, partition: TopicPartition) {
         if !self.deleting.contains_key(&partition) || context.is_worked_on(partition) {
             return;
         }
@@ -59,7 +59,7 @@ impl<D: Disk> Replicas<D> {
     /// A deleted partition's folder is renamed at once, as Kafka does, so that its name is free, and removed elsewhere.
     pub(crate) fn remove_folder(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         directory: usize,
         path: &str,
         partition: TopicPartition,

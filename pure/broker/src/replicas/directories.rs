@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::interface::{Level, Message};
 use crate::replicas::partitions::State;
 use crate::replicas::{Event, LastRun, Replicas};
-use log::Disk;
+use log::DynDisk;
 use types::{ErrorCode, Text, TopicPartition, Uuid};
 
 /// The directory of the metadata log.
@@ -20,19 +20,19 @@ pub struct Missing {
     pub reason: String,
 }
 
-pub(crate) struct Directory<D: Disk> {
+pub(crate) struct Directory {
     /// Zero if this node has never been able to read the directory.
     pub id: Uuid,
     pub path: Text,
     /// None where it could not be used when the broker started.
-    pub disk: Option<D>,
+    pub disk: Option<DynDisk>,
     pub last_run: LastRun,
     /// False where it is for the metadata log alone (`metadata.log.dir`).
     pub takes_replicas: bool,
 }
 
-impl<D: Disk> Replicas<D> {
-    pub(crate) fn disk(&self, directory: usize) -> &D {
+impl Replicas {
+    pub(crate) fn disk(&self, directory: usize) -> &DynDisk {
         self.directories[directory].disk.as_ref().expect("replicas are opened in directories that are there")
     }
 
@@ -55,7 +55,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Where the cluster believes this node's replica to be; zero where it does not know.
-    pub(super) fn assigned(&self, context: &Context<D>, partition: TopicPartition) -> Uuid {
+    pub(super) fn assigned(&self, context: &Context, partition: TopicPartition) -> Uuid {
         let known = context.image.partition(partition);
         let place = known.and_then(|known| {
             let at = known.replicas.iter().position(|id| *id == context.node.id)?;
@@ -71,7 +71,7 @@ impl<D: Disk> Replicas<D> {
     /// Which of several folders of one replica is the replica: the one that the cluster knows of.
     pub(crate) fn choose_directory(
         &self,
-        context: &Context<D>,
+        context: &Context,
         partition: TopicPartition,
         found: &[usize],
     ) -> Option<usize> {
@@ -82,7 +82,7 @@ impl<D: Disk> Replicas<D> {
 
     /// Where a replica that is in no directory is to be made; the error is the directory that cannot be read and may have
     /// it.
-    pub(crate) fn place(&self, context: &Context<D>, partition: TopicPartition) -> Result<usize, usize> {
+    pub(crate) fn place(&self, context: &Context, partition: TopicPartition) -> Result<usize, usize> {
         let assigned = self.assigned(context, partition);
         if let Some(preferred) = self.preferred.get(&partition).filter(|directory| self.is_online(**directory)) {
             return Ok(*preferred);
@@ -103,7 +103,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The directory with the fewest replicas of this shard; shards begin with different ones.
-    fn emptiest(&self, context: &Context<D>) -> usize {
+    fn emptiest(&self, context: &Context) -> usize {
         let count = self.directories.len();
         let load = |directory: &usize| {
             let hosted = self.partitions.count_in(*directory);
@@ -115,7 +115,7 @@ impl<D: Disk> Replicas<D> {
 
     /// Takes a directory offline. In the metadata directory only the affected partition goes offline, and the broker
     /// exits if the metadata log cannot be written.
-    pub(crate) fn disk_failed(&mut self, context: &mut Context<D>, directory: usize, reason: &str) {
+    pub(crate) fn disk_failed(&mut self, context: &mut Context, directory: usize, reason: &str) {
         if directory == METADATA_DIR || self.failed.contains(&directory) {
             return;
         }
@@ -127,7 +127,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// All replicas in the directory are offline until the broker starts again and finds it whole.
-    pub(crate) fn directory_failed(&mut self, context: &mut Context<D>, directory: usize, reason: &str) {
+    pub(crate) fn directory_failed(&mut self, context: &mut Context, directory: usize, reason: &str) {
         if !self.failed.insert(directory) {
             return;
         }

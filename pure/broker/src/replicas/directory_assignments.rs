@@ -5,7 +5,6 @@ use crate::interface::Level;
 use crate::interface::operation::Outcome;
 use crate::replicas::Replicas;
 use crate::replicas::partitions::{Hosted, State};
-use log::Disk;
 use metadata::MetadataVersion;
 use metadata::controller::{Command, Reply};
 use std::collections::BTreeSet;
@@ -23,15 +22,15 @@ pub(crate) struct Assignments {
     asking: bool,
 }
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// Has the controller told where a replica is, where it believes something else.
-    pub(crate) fn consider_directory(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    pub(crate) fn consider_directory(&mut self, context: &mut Context, partition: TopicPartition) {
         if self.wanted_assignment(context, partition).is_some() {
             self.assignments.standing.insert(partition);
         }
     }
 
-    fn wanted_assignment(&self, context: &Context<D>, partition: TopicPartition) -> Option<Uuid> {
+    fn wanted_assignment(&self, context: &Context, partition: TopicPartition) -> Option<Uuid> {
         let (directory, assigned) = (self.target_directory(partition)?, self.assigned(context, partition));
         let is_lost = self.is_lost(partition);
         let id = if is_lost { context.image.lost_directory() } else { self.directories[directory].id };
@@ -51,14 +50,14 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Whether the cluster knows that a replica is or comes there.
-    pub(crate) fn is_assigned_to(&self, context: &Context<D>, partition: TopicPartition, directory: usize) -> bool {
+    pub(crate) fn is_assigned_to(&self, context: &Context, partition: TopicPartition, directory: usize) -> bool {
         let id = self.directories[directory].id;
         let is_assigned = self.assigned(context, partition) == id && !self.awaits_confirmation(partition);
         id.is_zero() || !tracks_directories(context) || is_assigned
     }
 
     /// What the controller is to be told now, if anything.
-    pub(crate) fn next_assignments(&mut self, context: &mut Context<D>) -> Option<Command> {
+    pub(crate) fn next_assignments(&mut self, context: &mut Context) -> Option<Command> {
         if self.assignments.asking || self.assignments.standing.is_empty() || context.stopping {
             return None;
         }
@@ -78,7 +77,7 @@ impl<D: Disk> Replicas<D> {
         Some(Command::AssignReplicasToDirs { broker: context.node.id, epoch, assignments })
     }
 
-    pub(crate) fn assigned_by(&mut self, context: &mut Context<D>, outcome: Outcome<D>) {
+    pub(crate) fn assigned_by(&mut self, context: &mut Context, outcome: Outcome) {
         match outcome {
             Outcome::Controller(Reply::AssignReplicasToDirs(Ok(answers))) => {
                 // What was refused is told again, later, where the image still asks for it; the others need not wait.
@@ -106,6 +105,6 @@ impl<D: Disk> Replicas<D> {
     }
 }
 
-fn tracks_directories<D: Disk>(context: &Context<D>) -> bool {
+fn tracks_directories(context: &Context) -> bool {
     context.image.metadata_version() >= MetadataVersion::DIRECTORIES
 }

@@ -17,7 +17,7 @@ use crate::replicas::interrupted_moves::Found;
 use crate::replicas::metadata_updates::folder;
 use crate::replicas::partitions::{Hosted, State};
 use bytes::Bytes;
-use log::{Disk, DiskError, Identity, Log, Synced};
+use log::{DiskError, Identity, Log, Synced};
 use std::sync::Arc;
 use types::{ErrorCode, Offset, TopicPartition, Uuid};
 
@@ -41,14 +41,14 @@ enum Stage {
     Confirmed,
 }
 
-pub(crate) struct Move<D: Disk> {
+pub(crate) struct Move {
     /// Which of the moves of this partition it is: what was read for an earlier one is thrown away.
     id: u64,
     /// Where it goes.
     pub directory: usize,
     folder: String,
     /// None while it is opened.
-    log: Option<Log<D>>,
+    log: Option<Log>,
     /// A job of it is under way.
     busy: bool,
     /// Most of it was made durable, so that the last sync is a short one.
@@ -58,7 +58,7 @@ pub(crate) struct Move<D: Disk> {
     held: Option<Vec<(PartitionOp, ReplyTo)>>,
 }
 
-impl<D: Disk> Move<D> {
+impl Move {
     pub fn is_held(&self) -> bool {
         self.held.is_some()
     }
@@ -70,14 +70,9 @@ impl<D: Disk> Move<D> {
     }
 }
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// An operator wants a replica in another directory of this node.
-    pub(crate) fn move_replica(
-        &mut self,
-        context: &mut Context<D>,
-        partition: TopicPartition,
-        to: usize,
-    ) -> Outcome<D> {
+    pub(crate) fn move_replica(&mut self, context: &mut Context, partition: TopicPartition, to: usize) -> Outcome {
         let done = match self.partitions.hosted.get(&partition) {
             _ if !self.is_online(to) => Err((ErrorCode::KAFKA_STORAGE_ERROR, "the log directory is offline")),
             None => {
@@ -110,7 +105,7 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    fn begin_move(&mut self, context: &mut Context<D>, partition: TopicPartition, topic: &str, to: usize) {
+    fn begin_move(&mut self, context: &mut Context, partition: TopicPartition, topic: &str, to: usize) {
         let unique = (u128::from(context.rng.next_u64()) << 64) | u128::from(context.rng.next_u64());
         let index = partition.partition;
         let future = suffixed_folder(topic, &format!("-{index}.{unique:032x}{FUTURE_FOLDER}"));
@@ -128,11 +123,11 @@ impl<D: Disk> Replicas<D> {
 
     fn insert_move(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         directory: usize,
         folder: String,
-        log: Option<Log<D>>,
+        log: Option<Log>,
     ) -> u64 {
         let id = context.next_id();
         let busy = log.is_none();
@@ -142,7 +137,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Ends a move that is not in its last step; what was copied goes, unless its disk cannot be used.
-    pub(crate) fn cancel_move(&mut self, context: &mut Context<D>, partition: TopicPartition, removes: bool) {
+    pub(crate) fn cancel_move(&mut self, context: &mut Context, partition: TopicPartition, removes: bool) {
         let Some(ended) = self.moves.remove(&partition) else {
             return;
         };
@@ -154,7 +149,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The partition lives here no longer. A last step that is under way takes its folders along when it is done.
-    pub(crate) fn drop_move(&mut self, context: &mut Context<D>, partition: TopicPartition, code: ErrorCode) {
+    pub(crate) fn drop_move(&mut self, context: &mut Context, partition: TopicPartition, code: ErrorCode) {
         let held = self.moves.get_mut(&partition).and_then(|known| known.held.take());
         let is_swapping = held.is_some();
         let refused = |(_, to)| (to, Outcome::refused(code, ""));
@@ -179,7 +174,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Does what is next for a move.
-    pub(crate) fn step_move(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    pub(crate) fn step_move(&mut self, context: &mut Context, partition: TopicPartition) {
         let pace = match self.moves.get(&partition) {
             Some(entry) if self.is_congested(entry.directory) => 0,
             // The metadata may already name the new directory, so the copy must not fall behind again.
@@ -253,7 +248,7 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    fn begin_swap(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    fn begin_swap(&mut self, context: &mut Context, partition: TopicPartition) {
         let doomed = self.doomed_folder(context, partition);
         let (Some(entry), Some(hosted)) = (self.moves.get_mut(&partition), self.partitions.hosted.get(&partition))
         else {
@@ -283,7 +278,7 @@ impl<D: Disk> Replicas<D> {
     /// A part was read.
     pub(crate) fn move_read(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         id: u64,
         read: Result<Bytes, DiskError>,
@@ -320,7 +315,7 @@ impl<D: Disk> Replicas<D> {
 
     pub(crate) fn move_synced(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         id: u64,
         done: log::JobDone,
@@ -339,7 +334,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The future replica cannot go on: the present one does.
-    fn move_failed(&mut self, context: &mut Context<D>, partition: TopicPartition, error: &log::Error) {
+    fn move_failed(&mut self, context: &mut Context, partition: TopicPartition, error: &log::Error) {
         let Some(directory) = self.moves.get(&partition).map(|known| known.directory) else {
             return;
         };
@@ -355,7 +350,7 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    pub(crate) fn swapped(&mut self, context: &mut Context<D>, swap: &Swapping, done: Result<Synced, DiskError>) {
+    pub(crate) fn swapped(&mut self, context: &mut Context, swap: &Swapping, done: Result<Synced, DiskError>) {
         let partition = swap.partition;
         let is_current = self.moves.get(&partition).is_some_and(|known| known.id == swap.id);
         let entry = if is_current { self.moves.remove(&partition) } else { None };
@@ -384,7 +379,7 @@ impl<D: Disk> Replicas<D> {
         self.reopen_partitions(context);
     }
 
-    fn remove_swapped(&mut self, context: &mut Context<D>, swap: &Swapping, folders: &[(usize, &String)]) {
+    fn remove_swapped(&mut self, context: &mut Context, swap: &Swapping, folders: &[(usize, &String)]) {
         for (directory, path) in
             folders.iter().filter(|(directory, _)| self.is_online(*directory)).copied().collect::<Vec<_>>()
         {
@@ -393,7 +388,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The future replica is the replica.
-    fn take_place(&mut self, context: &mut Context<D>, swap: &Swapping, log: Log<D>, synced: Synced) {
+    fn take_place(&mut self, context: &mut Context, swap: &Swapping, log: Log, synced: Synced) {
         let (partition, now) = (swap.partition, context.now);
         if self.partitions.peek(partition).is_some() {
             self.partitions.set_directory(partition, swap.to);
@@ -417,14 +412,14 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Moves whose time has come go on.
-    pub(crate) fn retry_moves(&mut self, context: &mut Context<D>) {
+    pub(crate) fn retry_moves(&mut self, context: &mut Context) {
         let all: Vec<TopicPartition> = self.moves.keys().copied().collect();
         all.into_iter().for_each(|partition| self.step_move(context, partition));
     }
 
     /// A directory has failed: moves to it and from it end.
-    pub(crate) fn end_moves_of(&mut self, context: &mut Context<D>, directory: usize) {
-        let concerns = |(partition, known): (&TopicPartition, &Move<D>)| {
+    pub(crate) fn end_moves_of(&mut self, context: &mut Context, directory: usize) {
+        let concerns = |(partition, known): (&TopicPartition, &Move)| {
             let hosted = self.partitions.hosted.get(partition);
             let is_there = hosted.is_some_and(|hosted| hosted.directory == directory);
             (known.held.is_none() && (known.directory == directory || is_there)).then_some(*partition)
@@ -435,7 +430,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// What an earlier run left behind is gone on with, or goes where it is of no use.
-    pub(crate) fn resume_move(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    pub(crate) fn resume_move(&mut self, context: &mut Context, partition: TopicPartition) {
         let Some(Found { directory, folder }) = self.futures.remove(&partition) else {
             return;
         };
@@ -460,10 +455,10 @@ impl<D: Disk> Replicas<D> {
 
     pub(crate) fn future_opened(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         id: u64,
-        opened: Result<Log<D>, log::Error>,
+        opened: Result<Log, log::Error>,
     ) {
         let Some(entry) = self.moves.get_mut(&partition).filter(|known| known.id == id) else {
             return;
@@ -484,13 +479,13 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The name of a folder until it is removed.
-    pub(crate) fn doomed_folder(&mut self, context: &mut Context<D>, partition: TopicPartition) -> String {
+    pub(crate) fn doomed_folder(&mut self, context: &mut Context, partition: TopicPartition) -> String {
         let unique = context.rng.next_u64();
         format!("{}-{}.{unique:016x}{}", partition.topic, partition.partition, log::DELETED_FOLDER)
     }
 
     pub(crate) fn future_sizes(&self) -> Vec<ReplicaSize> {
-        let size = |(partition, known): (&TopicPartition, &Move<D>)| {
+        let size = |(partition, known): (&TopicPartition, &Move)| {
             let (log, hosted) = (known.log.as_ref()?, self.partitions.hosted.get(partition)?);
             let State::Open(replica) = &hosted.state else { return None };
             let end = replica.log().map_or(Offset::ZERO, Log::end_offset);
@@ -507,12 +502,12 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The logs of future replicas, with their directories.
-    pub(crate) fn future_logs(&mut self) -> impl Iterator<Item = (usize, &mut Log<D>)> {
+    pub(crate) fn future_logs(&mut self) -> impl Iterator<Item = (usize, &mut Log)> {
         self.moves.values_mut().filter_map(|known| Some((known.directory, known.log.as_mut()?)))
     }
 
     pub(crate) fn future_rows(&self) -> Vec<CheckpointRow> {
-        let row = |(partition, known): (&TopicPartition, &Move<D>)| {
+        let row = |(partition, known): (&TopicPartition, &Move)| {
             let (log, hosted) = (known.log.as_ref()?, self.partitions.hosted.get(partition)?);
             let State::Open(replica) = &hosted.state else { return None };
             let (topic, high_watermark) = (hosted.topic.clone(), replica.high_watermark());

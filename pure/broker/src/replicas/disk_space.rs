@@ -23,8 +23,8 @@ pub(crate) struct DiskSpace {
     tight: BTreeMap<Uuid, Text>,
 }
 
-impl<D: Disk> Replicas<D> {
-    pub(crate) fn check_min_free_bytes(&mut self, context: &mut Context<D>) {
+impl Replicas {
+    pub(crate) fn check_min_free_bytes(&mut self, context: &mut Context) {
         if context.now.at < self.space.next_look {
             return;
         }
@@ -57,7 +57,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Why producers may not write to a partition now, if its disk has too little room.
-    pub(crate) fn lacks_space(&self, context: &Context<D>, partition: TopicPartition) -> Option<String> {
+    pub(crate) fn lacks_space(&self, context: &Context, partition: TopicPartition) -> Option<String> {
         if self.space.tight.is_empty() {
             return None;
         }
@@ -68,7 +68,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Clears `refused_writes` without waiting for a produce request: a full broker has handed its leaderships away.
-    pub(super) fn check_free_space(&mut self, context: &mut Context<D>) {
+    pub(super) fn check_free_space(&mut self, context: &mut Context) {
         let has_space = |at| self.disk(at).space().is_ok_and(|space| space.usable_bytes >= FREE_BYTES_MIN);
         if self.refusing_writes
             && !self.partitions.active_replicas().any(|(_, replica)| replica.was_full_recently(context.now.at))

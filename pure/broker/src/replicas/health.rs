@@ -3,7 +3,6 @@
 use crate::context::Context;
 use crate::interface::metrics::HealthIssue;
 use crate::replicas::Replicas;
-use log::Disk;
 use std::collections::BTreeSet;
 use types::{ShardId, TopicPartition};
 
@@ -15,8 +14,8 @@ pub(crate) struct Degraded {
     pub under_replicated: BTreeSet<TopicPartition>,
 }
 
-impl<D: Disk> Replicas<D> {
-    pub(super) fn refresh_health(&mut self, context: &Context<D>, partition: TopicPartition) {
+impl Replicas {
+    pub(super) fn refresh_health(&mut self, context: &Context, partition: TopicPartition) {
         let replica = self.partitions.peek(partition);
         let leader = replica.filter(|replica| replica.is_leader());
         let is_full = replica.is_some_and(|replica| !replica.is_leader() && replica.was_full_recently(context.now.at));
@@ -35,7 +34,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// What keeps partitions of this shard from being served.
-    pub(crate) fn health_issues(&mut self, context: &Context<D>) -> Vec<HealthIssue> {
+    pub(crate) fn health_issues(&mut self, context: &Context) -> Vec<HealthIssue> {
         if !self.partitions.schedule.exceeds_check_limit() {
             for partition in self.partitions.schedule.active().clone() {
                 self.refresh_health(context, partition);

@@ -21,9 +21,9 @@ pub(super) fn original_name(future: &str) -> Option<&str> {
     Some(future.strip_suffix(FUTURE_FOLDER)?.rsplit_once('.')?.0)
 }
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// This shard's future replicas. Also finishes the deletions of earlier runs.
-    pub(super) fn find_futures(&mut self, context: &mut Context<D>) -> BTreeMap<TopicPartition, Found> {
+    pub(super) fn find_futures(&mut self, context: &mut Context) -> BTreeMap<TopicPartition, Found> {
         let mut found = BTreeMap::<_, Vec<_>>::new();
         for directory in self.online_directories().collect::<Vec<_>>() {
             for name in self.disk(directory).list("").unwrap_or_default() {
@@ -51,7 +51,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The partition of this shard that `name` is a future replica of. One without a topic id becomes a stray, as in Kafka.
-    fn identify_future(&mut self, context: &mut Context<D>, directory: usize, name: &str) -> Option<TopicPartition> {
+    fn identify_future(&mut self, context: &mut Context, directory: usize, name: &str) -> Option<TopicPartition> {
         let (topic, partition) = parse_folder(original_name(name)?)?;
         let stored = self.topic_of_folder(directory, name).ok()?;
         let id = stored.or_else(|| Some(context.image.topic_by_name(topic)?.id));
@@ -67,7 +67,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Whether the metadata names the copy's log directory, which it does once the copy has caught up.
-    fn is_copy_assigned(&self, context: &Context<D>, partition: TopicPartition, copy: &Found) -> bool {
+    fn is_copy_assigned(&self, context: &Context, partition: TopicPartition, copy: &Found) -> bool {
         let assigned = self.assigned(context, partition);
         !assigned.is_zero() && assigned == self.directories[copy.directory].id
     }
@@ -76,7 +76,7 @@ impl<D: Disk> Replicas<D> {
     ///
     /// A copy that never caught up may hold records whose tombstones the leader has removed. It is used only if no other replica
     /// is in sync.
-    pub(super) fn promote_future(&mut self, context: &mut Context<D>, place: &Placed) -> Option<usize> {
+    pub(super) fn promote_future(&mut self, context: &mut Context, place: &Placed) -> Option<usize> {
         self.place(context, place.partition).ok()?;
         let copy = self.futures.remove(&place.partition)?;
         let partition = context.image.partition(place.partition);
@@ -105,7 +105,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Deletes the copies of replicas that are no longer hosted here, unless an offline log directory may hold the original.
-    pub(super) fn forget_futures(&mut self, context: &mut Context<D>) {
+    pub(super) fn forget_futures(&mut self, context: &mut Context) {
         let is_whole = self.failed.is_empty();
         let useless = |partition: &TopicPartition| is_whole && !self.partitions.hosted.contains_key(partition);
         let useless: Vec<TopicPartition> = self.futures.keys().copied().filter(useless).collect();

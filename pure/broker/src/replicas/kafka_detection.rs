@@ -7,7 +7,7 @@ use crate::replicas::strays::parse_folder;
 use crate::replicas::{CLEAN_SHUTDOWN, LAST_BOOT, TOPICS, encode_ids, read_ids, was_kafka};
 use log::checkpoint::decode_partition_metadata;
 use log::kafka::{TAKEOVER_MARKER, has_padded_indexes, mark_inherited, trim_time_index};
-use log::{Disk, DiskError, ErrorKind};
+use log::{Disk, DiskError, DynDisk, ErrorKind};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Text, TopicId};
 
@@ -22,7 +22,7 @@ struct Survey {
 }
 
 /// Returns the ids of the topics that the checkpoints describe, or `None` if the checkpoints apply by name.
-pub(super) fn refresh<D: Disk>(disk: &D) -> Result<Option<BTreeMap<Text, TopicId>>, DiskError> {
+pub(super) fn refresh(disk: &DynDisk) -> Result<Option<BTreeMap<Text, TopicId>>, DiskError> {
     let known = read_ids(disk, TOPICS);
     let kafka_stopped = was_kafka(disk)?;
     // Kafka removes the clean shutdown marker when it starts, so Vltava's own proves that it has not.
@@ -47,7 +47,7 @@ pub(super) fn refresh<D: Disk>(disk: &D) -> Result<Option<BTreeMap<Text, TopicId
 
 /// Makes the verdict durable, in case this start is interrupted, and then removes the padding that it rests on. A second verdict
 /// would apply Vltava's checkpoints by name, also to a topic that was created again.
-fn begin_takeover<D: Disk>(disk: &D, topics: &BTreeMap<Text, TopicId>) -> Result<(), DiskError> {
+fn begin_takeover(disk: &DynDisk, topics: &BTreeMap<Text, TopicId>) -> Result<(), DiskError> {
     let mut marked = Vec::new();
     for folder in disk.list("")? {
         if parse_folder(&folder).is_some() || folder.ends_with(FUTURE_FOLDER) {
@@ -74,12 +74,12 @@ fn begin_takeover<D: Disk>(disk: &D, topics: &BTreeMap<Text, TopicId>) -> Result
 }
 
 /// Any other error is left to the partition's recovery. A full disk has to start, so that retention can free it.
-fn fail_if_padded<D: Disk>(disk: &D, folder: &str, error: DiskError) -> Result<(), DiskError> {
+fn fail_if_padded(disk: &DynDisk, folder: &str, error: DiskError) -> Result<(), DiskError> {
     if error.kind != ErrorKind::Full && has_padded_indexes(disk, folder).unwrap_or(false) { Err(error) } else { Ok(()) }
 }
 
 /// A partition that cannot be read is left to its own recovery, which reports the error.
-fn survey<D: Disk>(disk: &D) -> Result<Survey, DiskError> {
+fn survey(disk: &DynDisk) -> Result<Survey, DiskError> {
     let mut survey = Survey::default();
     for folder in disk.list("")? {
         let Some((topic, _)) = parse_folder(&folder) else { continue };

@@ -7,7 +7,7 @@ use crate::interface::operation::CheckpointRow;
 use crate::replicas::kafka_detection;
 use log::checkpoint::{Offsets, decode_offsets};
 use log::kafka::TAKEOVER_MARKER;
-use log::{Disk, Trust};
+use log::{Disk, DynDisk, Trust};
 use metadata::names::CLUSTER_METADATA;
 use std::collections::BTreeMap;
 use types::{Offset, Text, TopicId, TopicPartition, Uuid};
@@ -70,11 +70,11 @@ impl LastRun {
     }
 }
 
-pub(crate) fn has_metadata_log<D: Disk>(disk: &D) -> bool {
+pub(crate) fn has_metadata_log(disk: &DynDisk) -> bool {
     disk.exists(&format!("{CLUSTER_METADATA}-0"))
 }
 
-pub(crate) fn read_properties<D: Disk>(disk: &D) -> Result<String, log::DiskError> {
+pub(crate) fn read_properties(disk: &DynDisk) -> Result<String, log::DiskError> {
     let bytes = disk.read_small(META_PROPERTIES, SMALL_FILE_BYTES_MAX)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
@@ -90,7 +90,7 @@ fn marked_epoch(mark: &[u8]) -> Option<i64> {
 }
 
 /// Whether Kafka has stopped here cleanly, and nobody has started since.
-pub(crate) fn was_kafka<D: Disk>(disk: &D) -> Result<bool, log::DiskError> {
+pub(crate) fn was_kafka(disk: &DynDisk) -> Result<bool, log::DiskError> {
     if !disk.exists(CLEAN_SHUTDOWN) {
         return Ok(false);
     }
@@ -98,7 +98,7 @@ pub(crate) fn was_kafka<D: Disk>(disk: &D) -> Result<bool, log::DiskError> {
     Ok(mark != CLEAN && !mark.starts_with(CLEAN_SINCE))
 }
 
-pub(crate) fn last_run<D: Disk>(disk: &D) -> Result<LastRun, log::DiskError> {
+pub(crate) fn last_run(disk: &DynDisk) -> Result<LastRun, log::DiskError> {
     let read = |name: &str| match disk.exists(name) {
         true => disk.read_small(name, SMALL_FILE_BYTES_MAX),
         false => Ok(Vec::new()),
@@ -125,7 +125,7 @@ pub(crate) fn last_run<D: Disk>(disk: &D) -> Result<LastRun, log::DiskError> {
 }
 
 /// From here on a crash is a crash: the mark of a clean stop goes before anything is written.
-pub(crate) fn mark_running<D: Disk>(disk: &D) -> Result<(), log::DiskError> {
+pub(crate) fn mark_running(disk: &DynDisk) -> Result<(), log::DiskError> {
     // Kafka's marker is trusted even after a reboot, so a power loss must not bring it back.
     let must_sync = was_kafka(disk)?;
     disk.remove(CLEAN_SHUTDOWN)?;
@@ -135,7 +135,7 @@ pub(crate) fn mark_running<D: Disk>(disk: &D) -> Result<(), log::DiskError> {
 /// What a power loss left is recovered and durable: from here on the page cache is trusted. Before, a start that comes
 /// after this one must not trust it either. Durable only after a takeover: otherwise its loss just makes the next start
 /// trust less.
-pub(crate) fn mark_recovered<D: Disk>(disk: &D) -> Result<(), log::DiskError> {
+pub(crate) fn mark_recovered(disk: &DynDisk) -> Result<(), log::DiskError> {
     let ends_takeover = disk.exists(TAKEOVER_MARKER);
     let boot = disk.boot_id().to_string();
     if ends_takeover {
@@ -147,7 +147,7 @@ pub(crate) fn mark_recovered<D: Disk>(disk: &D) -> Result<(), log::DiskError> {
 }
 
 /// What a file says that has `ID NAME` in each line; none where it is not there.
-pub(crate) fn read_ids<D: Disk>(disk: &D, name: &str) -> Option<BTreeMap<Text, Uuid>> {
+pub(crate) fn read_ids(disk: &DynDisk, name: &str) -> Option<BTreeMap<Text, Uuid>> {
     let bytes = disk.read_small(name, SMALL_FILE_BYTES_MAX).ok()?;
     let text = String::from_utf8_lossy(&bytes);
     let pairs = text.lines().filter_map(|line| {

@@ -16,9 +16,9 @@ use types::{Offset, ShardId, TopicPartition};
 const NAME_WAIT_MS: u64 = 5_000;
 const NAME_RETRY_MS: u64 = 20;
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// Opens everything that the image has for this shard. Called once, with the first image.
-    pub(crate) fn open_partitions(&mut self, context: &mut Context<D>) {
+    pub(crate) fn open_partitions(&mut self, context: &mut Context) {
         self.has_image = true;
         if context.is_control_shard() {
             return self.note_recovered(context);
@@ -39,7 +39,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// A partition that is not open yet: its log is here from an earlier run, or it is new.
-    pub(super) fn open_partition(&mut self, context: &mut Context<D>, place: Placed) {
+    pub(super) fn open_partition(&mut self, context: &mut Context, place: Placed) {
         let path = folder(&place.topic, place.partition.partition);
         let mut found = Vec::new();
         if self.deleting.contains_key(&place.partition) {
@@ -77,7 +77,7 @@ impl<D: Disk> Replicas<D> {
 
     /// Whether the folder of a new partition cannot be made yet: a deleted topic had that name, and the shard that had its
     /// partition has not heard of that or still operations on its files. One that nobody removes is not waited for for long.
-    fn waits_for_name(&mut self, context: &mut Context<D>, partition: TopicPartition) -> bool {
+    fn waits_for_name(&mut self, context: &mut Context, partition: TopicPartition) -> bool {
         let since = *self.unnamed.entry(partition).or_insert(context.now.at);
         let waits = context.now.at < since.plus_ms(NAME_WAIT_MS);
         if waits {
@@ -86,7 +86,7 @@ impl<D: Disk> Replicas<D> {
         waits
     }
 
-    pub(crate) fn retry_names(&mut self, context: &mut Context<D>) {
+    pub(crate) fn retry_names(&mut self, context: &mut Context) {
         for partition in self.unnamed.keys().copied().collect::<Vec<_>>() {
             let topic =
                 context.image.topic(partition.topic).filter(|_| !self.partitions.hosted.contains_key(&partition));
@@ -98,7 +98,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// A partition that is new here, unless it is where nothing can be read. Nothing is written before its first append.
-    fn create_partition(&mut self, context: &mut Context<D>, place: Placed) {
+    fn create_partition(&mut self, context: &mut Context, place: Placed) {
         let path = folder(&place.topic, place.partition.partition);
         let config = self.topic_config(context, place.partition.topic, &place.topic);
         let (directory, replica) = match self.place(context, place.partition) {
@@ -119,11 +119,11 @@ impl<D: Disk> Replicas<D> {
     /// The job that opens a log from its checkpointed offsets.
     pub(crate) fn recovery(
         &self,
-        context: &Context<D>,
+        context: &Context,
         row: &CheckpointRow,
         identity: Identity,
         config: Arc<log::Config>,
-    ) -> Recovery<D> {
+    ) -> Recovery {
         Recovery {
             disk: self.disk(row.directory).clone(),
             identity,
@@ -136,7 +136,7 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    fn recover_partition(&mut self, context: &mut Context<D>, place: Placed, directory: usize) {
+    fn recover_partition(&mut self, context: &mut Context, place: Placed, directory: usize) {
         let index = place.partition.partition;
         let config = self.topic_config(context, place.partition.topic, &place.topic);
         let identity = Identity { folder: folder(&place.topic, index).into(), topic: place.partition.topic };
@@ -152,7 +152,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Opens again what could not be opened for want of space.
-    pub(crate) fn reopen_partitions(&mut self, context: &mut Context<D>) {
+    pub(crate) fn reopen_partitions(&mut self, context: &mut Context) {
         for partition in std::mem::take(&mut self.reopen) {
             if let Some(Hosted { topic, directory, state: State::Open(_), .. }) = self.partitions.hosted.get(&partition)
             {
@@ -164,9 +164,9 @@ impl<D: Disk> Replicas<D> {
 
     pub(crate) fn partition_opened(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
-        opened: Result<Box<(Log<D>, Report)>, log::Error>,
+        opened: Result<Box<(Log, Report)>, log::Error>,
     ) {
         if opened.is_ok() || !self.partitions.hosted.contains_key(&partition) {
             self.unrecovered.remove(&partition);
@@ -180,9 +180,9 @@ impl<D: Disk> Replicas<D> {
 
     fn start_replica(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
-        opened: Result<Box<(Log<D>, Report)>, log::Error>,
+        opened: Result<Box<(Log, Report)>, log::Error>,
     ) {
         let Some(hosted) = self.partitions.hosted.get_mut(&partition) else {
             return;
@@ -235,7 +235,7 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    fn note_opened(&mut self, context: &mut Context<D>) {
+    fn note_opened(&mut self, context: &mut Context) {
         self.opening = self.opening.saturating_sub(1);
         if self.opening == 0 {
             let count = self.partitions.hosted.len();
@@ -246,7 +246,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Once nothing of the last run is left unread, what it left may be trusted.
-    pub(super) fn note_recovered(&mut self, context: &mut Context<D>) {
+    pub(super) fn note_recovered(&mut self, context: &mut Context) {
         let is_loading = !self.has_image || self.is_opening || self.opening > 0 || !self.unrecovered.is_empty();
         self.recovered |= !is_loading;
         if self.has_reported_recovery || !self.recovered || self.may_yet_catch_up(context) {
@@ -261,7 +261,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// A shard has recovered what it found; with the last one the page cache is trusted again.
-    pub(crate) fn shard_recovered(&mut self, context: &mut Context<D>) {
+    pub(crate) fn shard_recovered(&mut self, context: &mut Context) {
         self.recovered_shards += 1;
         if self.recovered_shards < context.node.shards {
             return;

@@ -2,14 +2,14 @@
 
 use crate::context::Context;
 use crate::replicas::Replicas;
-use log::{Cleanup, Disk, RemoteConfig};
+use log::{Cleanup, RemoteConfig};
 use metadata::config::{Compression, Overrides, Resource, TopicConfig};
 use record::{Codec, TimestampType};
 use std::sync::Arc;
 use types::{PartitionIndex, Text, TopicId, TopicPartition};
 
-impl<D: Disk> Replicas<D> {
-    pub(super) fn configure_topic(&mut self, context: &mut Context<D>, id: TopicId) {
+impl Replicas {
+    pub(super) fn configure_topic(&mut self, context: &mut Context, id: TopicId) {
         let Some(topic) = context.image.topic(id).cloned() else {
             return;
         };
@@ -31,7 +31,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The configuration of a topic's logs, shared by its partitions.
-    pub(super) fn topic_config(&mut self, context: &mut Context<D>, id: TopicId, name: &Text) -> Arc<log::Config> {
+    pub(super) fn topic_config(&mut self, context: &mut Context, id: TopicId, name: &Text) -> Arc<log::Config> {
         if let Some(config) = self.partitions.configs.get(&id) {
             return config.clone();
         }

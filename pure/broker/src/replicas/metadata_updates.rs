@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::replicas::{Event, Replicas};
 use coordinator::group::DeletedTopic;
 use log::checkpoint::decode_partition_metadata;
-use log::{Disk, DiskError, ErrorKind};
+use log::{Disk, DiskError, DynDisk, ErrorKind};
 use metadata::config::ResourceKind;
 use metadata::names;
 use metadata::{Delta, Topic, TopicChange};
@@ -36,9 +36,9 @@ pub(super) struct Placed {
     pub topic: Text,
 }
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// Does what a change of the metadata asks of this shard's replicas; names the topics that are gone.
-    pub(crate) fn apply(&mut self, context: &mut Context<D>, delta: &Delta) -> Vec<DeletedTopic> {
+    pub(crate) fn apply(&mut self, context: &mut Context, delta: &Delta) -> Vec<DeletedTopic> {
         if context.is_control_shard() {
             return Vec::new();
         }
@@ -85,7 +85,7 @@ impl<D: Disk> Replicas<D> {
 
     fn note_changed(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         id: TopicId,
         topic: Option<&Topic>,
         indexes: impl Iterator<Item = PartitionIndex>,
@@ -110,7 +110,7 @@ impl<D: Disk> Replicas<D> {
         !self.unapplied.removals.is_empty() || !self.unapplied.updates.is_empty()
     }
 
-    pub(crate) fn apply_slice(&mut self, context: &mut Context<D>) {
+    pub(crate) fn apply_slice(&mut self, context: &mut Context) {
         for _ in 0..SLICE {
             let next = self.unapplied.removals.pop_first().or_else(|| self.unapplied.updates.pop_first());
             let Some(partition) = next else { break };
@@ -124,14 +124,14 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The next start would keep these replicas as strays.
-    pub(super) fn apply_removals(&mut self, context: &mut Context<D>) {
+    pub(super) fn apply_removals(&mut self, context: &mut Context) {
         while let Some(partition) = self.unapplied.removals.pop_first() {
             self.reconcile(context, partition);
         }
     }
 
     /// Updates a replica ahead of its slice.
-    pub(super) fn apply_now(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    pub(super) fn apply_now(&mut self, context: &mut Context, partition: TopicPartition) {
         let Unapplied { removals, updates } = &mut self.unapplied;
         let may_update = removals.is_empty() || self.partitions.hosted.contains_key(&partition);
         if removals.remove(&partition) || may_update && updates.remove(&partition) {
@@ -140,19 +140,19 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The partitions of a topic that this shard has a replica of.
-    pub(super) fn placed(&self, context: &Context<D>, topic: &Topic) -> Vec<Placed> {
+    pub(super) fn placed(&self, context: &Context, topic: &Topic) -> Vec<Placed> {
         let indexes = (0..topic.partition_count()).map(PartitionIndex);
         indexes.filter_map(|index| self.placed_one(context, topic, index)).collect()
     }
 
-    pub(super) fn placed_one(&self, context: &Context<D>, topic: &Topic, index: PartitionIndex) -> Option<Placed> {
+    pub(super) fn placed_one(&self, context: &Context, topic: &Topic, index: PartitionIndex) -> Option<Placed> {
         let partition = TopicPartition { topic: topic.id, partition: index };
         let is_here = context.node.shard_of(partition) == context.me && has_replica(context, topic, index);
         is_here.then(|| Placed { partition, topic: topic.name.clone() })
     }
 
     /// Makes a partition match the current image.
-    fn reconcile(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    fn reconcile(&mut self, context: &mut Context, partition: TopicPartition) {
         let topic = context.image.topic(partition.topic);
         let place = topic.and_then(|topic| self.placed_one(context, topic, partition.partition));
         match (place, self.partitions.hosted.contains_key(&partition)) {
@@ -171,7 +171,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Leads or follows, as the image says.
-    pub(crate) fn take_role(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    pub(crate) fn take_role(&mut self, context: &mut Context, partition: TopicPartition) {
         if self.is_held(partition) {
             // It is taken when the replica is in its new place.
             return;
@@ -181,7 +181,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// A replica that `must_catch_up` is the elected leader, but first needs records from remote storage.
-    pub(super) fn assume_role(&mut self, context: &mut Context<D>, partition: TopicPartition, must_catch_up: bool) {
+    pub(super) fn assume_role(&mut self, context: &mut Context, partition: TopicPartition, must_catch_up: bool) {
         self.backpressure.note_role_change();
         let now = context.now.at;
         let image = context.image.clone();
@@ -224,7 +224,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// A coordinator lives where its partition is led.
-    fn coordinate(&mut self, context: &mut Context<D>, partition: TopicPartition, led: bool, leads: bool) {
+    fn coordinate(&mut self, context: &mut Context, partition: TopicPartition, led: bool, leads: bool) {
         let name = context.image.topic(partition.topic).map(|topic| &*topic.name);
         if led != leads && name.is_some_and(names::is_internal) {
             self.events.push(Event::Coordinates { partition, leads });
@@ -236,7 +236,7 @@ impl<D: Disk> Replicas<D> {
     }
 }
 
-fn has_replica<D: Disk>(context: &Context<D>, topic: &Topic, index: PartitionIndex) -> bool {
+fn has_replica(context: &Context, topic: &Topic, index: PartitionIndex) -> bool {
     topic.partition(index).is_some_and(|partition| partition.replicas.contains(&context.node.id))
 }
 
@@ -246,7 +246,7 @@ pub(crate) fn folder(topic: &str, index: PartitionIndex) -> String {
 }
 
 /// The topic that a folder says it belongs to; none where it does not say. The error is a disk that could not be read.
-pub(crate) fn topic_of_folder<D: Disk>(disk: &D, path: &str) -> Result<Option<TopicId>, DiskError> {
+pub(crate) fn topic_of_folder(disk: &DynDisk, path: &str) -> Result<Option<TopicId>, DiskError> {
     match read_partition_metadata(disk, path) {
         Ok(bytes) => Ok(decode_partition_metadata(&bytes)),
         Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
@@ -254,6 +254,6 @@ pub(crate) fn topic_of_folder<D: Disk>(disk: &D, path: &str) -> Result<Option<To
     }
 }
 
-pub(super) fn read_partition_metadata<D: Disk>(disk: &D, path: &str) -> Result<Vec<u8>, DiskError> {
+pub(super) fn read_partition_metadata(disk: &DynDisk, path: &str) -> Result<Vec<u8>, DiskError> {
     disk.read_small(&format!("{path}/{PARTITION_METADATA}"), PARTITION_METADATA_BYTES_MAX)
 }

@@ -10,15 +10,15 @@ use metadata::{Delta, Image, TopicChange};
 use replica::Replica;
 use types::{Offset, Text, TopicPartition};
 
-impl<D: Disk> Replicas<D> {
-    pub(crate) fn partition_metrics(&self, context: &Context<D>) -> Vec<PartitionMetrics> {
-        let led = |partition: TopicPartition, replica: &Replica<D>| {
+impl Replicas {
+    pub(crate) fn partition_metrics(&self, context: &Context) -> Vec<PartitionMetrics> {
+        let led = |partition: TopicPartition, replica: &Replica| {
             let known = context.image.partition(partition).filter(|_| replica.is_leader())?;
             let least = replica.log().map_or(1, |log| log.config().min_insync_replicas as usize);
             let (replicas, in_sync) = (known.replicas.len(), known.isr.len());
             Some(LeaderMetrics { replicas, in_sync, min_in_sync: least.min(replicas) })
         };
-        let metrics = |(partition, topic, replica): (TopicPartition, &Text, &Replica<D>)| PartitionMetrics {
+        let metrics = |(partition, topic, replica): (TopicPartition, &Text, &Replica)| PartitionMetrics {
             topic: topic.clone(),
             partition: partition.partition,
             log_start_offset: replica.log().map_or(Offset::NONE, Log::start_offset),
@@ -34,7 +34,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     pub(crate) fn partition_sizes(&self) -> Vec<ReplicaSize> {
-        let size = |(partition, hosted): (&TopicPartition, &Hosted<D>)| {
+        let size = |(partition, hosted): (&TopicPartition, &Hosted)| {
             let State::Open(replica) = &hosted.state else { return None };
             let log = replica.log();
             Some(ReplicaSize {
@@ -50,7 +50,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     pub(crate) fn directory_metrics(&self) -> Vec<DirectoryMetrics> {
-        let metrics = |(at, directory): (usize, &Directory<D>)| {
+        let metrics = |(at, directory): (usize, &Directory)| {
             let space = directory.disk.as_ref().and_then(|disk| disk.space().ok()).unwrap_or_default();
             let (total_bytes, usable_bytes) = (space.total_bytes, space.usable_bytes);
             DirectoryMetrics { path: directory.path.clone(), failed: !self.is_online(at), total_bytes, usable_bytes }
@@ -59,7 +59,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// How often replicas left or joined the ISR of what is led here.
-    pub(crate) fn count_isr_changes(&self, context: &mut Context<D>, last: &Image, delta: &Delta) {
+    pub(crate) fn count_isr_changes(&self, context: &mut Context, last: &Image, delta: &Delta) {
         for (topic, change) in &delta.topics {
             let TopicChange::Changed(partitions) = change else { continue };
             for partition in partitions {
@@ -76,6 +76,6 @@ impl<D: Disk> Replicas<D> {
 }
 
 /// The records that a replica of a topic without tiering has yet to download.
-fn unrecalled<D: Disk>(log: &Log<D>) -> i64 {
+fn unrecalled(log: &Log) -> i64 {
     if log.config().remote.is_tiered { 0 } else { log.local_start_offset().minus(log.start_offset()) }
 }

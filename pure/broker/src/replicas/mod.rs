@@ -42,7 +42,6 @@ use disk_space::DiskSpace;
 use follower_sessions::FollowerSessions;
 use health::Degraded;
 use interrupted_moves::Found;
-use log::Disk;
 use metadata_updates::Unapplied;
 use partitions::Partitions;
 use remote_storage::RemoteStorage;
@@ -53,18 +52,18 @@ use throttle::Throttles;
 use txn_verification::TxnVerifications;
 use types::{ErrorCode, Instant, NodeId, ProducerId, Text, TopicPartition};
 
-pub(crate) struct Replicas<D: Disk> {
-    directories: Arc<Vec<Directory<D>>>,
+pub(crate) struct Replicas {
+    directories: Arc<Vec<Directory>>,
     /// Those whose disk was not there at the start, or has failed since.
     failed: BTreeSet<usize>,
     assignments: Assignments,
     /// Replicas on their way to another directory.
-    moves: BTreeMap<TopicPartition, Move<D>>,
+    moves: BTreeMap<TopicPartition, Move>,
     /// What an earlier run left of such, until its replica is open.
     futures: BTreeMap<TopicPartition, Found>,
     /// Where replicas are to be made that are not here yet; partitions that are in the image.
     preferred: BTreeMap<TopicPartition, usize>,
-    partitions: Partitions<D>,
+    partitions: Partitions,
     verifications: TxnVerifications,
     changes: Changes,
     pub follower_sessions: FollowerSessions,
@@ -106,7 +105,7 @@ pub(crate) struct Replicas<D: Disk> {
     backpressure: Backpressure,
     unapplied: Unapplied,
     /// `None` without a bucket.
-    remote: Option<Box<RemoteStorage<D>>>,
+    remote: Option<Box<RemoteStorage>>,
     /// The waiters of reads that need a download.
     remote_waiters: BTreeSet<(TopicPartition, u64)>,
     events: Vec<Event>,
@@ -129,12 +128,8 @@ pub(crate) enum Event {
     DirectoryFailed,
 }
 
-impl<D: Disk> Replicas<D> {
-    pub fn new(
-        context: &Context<D>,
-        directories: Arc<Vec<Directory<D>>>,
-        storage: Option<Arc<remote::Storage>>,
-    ) -> Replicas<D> {
+impl Replicas {
+    pub fn new(context: &Context, directories: Arc<Vec<Directory>>, storage: Option<Arc<remote::Storage>>) -> Replicas {
         let missing = (0..).zip(&*directories).filter(|(_, known)| known.disk.is_none());
         Replicas {
             failed: missing.map(|(at, _)| at).collect(),
@@ -176,12 +171,12 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The replica, whatever its role, where its log is open.
-    pub fn get(&mut self, partition: TopicPartition) -> Option<&mut Replica<D>> {
+    pub fn get(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
         self.partitions.replica(partition)
     }
 
     /// The replica, where this shard leads the partition and its log is open.
-    pub fn leader(&mut self, partition: TopicPartition) -> Option<&mut Replica<D>> {
+    pub fn leader(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
         self.partitions.leader(partition)
     }
 
@@ -197,7 +192,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// As `get`, with the current activity of the followers' fetch sessions.
-    pub fn for_isr_check(&mut self, partition: TopicPartition) -> Option<&mut Replica<D>> {
+    pub fn for_isr_check(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
         let replica = self.partitions.replica(partition)?;
         replica.note_sessions(|session| self.follower_sessions.polled_at(session));
         Some(replica)

@@ -7,7 +7,7 @@ use crate::interface::metrics::HealthIssue;
 use crate::replicas::Replicas;
 use crate::replicas::directory_moves::suffixed_folder;
 use crate::replicas::interrupted_moves::original_name;
-use log::Disk;
+use log::{Disk, DynDisk};
 use metadata::names::CLUSTER_METADATA;
 use types::{PartitionIndex, ShardId, TopicPartition};
 
@@ -15,9 +15,9 @@ const STRAY_FOLDER: &str = "-stray";
 /// How many directories the health warning names.
 const NAMED_MAX: usize = 3;
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// Renames this shard's strays and lists those of earlier runs. Called with the first image, which is up to date.
-    pub(crate) fn find_strays(&mut self, context: &mut Context<D>) {
+    pub(crate) fn find_strays(&mut self, context: &mut Context) {
         // A node that is only a controller leaves partition directories alone.
         if context.image.broker(context.node.id).is_none() {
             return;
@@ -47,7 +47,7 @@ impl<D: Disk> Replicas<D> {
     /// The shard that would host a directory; no other can be creating it. `None` if it is unreadable or holds no log.
     fn shard_of_folder(
         &self,
-        context: &Context<D>,
+        context: &Context,
         directory: usize,
         name: &str,
         partition: PartitionIndex,
@@ -64,7 +64,7 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    pub(super) fn put_aside(&mut self, context: &mut Context<D>, directory: usize, path: &str) {
+    pub(super) fn put_aside(&mut self, context: &mut Context, directory: usize, path: &str) {
         let unique = context.rng.next_u64();
         let (level, text) = put_aside(self.disk(directory), path, unique);
         context.log(level, text);
@@ -91,7 +91,7 @@ pub(super) fn parse_folder(name: &str) -> Option<(&str, PartitionIndex)> {
 }
 
 /// Renames a partition directory to a stray. Returns the line to log.
-pub(crate) fn put_aside<D: Disk>(disk: &D, path: &str, unique: u64) -> (Level, String) {
+pub(crate) fn put_aside(disk: &DynDisk, path: &str, unique: u64) -> (Level, String) {
     let stray = stray_folder(path, unique);
     match disk.rename(path, &stray) {
         Ok(()) => {

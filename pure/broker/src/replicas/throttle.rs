@@ -6,7 +6,6 @@
 
 use crate::context::Context;
 use crate::replicas::Replicas;
-use log::Disk;
 use metadata::config::{ResourceKind, ThrottledReplicas};
 use metadata::{Image, Partition};
 use std::collections::{BTreeSet, VecDeque};
@@ -135,9 +134,9 @@ struct Candidate {
     lags: bool,
 }
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// The image or the settings have changed.
-    pub(crate) fn set_throttles(&mut self, context: &mut Context<D>) {
+    pub(crate) fn set_throttles(&mut self, context: &mut Context) {
         let (me, image) = (context.node.id, context.image.clone());
         let sends = |of: &Partition| (of.leader == Some(me)).then(|| of.replicas.iter().any(|id| !of.isr.contains(id)));
         let takes = |of: &Partition| of.replicas.contains(&me).then(|| of.leader != Some(me) && !of.isr.contains(&me));
@@ -176,7 +175,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// How long each sample of a rate is, and how many count.
-    fn samples(&self, context: &Context<D>, prefix: &str) -> (u64, usize) {
+    fn samples(&self, context: &Context, prefix: &str) -> (u64, usize) {
         let size_ms = context.settings.unsigned(&format!("{prefix}.size.seconds")).saturating_mul(1000);
         let count = context.settings.unsigned(&format!("{prefix}.num"));
         (size_ms, usize::try_from(count).unwrap_or(usize::MAX))
@@ -186,7 +185,7 @@ impl<D: Disk> Replicas<D> {
     /// throttled. `role` says whether a partition counts, and whether it lags.
     fn throttled(
         &self,
-        context: &Context<D>,
+        context: &Context,
         image: &Image,
         prefix: &str,
         role: impl Fn(&Partition) -> Option<bool>,
@@ -218,7 +217,7 @@ impl<D: Disk> Replicas<D> {
     /// How many bytes a follower may be sent of a partition; none where it is not held back.
     pub(crate) fn may_send(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         follower: NodeId,
     ) -> Option<u64> {

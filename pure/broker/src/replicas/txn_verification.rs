@@ -6,7 +6,6 @@ use crate::interface::ConnId;
 use crate::interface::operation::{Acknowledge, Claim, Outcome, PartitionOp, ReplyTo};
 use crate::replicas::Replicas;
 use bytes::Bytes;
-use log::Disk;
 use std::collections::BTreeMap;
 use types::{ErrorCode, Instant, ProducerId, TopicPartition};
 
@@ -42,12 +41,12 @@ impl TxnVerifications {
     }
 
     /// Has records wait for the answer; what to say where there are too many.
-    pub fn wait<D: Disk>(
+    pub fn wait(
         &mut self,
         partition: TopicPartition,
         producer: ProducerId,
         waiting: (Bytes, Option<Acknowledge>, ReplyTo),
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let verification = self.0.get_mut(&(partition, producer))?;
         if verification.behind.len() >= BEHIND_MAX {
             let message = "too many requests from this producer are waiting for transaction verification";
@@ -58,14 +57,9 @@ impl TxnVerifications {
     }
 }
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// A verification is answered: what waited behind it has its turn.
-    pub(super) fn end_verification(
-        &mut self,
-        context: &mut Context<D>,
-        partition: TopicPartition,
-        producer: ProducerId,
-    ) {
+    pub(super) fn end_verification(&mut self, context: &mut Context, partition: TopicPartition, producer: ProducerId) {
         let Some(verification) = self.verifications.0.remove(&(partition, producer)) else { return };
         for (records, acknowledge, to) in verification.behind {
             let claim = Claim::Unverified(verification.connection);
@@ -77,7 +71,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Waits no longer for answers that must be lost.
-    pub(super) fn expire_verifications(&mut self, context: &mut Context<D>) {
+    pub(super) fn expire_verifications(&mut self, context: &mut Context) {
         let old = self
             .verifications
             .0

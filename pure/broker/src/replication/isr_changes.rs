@@ -8,7 +8,6 @@ use crate::interface::Level;
 use crate::interface::operation::Outcome;
 use crate::replicas::Replicas;
 use crate::replication::Replication;
-use log::Disk;
 use metadata::MetadataVersion;
 use metadata::controller::{PartitionState, Reply};
 use replica::{IsrProposal, IsrState};
@@ -28,12 +27,7 @@ pub(crate) struct Proposals {
 
 impl Replication {
     /// A leader's followers may have come or gone: asks it whether its ISR should change.
-    pub(crate) fn consider_isr<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
-        partition: TopicPartition,
-    ) {
+    pub(crate) fn consider_isr(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
         let now = context.now.at;
         let lag_max_ms = context.settings.unsigned("replica.lag.time.max.ms");
         let image = &context.image;
@@ -53,7 +47,7 @@ impl Replication {
     }
 
     /// Checks the ISRs of the active leaders, because time alone makes a follower late.
-    pub(crate) fn consider_all_isrs<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) {
+    pub(crate) fn consider_all_isrs(&mut self, context: &mut Context, replicas: &mut Replicas) {
         let lag_max_ms = context.settings.unsigned("replica.lag.time.max.ms");
         replicas.follower_sessions.expire(context.now.at, lag_max_ms);
         for partition in replicas.leaders_to_check() {
@@ -64,10 +58,7 @@ impl Replication {
     }
 
     /// What is to be brought before the controller now.
-    pub(crate) fn next_proposals<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-    ) -> Option<Vec<(TopicPartition, IsrProposal)>> {
+    pub(crate) fn next_proposals(&mut self, context: &mut Context) -> Option<Vec<(TopicPartition, IsrProposal)>> {
         if self.proposals.asking || self.proposals.standing.is_empty() || context.stopping {
             return None;
         }
@@ -75,12 +66,12 @@ impl Replication {
         Some(std::mem::take(&mut self.proposals.standing).into_iter().collect())
     }
 
-    pub(crate) fn proposed<D: Disk>(
+    pub(crate) fn proposed(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         asked: Vec<(TopicPartition, IsrProposal)>,
-        outcome: Outcome<D>,
+        outcome: Outcome,
     ) {
         self.proposals.asking = false;
         let mut answers: BTreeMap<TopicPartition, _> = match outcome {
@@ -102,10 +93,10 @@ impl Replication {
         }
     }
 
-    fn take_isr<D: Disk>(
+    fn take_isr(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: TopicPartition,
         proposal: &IsrProposal,
         answer: Result<PartitionState, ErrorCode>,

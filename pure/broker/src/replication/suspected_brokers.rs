@@ -4,7 +4,6 @@
 use crate::context::Context;
 use crate::interface::Message;
 use crate::replication::Replication;
-use log::Disk;
 use metadata::Image;
 use types::NodeId;
 
@@ -18,21 +17,21 @@ impl Replication {
     /// A connection to or from a broker that worked has ended, on this shard. Clients lost theirs in the same moment
     /// and ask who leads now. One that is told of the dead leader once more may not ask again for two seconds; one that
     /// is told of none asks again sooner.
-    pub(crate) fn suspect<D: Disk>(&mut self, context: &mut Context<D>, broker: NodeId) {
+    pub(crate) fn suspect(&mut self, context: &mut Context, broker: NodeId) {
         context.broadcast(|| Message::Doubt { broker });
         self.mark_suspected(context, broker);
     }
 
-    pub(crate) fn mark_suspected<D: Disk>(&mut self, context: &mut Context<D>, broker: NodeId) {
+    pub(crate) fn mark_suspected(&mut self, context: &mut Context, broker: NodeId) {
         self.suspected.insert(broker, context.now.at.plus_ms(DOUBT_MS));
     }
 
-    pub(crate) fn is_suspected<D: Disk>(&self, context: &Context<D>, broker: NodeId) -> bool {
+    pub(crate) fn is_suspected(&self, context: &Context, broker: NodeId) -> bool {
         self.suspected.get(&broker).is_some_and(|until| context.now.at < *until)
     }
 
     /// A broker has changed in the image, which was `before`. True where it began to leave.
-    pub(crate) fn note_leaving<D: Disk>(&mut self, context: &mut Context<D>, broker: NodeId, before: &Image) -> bool {
+    pub(crate) fn note_leaving(&mut self, context: &mut Context, broker: NodeId, before: &Image) -> bool {
         let was_alive = before.broker(broker).is_some_and(metadata::Broker::is_alive);
         let leaves = was_alive && context.image.broker(broker).is_some_and(|broker| !broker.is_alive());
         if leaves {
@@ -41,7 +40,7 @@ impl Replication {
         leaves
     }
 
-    pub(crate) fn left_lately<D: Disk>(&self, context: &Context<D>, broker: NodeId) -> bool {
+    pub(crate) fn left_lately(&self, context: &Context, broker: NodeId) -> bool {
         self.left.get(&broker).is_some_and(|until| context.now.at < *until)
     }
 }

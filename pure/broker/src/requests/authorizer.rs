@@ -6,7 +6,6 @@ use crate::interface::audit::{AuditAction, AuditEvent, AuditFilter};
 use crate::interface::{Level, LogFields, Output};
 use crate::requests::cache::Cache;
 use bytes::Bytes;
-use log::Disk;
 use metadata::Image;
 use metadata::acl::{Authorizer, Operation, Question, ResourceType};
 use std::cell::RefCell;
@@ -180,7 +179,7 @@ impl AuthorizationCache {
     }
 
     /// Has the log say who was refused what, since an operator will be asked.
-    pub fn flush_logs<D: Disk>(&mut self, context: &mut Context<D>) {
+    pub fn flush_logs(&mut self, context: &mut Context) {
         for text in self.refused.get_mut().drain(..) {
             context.log_about(LogFields::default(), Level::Info, text);
         }

@@ -7,29 +7,28 @@ use crate::context::{Context, Deadline};
 use crate::interface::operation::{CallId, Outcome, ReplyTo, ShardOp};
 use crate::interface::{Frame, Message};
 use crate::requests::SlotId;
-use log::Disk;
 use types::limits::{LARGE_CALL_WORKS, LARGE_CALL_WORKS_PER_SHARD_MAX};
 use types::{HashMap, Instant, ShardId};
 
 /// What is next for a request.
-pub(crate) enum Step<S, D: Disk> {
-    Reply(Frame<D::File>),
+pub(crate) enum Step<S> {
+    Reply(Frame),
     /// Done, and the client expects no answer (acks=0).
     Silent,
     /// The answer, and then the connection is closed for this reason.
-    Last(Frame<D::File>, String),
+    Last(Frame, String),
     /// The request cannot be answered: close the connection, for this reason.
     Close(String),
-    Call(Call<S, D>),
+    Call(Call<S>),
 }
 
-pub(crate) type Then<S, D> = Box<dyn FnOnce(&mut S, Vec<Outcome<D>>) -> Step<S, D> + Send>;
+pub(crate) type Then<S> = Box<dyn FnOnce(&mut S, Vec<Outcome>) -> Step<S> + Send>;
 
-pub(crate) struct Call<S, D: Disk> {
+pub(crate) struct Call<S> {
     pub shard_ops: Vec<ShardOp>,
     pub until: Until,
     /// Gets one outcome for each operation, in their order; `Outcome::Pending` for those that were not waited for.
-    pub then: Then<S, D>,
+    pub then: Then<S>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,17 +41,17 @@ pub(crate) enum Until {
     Time(Instant),
 }
 
-impl<S, D: Disk> Step<S, D> {
+impl<S> Step<S> {
     /// Waits for all operations, then goes on.
     pub fn all(
         shard_ops: Vec<ShardOp>,
-        then: impl FnOnce(&mut S, Vec<Outcome<D>>) -> Step<S, D> + Send + 'static,
-    ) -> Step<S, D> {
+        then: impl FnOnce(&mut S, Vec<Outcome>) -> Step<S> + Send + 'static,
+    ) -> Step<S> {
         Step::Call(Call { shard_ops, until: Until::All, then: Box::new(then) })
     }
 
     /// Waits for one operation, then goes on.
-    pub fn one(shard_op: ShardOp, then: impl FnOnce(&mut S, Outcome<D>) -> Step<S, D> + Send + 'static) -> Step<S, D> {
+    pub fn one(shard_op: ShardOp, then: impl FnOnce(&mut S, Outcome) -> Step<S> + Send + 'static) -> Step<S> {
         Step::all(vec![shard_op], move |shard, outcomes| {
             then(shard, outcomes.into_iter().next().expect("one work has one outcome"))
         })
@@ -60,19 +59,19 @@ impl<S, D: Disk> Step<S, D> {
 }
 
 /// A request that waits.
-pub(crate) struct Pending<S, D: Disk> {
+pub(crate) struct Pending<S> {
     pub slot: SlotId,
-    pub outcomes: Vec<Outcome<D>>,
+    pub outcomes: Vec<Outcome>,
     pub missing: usize,
     pub until: Until,
-    pub then: Then<S, D>,
+    pub then: Then<S>,
     /// Other shards that still work for it.
     pub remote: Vec<ShardId>,
 }
 
 /// The calls of one shard that wait.
-pub(crate) struct Calls<S, D: Disk> {
-    pending: HashMap<CallId, Pending<S, D>>,
+pub(crate) struct Calls<S> {
+    pending: HashMap<CallId, Pending<S>>,
     /// The operations of the large calls among them.
     large_ops: usize,
 }
@@ -81,13 +80,13 @@ fn if_large(shard_ops: usize) -> usize {
     if shard_ops > LARGE_CALL_WORKS { shard_ops } else { 0 }
 }
 
-impl<S, D: Disk> Default for Calls<S, D> {
+impl<S> Default for Calls<S> {
     fn default() -> Self {
         Calls { pending: HashMap::default(), large_ops: 0 }
     }
 }
 
-impl<S, D: Disk> Calls<S, D> {
+impl<S> Calls<S> {
     pub fn count(&self) -> usize {
         self.pending.len()
     }
@@ -97,7 +96,7 @@ impl<S, D: Disk> Calls<S, D> {
         if_large(shard_ops) == 0 || self.large_ops == 0 || self.large_ops + shard_ops <= LARGE_CALL_WORKS_PER_SHARD_MAX
     }
 
-    pub fn wait(&mut self, context: &mut Context<D>, id: CallId, pending: Pending<S, D>) {
+    pub fn wait(&mut self, context: &mut Context, id: CallId, pending: Pending<S>) {
         if let Until::First(deadline) | Until::Time(deadline) = pending.until {
             context.set_timer(deadline, Deadline::Call(id));
         }
@@ -106,7 +105,7 @@ impl<S, D: Disk> Calls<S, D> {
     }
 
     /// Takes an outcome that was waited for; true where the call has all that it waits for.
-    pub fn take(&mut self, to: ReplyTo, outcome: Outcome<D>) -> bool {
+    pub fn take(&mut self, to: ReplyTo, outcome: Outcome) -> bool {
         let Some(pending) = self.pending.get_mut(&to.call) else {
             return false;
         };
@@ -120,7 +119,7 @@ impl<S, D: Disk> Calls<S, D> {
 
     /// Ends a call and tells other shards that nobody waits for their operations any longer. This shard's own are the caller's
     /// to forget, where some are missing.
-    pub fn end(&mut self, context: &mut Context<D>, id: CallId) -> Option<Pending<S, D>> {
+    pub fn end(&mut self, context: &mut Context, id: CallId) -> Option<Pending<S>> {
         let pending = self.pending.remove(&id)?;
         self.large_ops -= if_large(pending.outcomes.len());
         if let Until::First(deadline) | Until::Time(deadline) = pending.until {

@@ -10,7 +10,6 @@ use crate::requests::authorizer::Requester;
 use crate::requests::{Request, SlotId};
 use bytes::Bytes;
 use core::net::SocketAddr;
-use log::Disk;
 use metadata::acl::ANONYMOUS;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
@@ -31,8 +30,8 @@ pub struct Peer {
 }
 
 /// The connections of one shard.
-pub(crate) struct Connections<D: Disk> {
-    sessions: HashMap<ConnId, Session<D::File>>,
+pub(crate) struct Connections {
+    sessions: HashMap<ConnId, Session>,
     /// Those whose next request may start.
     ready: Vec<ConnId>,
     /// Those whose next request waits for the cluster's metadata.
@@ -41,14 +40,14 @@ pub(crate) struct Connections<D: Disk> {
     muted: BTreeSet<(Instant, ConnId)>,
 }
 
-struct Session<F> {
+struct Session {
     peer: Peer,
     /// The brokers whose heartbeats come this way, with their epochs: more than one where a node passes others' on.
     heartbeats: BTreeMap<NodeId, i64>,
     /// Requests that have not started, and when they came.
     queue: VecDeque<(Instant, Bytes)>,
     /// Requests that have started, oldest first.
-    slots: VecDeque<Slot<F>>,
+    slots: VecDeque<Slot>,
     next_number: u64,
     paused: bool,
     muted: Option<Mute>,
@@ -62,7 +61,7 @@ struct Mute {
     then_close: bool,
 }
 
-struct Slot<F> {
+struct Slot {
     number: u64,
     key: ApiKey,
     received: Instant,
@@ -73,7 +72,7 @@ struct Slot<F> {
     /// A controller request, retained in case the active controller changes before it completes.
     frame: Option<Bytes>,
     /// When the answer was there, and the answer where there is one.
-    done: Option<(Instant, Option<Frame<F>>)>,
+    done: Option<(Instant, Option<Frame>)>,
 }
 
 /// A request whose turn has come.
@@ -96,7 +95,7 @@ pub(crate) struct ClosedConnection {
     pub heartbeats: BTreeMap<NodeId, i64>,
 }
 
-impl<F> Session<F> {
+impl Session {
     fn outstanding(&self) -> usize {
         self.queue.len() + self.slots.len()
     }
@@ -108,13 +107,13 @@ impl<F> Session<F> {
     }
 }
 
-impl<D: Disk> Default for Connections<D> {
+impl Default for Connections {
     fn default() -> Self {
         Connections { sessions: HashMap::default(), ready: Vec::new(), early: Vec::new(), muted: BTreeSet::new() }
     }
 }
 
-impl<D: Disk> Connections<D> {
+impl Connections {
     /// `certified` is who the client's certificate says it is.
     pub fn open(&mut self, connection: ConnId, address: SocketAddr, local: SocketAddr, certified: Option<Text>) {
         let peer = Peer {
@@ -183,7 +182,7 @@ impl<D: Disk> Connections<D> {
     }
 
     /// A request has come in.
-    pub fn receive(&mut self, context: &mut Context<D>, connection: ConnId, frame: Bytes) {
+    pub fn receive(&mut self, context: &mut Context, connection: ConnId, frame: Bytes) {
         let Some(session) = self.sessions.get_mut(&connection) else {
             return;
         };
@@ -248,7 +247,7 @@ impl<D: Disk> Connections<D> {
     }
 
     /// A request is done: its answer leaves as soon as those before it have.
-    pub fn answer(&mut self, context: &mut Context<D>, slot: SlotId, frame: Option<Frame<D::File>>) {
+    pub fn answer(&mut self, context: &mut Context, slot: SlotId, frame: Option<Frame>) {
         let connection = slot.connection;
         let Some(session) = self.sessions.get_mut(&connection) else {
             return;
@@ -299,7 +298,7 @@ impl<D: Disk> Connections<D> {
     }
 
     /// Reads on where enough was answered.
-    pub fn resume_reading(&mut self, context: &mut Context<D>, connection: ConnId) {
+    pub fn resume_reading(&mut self, context: &mut Context, connection: ConnId) {
         if let Some(session) = self.sessions.get_mut(&connection)
             && session.paused
             && session.muted.is_none()
@@ -311,7 +310,7 @@ impl<D: Disk> Connections<D> {
     }
 
     /// Takes nothing from a connection for so many microseconds; what was begun is answered. Then it goes on, or is closed.
-    pub fn mute(&mut self, context: &mut Context<D>, connection: ConnId, us: u64, then_close: bool) {
+    pub fn mute(&mut self, context: &mut Context, connection: ConnId, us: u64, then_close: bool) {
         let until = Instant(context.now.at.0.saturating_add(us));
         let Some(session) = self.sessions.get_mut(&connection) else { return };
         if us == 0 || session.muted.is_some_and(|muted| muted.until >= until) {

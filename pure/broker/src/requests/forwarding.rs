@@ -4,7 +4,6 @@
 use crate::context::{Context, Deadline};
 use crate::requests::SlotId;
 use bytes::Bytes;
-use log::Disk;
 use metadata::upgrade::{self, Capability};
 use metadata::{Image, MetadataVersion};
 use types::codec::DecodeError;
@@ -45,7 +44,7 @@ pub(crate) struct Forwardings {
 }
 
 impl Forwardings {
-    pub fn try_later<D: Disk>(&mut self, context: &mut Context<D>, forwarding: Forwarding) {
+    pub fn try_later(&mut self, context: &mut Context, forwarding: Forwarding) {
         if self.waiting.is_empty() {
             context.set_timer(context.now.at.plus_ms(RETRY_MS), Deadline::Forward);
         }

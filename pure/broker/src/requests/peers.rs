@@ -10,7 +10,6 @@ use crate::interface::{Level, LinkId, Output};
 use crate::requests::peer_auth::{AuthStep, PeerAuthentication};
 use crate::requests::peer_versions::PeerVersions;
 use bytes::Bytes;
-use log::Disk;
 use sasl::Credentials;
 use std::collections::{BTreeMap, VecDeque};
 use types::Instant;
@@ -58,7 +57,7 @@ enum LinkState {
 
 impl<S> Link<S> {
     /// Sends the held requests in order, as far as the link's state allows.
-    fn flush<D: Disk>(&mut self, context: &mut Context<D>, id: LinkId) {
+    fn flush(&mut self, context: &mut Context, id: LinkId) {
         while matches!(self.state, LinkState::Ready)
             && let Some((correlation_id, rpc)) = self.held.pop_front()
         {
@@ -105,7 +104,7 @@ impl<S> Default for Peers<S> {
 
 impl<S> Peers<S> {
     /// Asks another node. `then` is called once: with the answer, or with why there is none.
-    pub fn send_rpc<D: Disk>(&mut self, context: &mut Context<D>, encoded: EncodedRpc, then: Then<S>) {
+    pub fn send_rpc(&mut self, context: &mut Context, encoded: EncodedRpc, then: Then<S>) {
         let until = context.now.at.plus_ms(encoded.timeout_ms);
         let id = self.link_to(context, encoded.channel, &encoded.to);
         let link = self.links.get_mut(&id).expect("it was just looked up");
@@ -117,7 +116,7 @@ impl<S> Peers<S> {
         context.set_timer(until, Deadline::Link(id));
     }
 
-    fn link_to<D: Disk>(&mut self, context: &mut Context<D>, channel: RpcChannel, to: &Address) -> LinkId {
+    fn link_to(&mut self, context: &mut Context, channel: RpcChannel, to: &Address) -> LinkId {
         let key = (channel, to.clone());
         if let Some(id) = self.by_channel.get(&key).copied() {
             let now = context.now.at;
@@ -157,7 +156,7 @@ impl<S> Peers<S> {
     }
 
     /// A link stands: the other node is told who this is, unless it asks nobody (`is_open`).
-    pub fn opened<D: Disk>(&mut self, context: &mut Context<D>, id: LinkId, is_open: bool) {
+    pub fn opened(&mut self, context: &mut Context, id: LinkId, is_open: bool) {
         let Some(link) = self.links.get_mut(&id) else { return };
         if is_open {
             if let LinkState::Authenticating(_) = link.state {
@@ -175,7 +174,7 @@ impl<S> Peers<S> {
         }
     }
 
-    pub fn receive<D: Disk>(&mut self, context: &mut Context<D>, id: LinkId, frame: Bytes) -> Completions<S> {
+    pub fn receive(&mut self, context: &mut Context, id: LinkId, frame: Bytes) -> Completions<S> {
         let Some(link) = self.links.get_mut(&id) else {
             return Vec::new();
         };
@@ -232,12 +231,12 @@ impl<S> Peers<S> {
         self.links.get(&id).map(|link| &link.to)
     }
 
-    pub fn closed<D: Disk>(&mut self, context: &mut Context<D>, id: LinkId, reason: &str) -> Completions<S> {
+    pub fn closed(&mut self, context: &mut Context, id: LinkId, reason: &str) -> Completions<S> {
         self.drop_link(context, id, reason, false)
     }
 
     /// A request's time is up: the link is given up with it, for what comes behind it would come late as well.
-    pub fn check<D: Disk>(&mut self, context: &mut Context<D>, id: LinkId) -> Completions<S> {
+    pub fn check(&mut self, context: &mut Context, id: LinkId) -> Completions<S> {
         let now = context.now.at;
         let Some(link) = self.links.get_mut(&id) else { return Vec::new() };
         if link.in_flight.iter().any(|in_flight| in_flight.until <= now) {
@@ -254,7 +253,7 @@ impl<S> Peers<S> {
     }
 
     /// Closes the link of a channel, so that the next request dials anew.
-    pub fn hang_up<D: Disk>(&mut self, context: &mut Context<D>, channel: RpcChannel, to: &Address) -> Completions<S> {
+    pub fn hang_up(&mut self, context: &mut Context, channel: RpcChannel, to: &Address) -> Completions<S> {
         match self.by_channel.get(&(channel, to.clone())).copied() {
             Some(id) => self.drop_link(context, id, "the connection is no longer needed", true),
             None => Vec::new(),
@@ -262,12 +261,7 @@ impl<S> Peers<S> {
     }
 
     /// Ends a link that owes an answer.
-    pub fn give_up_on<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        channel: RpcChannel,
-        to: &Address,
-    ) -> Completions<S> {
+    pub fn give_up_on(&mut self, context: &mut Context, channel: RpcChannel, to: &Address) -> Completions<S> {
         let id = self.by_channel.get(&(channel, to.clone())).copied();
         match id.filter(|id| self.links.get(id).is_some_and(|link| !link.in_flight.is_empty())) {
             Some(id) => self.drop_link(context, id, "the active controller changed", true),
@@ -275,13 +269,7 @@ impl<S> Peers<S> {
         }
     }
 
-    fn drop_link<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        id: LinkId,
-        reason: &str,
-        hang_up: bool,
-    ) -> Completions<S> {
+    fn drop_link(&mut self, context: &mut Context, id: LinkId, reason: &str, hang_up: bool) -> Completions<S> {
         let Some(link) = self.links.remove(&id) else {
             return Vec::new();
         };

@@ -6,7 +6,6 @@ use crate::context::Context;
 use crate::interface::ConnId;
 use crate::interface::security::ListenerSecurity;
 use base64ct::{Base64, Encoding};
-use log::Disk;
 use sasl::gssapi::Acceptor;
 use sasl::{Credential, Digest, Directory, Login, SaslMechanism, TokenUser, TokenValidator};
 use std::cell::RefCell;
@@ -197,8 +196,8 @@ fn is_for_controllers(key: ApiKey) -> bool {
 }
 
 /// The users that a listener knows: its own, nodes', and those of the cluster.
-pub(crate) struct KnownUsers<'a, D: Disk> {
-    pub context: &'a Context<D>,
+pub(crate) struct KnownUsers<'a> {
+    pub context: &'a Context,
     pub security: &'a ListenerSecurity,
     pub sasl_sessions: &'a SaslSessions,
 }
@@ -208,7 +207,7 @@ pub(crate) fn token_secret(key: &str, id: &str) -> Vec<u8> {
     Digest::Sha512.mac(key.as_bytes(), id.as_bytes())
 }
 
-impl<D: Disk> Directory for KnownUsers<'_, D> {
+impl Directory for KnownUsers<'_> {
     fn knows_password(&self, user: &str, password: &str) -> bool {
         self.security.passwords.get(user).is_some_and(|known| sasl::is_same(known.as_bytes(), password.as_bytes()))
     }

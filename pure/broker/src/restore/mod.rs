@@ -10,7 +10,7 @@ mod snapshot;
 use crate::recovery::{SKIPPED_EPOCHS, unknown_endpoint};
 use crate::replicas::META_PROPERTIES;
 use crate::takeover::{compatibility, image_of};
-use log::Disk;
+use log::{Disk, DynDisk};
 use metadata::backup_history::FORK_OFFSETS;
 use metadata::config::Settings;
 use metadata::names::TRANSACTION_STATE;
@@ -223,6 +223,7 @@ impl Restore {
         now: Now,
         rng: &mut Rng,
     ) -> Result<(), String> {
+        let disk = &DynDisk::new(disk);
         let mode = if self.image.borrows_bucket() { Mode::ReadOnly } else { mode };
         if mode == Mode::Replace && !self.selection.topics.is_empty() {
             return Err(

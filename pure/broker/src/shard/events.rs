@@ -10,12 +10,11 @@ use crate::requests::peers::Completions;
 use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::Step;
-use log::Disk;
 use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE};
 use types::{NodeId, ShardId, TopicPartition};
 use wire::Call;
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// Tells the other parts what happened to replicas.
     pub(crate) fn route_replica_events(&mut self) {
         for events in self.replicas.take_events() {
@@ -68,14 +67,14 @@ impl<D: Disk> Shard<D> {
         while let Some(events) = self.transactions.next_event() {
             match events {
                 coordinators::Event::Perform { shard_ops, then } => {
-                    let step = Step::all(shard_ops, |shard: &mut Shard<D>, outcomes| {
+                    let step = Step::all(shard_ops, |shard: &mut Shard, outcomes| {
                         then(&mut shard.transactions, &mut shard.context, &mut shard.replicas, outcomes);
                         Step::Silent
                     });
                     self.run(INTERNAL, step);
                 }
                 coordinators::Event::SendRpc { encoded, then } => {
-                    let then = Box::new(|shard: &mut Shard<D>, answer| {
+                    let then = Box::new(|shard: &mut Shard, answer| {
                         then(&mut shard.transactions, &mut shard.context, &mut shard.replicas, answer)
                     });
                     self.peers.send_rpc(&mut self.context, encoded, then);
@@ -99,16 +98,15 @@ impl<D: Disk> Shard<D> {
                     self.membership.producer_ids.may_ask_again();
                 }
                 membership::Event::Decide(shard_op) => {
-                    let step = Step::one(ShardOp::Controller(Box::new(shard_op)), |shard: &mut Shard<D>, outcome| {
+                    let step = Step::one(ShardOp::Controller(Box::new(shard_op)), |shard: &mut Shard, outcome| {
                         shard.membership.lifecycle_answered(&mut shard.context, outcome);
                         Step::Silent
                     });
                     self.run(INTERNAL, step);
                 }
                 membership::Event::SendRpc { encoded, then } => {
-                    let then = Box::new(|shard: &mut Shard<D>, answer| {
-                        then(&mut shard.membership, &mut shard.context, answer)
-                    });
+                    let then =
+                        Box::new(|shard: &mut Shard, answer| then(&mut shard.membership, &mut shard.context, answer));
                     self.peers.send_rpc(&mut self.context, encoded, then);
                 }
                 membership::Event::HangUp { channel, to } => {
@@ -141,15 +139,15 @@ impl<D: Disk> Shard<D> {
     pub(crate) fn send_rpc<C: Call>(
         &mut self,
         rpc: &Rpc<'_, C>,
-        then: impl FnOnce(&mut Shard<D>, Result<C::Response, RpcError>) + Send + 'static,
+        then: impl FnOnce(&mut Shard, Result<C::Response, RpcError>) + Send + 'static,
     ) {
         let encoded = rpc.encode(&self.context.node.peer_name);
-        let then = Box::new(move |shard: &mut Shard<D>, answer| then(shard, decode_result::<C>(answer)));
+        let then = Box::new(move |shard: &mut Shard, answer| then(shard, decode_result::<C>(answer)));
         self.peers.send_rpc(&mut self.context, encoded, then);
     }
 
     /// Tells who asked other nodes what came back.
-    pub(crate) fn answered(&mut self, answers: Completions<Shard<D>>) {
+    pub(crate) fn answered(&mut self, answers: Completions<Shard>) {
         for (then, answer) in answers {
             then(self, answer);
         }

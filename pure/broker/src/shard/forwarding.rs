@@ -7,7 +7,6 @@ use crate::requests::connections::RetainedRequest;
 use crate::requests::forwarding::{Forwarding, PATIENCE_MS, Remainder, Route, required_by};
 use crate::shard::Shard;
 use bytes::{BufMut, Bytes, BytesMut};
-use log::Disk;
 use types::ErrorCode;
 use wire::{ApiKey, EnvelopeRequest, EnvelopeResponse};
 
@@ -15,7 +14,7 @@ use wire::{ApiKey, EnvelopeRequest, EnvelopeResponse};
 const ANSWER_MS: u64 = 30_000;
 const VERSION: i16 = 0;
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// Sends a request on to the controller, now or as soon as there is one.
     pub(crate) fn forward(&mut self, slot: SlotId, frame: Bytes, remainder: Option<Remainder>) {
         let until = self.context.now.at.plus_ms(PATIENCE_MS);

@@ -1,10 +1,9 @@
 //! Connects the group coordinators to the shard's other modules.
 
 use crate::shard::Shard;
-use log::Disk;
 use metadata::{Delta, Image};
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// Returns whether there was anything to do.
     pub(crate) fn route_group_effects(&mut self) -> bool {
         let effects = self.groups.host().take_effects();

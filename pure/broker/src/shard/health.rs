@@ -2,10 +2,9 @@
 
 use crate::interface::metrics::{ClusterMetrics, HealthIssue, MetricsSnapshot, ShareMetrics, SharePosition};
 use crate::shard::Shard;
-use log::Disk;
 use types::ShardId;
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     pub(crate) fn check_health(&mut self) {
         let issues = self.health_issues();
         self.health.update(&mut self.context, issues);

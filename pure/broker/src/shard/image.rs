@@ -4,13 +4,12 @@ use crate::health;
 use crate::interface::rpc::RpcChannel;
 use crate::interface::{Message, Output};
 use crate::shard::Shard;
-use log::Disk;
 use metadata::config::ResourceKind;
 use metadata::{Delta, Image, TopicChange};
 use std::sync::Arc;
 use types::ShardId;
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// The first image is here: everything that it has for this shard is opened.
     pub(crate) fn open(&mut self) {
         self.membership.know_image();

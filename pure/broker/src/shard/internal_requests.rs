@@ -8,14 +8,13 @@ use crate::replication::Range;
 use crate::requests::SlotId;
 use crate::shard::Shard;
 use crate::shard::requests::Step;
-use log::Disk;
 use metadata::controller::Reply;
 use types::{Offset, TopicPartition};
 
 /// The slot of operations that belong to no client request.
 pub(crate) const INTERNAL: SlotId = SlotId { connection: ConnId(u64::MAX), number: 0 };
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// Gathers the offsets of all shards and writes them down.
     pub(crate) fn checkpoint(&mut self) {
         let at = self.context.now.at.plus_ms(self.context.settings.checkpoint_ms());
@@ -27,7 +26,7 @@ impl<D: Disk> Shard<D> {
 
     pub(crate) fn checkpoint_once(&mut self) {
         let shard_ops = self.context.node.data_shards().map(|shard| ShardOp::Checkpoint { shard }).collect();
-        let step = Step::all(shard_ops, |shard: &mut Shard<D>, outcomes| {
+        let step = Step::all(shard_ops, |shard: &mut Shard, outcomes| {
             let rows = outcomes.into_iter().map(|outcome| match outcome {
                 Outcome::Checkpoint(rows) => Some(rows),
                 _ => None,
@@ -80,7 +79,7 @@ impl<D: Disk> Shard<D> {
     /// Has the controller told where replicas are.
     pub(crate) fn send_assignments(&mut self) {
         if let Some(command) = self.replicas.next_assignments(&mut self.context) {
-            let step = Step::one(ShardOp::controller(command), |shard: &mut Shard<D>, outcome| {
+            let step = Step::one(ShardOp::controller(command), |shard: &mut Shard, outcome| {
                 shard.replicas.assigned_by(&mut shard.context, outcome);
                 Step::Silent
             });
@@ -93,7 +92,7 @@ impl<D: Disk> Shard<D> {
         if self.context.stopping || self.context.is_control_shard() || !self.membership.producer_ids.begin_to_ask() {
             return;
         }
-        let step = Step::one(producer_ids::allocate(&self.context), |shard: &mut Shard<D>, outcome| {
+        let step = Step::one(producer_ids::allocate(&self.context), |shard: &mut Shard, outcome| {
             let ids = match outcome {
                 Outcome::Controller(Reply::AllocateProducerIds(ids)) => ids.ok(),
                 _ => None,
@@ -110,7 +109,7 @@ impl<D: Disk> Shard<D> {
             return;
         };
         let shard_op = ShardOp::Controller(Box::new(ControllerOp::AlterPartition(asked.clone())));
-        let step = Step::one(shard_op, move |shard: &mut Shard<D>, outcome| {
+        let step = Step::one(shard_op, move |shard: &mut Shard, outcome| {
             shard.replication.proposed(&mut shard.context, &mut shard.replicas, asked, outcome);
             Step::Silent
         });
@@ -142,12 +141,7 @@ impl<D: Disk> Shard<D> {
         }
     }
 
-    fn ask_bound(
-        &mut self,
-        range: &Range,
-        bound: i64,
-        then: impl FnOnce(&mut Shard<D>, &Range, Offset) + Send + 'static,
-    ) {
+    fn ask_bound(&mut self, range: &Range, bound: i64, then: impl FnOnce(&mut Shard, &Range, Offset) + Send + 'static) {
         let (request, pending) = (range.request(self.context.node.id, bound), range.clone());
         self.send_rpc(&range.rpc(&request), move |shard, response| {
             if let Some(offset) = response.ok().and_then(Range::listed_offset) {

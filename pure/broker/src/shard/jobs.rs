@@ -4,10 +4,9 @@ use crate::interface::backup::BackedUp;
 use crate::interface::job::{JobDone, JobFor};
 use crate::interface::{Level, Ticket};
 use crate::shard::Shard;
-use log::Disk;
 
-impl<D: Disk> Shard<D> {
-    pub(crate) fn job_done(&mut self, ticket: Ticket, done: JobDone<D>) {
+impl Shard {
+    pub(crate) fn job_done(&mut self, ticket: Ticket, done: JobDone) {
         let Some(target) = self.context.end_job(ticket) else {
             return;
         };

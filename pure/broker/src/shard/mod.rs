@@ -38,7 +38,6 @@ use crate::requests::quotas::Quotas;
 use crate::requests::sasl_authentication::SaslSessions;
 use crate::shard::requests::Api;
 use crate::share::Shares;
-use log::Disk;
 use metadata::Image;
 use metadata::acl::Authorizer;
 use metadata::config::Settings;
@@ -46,27 +45,27 @@ use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use std::sync::Arc;
 use types::{ErrorCode, Instant, Now, PartitionIndex, Rng, ShardId, TopicPartition};
 
-pub struct Shard<D: Disk> {
-    pub(crate) context: Context<D>,
+pub(crate) struct Shard {
+    pub(crate) context: Context,
     /// What requests mean.
-    pub(crate) api: Api<D>,
-    pub(crate) connections: Connections<D>,
+    pub(crate) api: Api,
+    pub(crate) connections: Connections,
     pub(crate) sasl_sessions: SaslSessions,
     pub(crate) policies: ListenerPolicies,
     pub(crate) authorization: AuthorizationCache,
     pub(crate) quotas: Quotas,
-    pub(crate) calls: Calls<Shard<D>, D>,
+    pub(crate) calls: Calls<Shard>,
     pub(crate) fetch_sessions: Sessions,
     /// Requests that wait for a controller.
     pub(crate) forwardings: Forwardings,
-    pub(crate) peers: Peers<Shard<D>>,
-    pub(crate) replicas: Replicas<D>,
+    pub(crate) peers: Peers<Shard>,
+    pub(crate) replicas: Replicas,
     pub(crate) replication: Replication,
     pub(crate) groups: Groups,
-    pub(crate) transactions: Transactions<D>,
-    pub(crate) share_state: ShareState<D>,
+    pub(crate) transactions: Transactions,
+    pub(crate) share_state: ShareState,
     pub(crate) shares: Shares,
-    pub(crate) membership: Membership<D>,
+    pub(crate) membership: Membership,
     pub(crate) health: Health,
     backups: Backups,
     /// The images that shard 0 is told of once all their slices are applied.
@@ -75,21 +74,21 @@ pub struct Shard<D: Disk> {
 }
 
 /// What a shard is made of.
-pub(crate) struct Parts<D: Disk> {
-    pub api: Api<D>,
+pub(crate) struct Parts {
+    pub api: Api,
     pub me: ShardId,
     pub now: Now,
     pub node: Arc<Node>,
     pub image: Arc<Image>,
     pub given: Settings,
-    pub directories: Arc<Vec<Directory<D>>>,
+    pub directories: Arc<Vec<Directory>>,
     pub seed: u64,
-    pub membership: Membership<D>,
+    pub membership: Membership,
     pub storage: Option<Arc<remote::Storage>>,
 }
 
-impl<D: Disk> Shard<D> {
-    pub(crate) fn new(parts: Parts<D>) -> Shard<D> {
+impl Shard {
+    pub(crate) fn new(parts: Parts) -> Shard {
         let Parts { me, now, node, given, image, seed, .. } = parts;
         let authorization = AuthorizationCache::new(Authorizer::of(&given), AuditFilter::of(&given));
         let rng = Rng::new(seed ^ u64::from(me.0) << 48);
@@ -123,7 +122,7 @@ impl<D: Disk> Shard<D> {
     }
 
     /// Takes one input and leaves in `out` what is to be done, in order.
-    pub fn handle(&mut self, now: Now, input: Input<D>, out: &mut Outbox<D>) {
+    pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         self.context.now = now;
         std::mem::swap(&mut self.context.out, out);
         match input {
@@ -301,7 +300,7 @@ impl<D: Disk> Shard<D> {
         }
     }
 
-    fn take_message(&mut self, from: ShardId, message: Message<D>) {
+    fn take_message(&mut self, from: ShardId, message: Message) {
         self.membership.shard_watchdog.note_progress(from);
         match message {
             Message::Ping => self.context.send_to_shard(from, Message::Pong),
@@ -357,7 +356,7 @@ impl<D: Disk> Shard<D> {
     }
 
     /// Does an operation of this shard; `None` where its outcome comes later.
-    pub(crate) fn perform(&mut self, shard_op: ShardOp, to: ReplyTo) -> Option<Outcome<D>> {
+    pub(crate) fn perform(&mut self, shard_op: ShardOp, to: ReplyTo) -> Option<Outcome> {
         match shard_op {
             ShardOp::Partition { partition, op } => self.replicas.submit(&mut self.context, partition, op, to),
             ShardOp::Group { partition, command, verified } => {

@@ -4,50 +4,43 @@
 //! operations.
 
 use crate::interface::operation::{CallId, Outcome, ReplyTo, ShardOp};
-use crate::interface::{ConnId, Frame, Message, Outbox, Output};
+use crate::interface::{ConnId, Frame, Message, Output};
 use crate::requests::connections::{ClosedConnection, Next};
 use crate::requests::forwarding::{Route, is_for_controller};
 use crate::requests::quotas::Throttler;
 use crate::requests::{ReadHeader, Refused, Request, SlotId, calls};
 use crate::shard::Shard;
 use bytes::Bytes;
-use log::Disk;
 use std::collections::BTreeMap;
+use types::ShardId;
 use types::codec::{DecodeError, Reader};
-use types::{Now, ShardId};
 use wire::ApiKey;
 
-pub(crate) type Step<D> = calls::Step<Shard<D>, D>;
-pub(crate) type Call<D> = calls::Call<Shard<D>, D>;
+pub(crate) type Step = calls::Step<Shard>;
+pub(crate) type Call = calls::Call<Shard>;
 
 /// The first step of a request, or what is wrong with its bytes.
-pub(crate) type Started<D> = Result<Step<D>, DecodeError>;
+pub(crate) type Started = Result<Step, DecodeError>;
 
 /// The entry points of `api`, passed in at startup so that the shard does not depend on it.
 #[derive(Clone, Copy)]
-pub(crate) struct Api<D: Disk> {
+pub(crate) struct Api {
     pub open: ReadHeader,
-    pub start: fn(&mut Shard<D>, Request, Reader) -> Started<D>,
+    pub start: fn(&mut Shard, Request, Reader) -> Started,
     /// Whether a request of this key is answered before this node has seen the cluster's metadata; it depends on whether
     /// another node asks.
     pub is_served_early: fn(i16, bool) -> bool,
     /// Decides how much of a request for the controller is forwarded. It runs the local part of a split request.
-    pub route: fn(&mut Shard<D>, &Request, &Reader) -> Route,
+    pub route: fn(&mut Shard, &Request, &Reader) -> Route,
     /// The answer to who sent a request on to a controller that is none any more.
-    pub refuse_envelope: fn(&Request) -> Step<D>,
+    pub refuse_envelope: fn(&Request) -> Step,
     /// Takes a message of a login that is no request.
-    pub on_raw_sasl: fn(&mut Shard<D>, ConnId, Bytes) -> Step<D>,
+    pub on_raw_sasl: fn(&mut Shard, ConnId, Bytes) -> Step,
 }
 
-impl<D: Disk> Shard<D> {
-    /// `sasl.server.max.receive.size`, while the connection has yet to authenticate. Check it before reading a frame.
-    #[must_use]
-    pub fn unauthenticated_bytes_max(&self, connection: ConnId) -> Option<usize> {
-        self.sasl_sessions.frame_bytes_max(connection)
-    }
-
+impl Shard {
     #[inline]
-    pub(crate) fn throttler(&mut self) -> Throttler<'_, D> {
+    pub(crate) fn throttler(&mut self) -> Throttler<'_> {
         Throttler {
             quotas: &mut self.quotas,
             connections: &mut self.connections,
@@ -61,17 +54,6 @@ impl<D: Disk> Shard<D> {
             let reason = "the client's IP address exceeded its connection_creation_rate quota";
             self.drop_connection(connection, Some(reason.to_owned()));
         }
-    }
-
-    /// Whether it matters how long the last input took: `spent` wants to be told then.
-    #[must_use]
-    pub fn counts_time(&self) -> bool {
-        self.quotas.timed.is_some()
-    }
-
-    /// Charges the time since the last input to its client's request quota. `out` holds the outputs of that input.
-    pub fn spent(&mut self, now: Now, out: &mut Outbox<D>) {
-        self.throttler().charge_time(now, out);
     }
 
     /// A request has come in.
@@ -149,7 +131,7 @@ impl<D: Disk> Shard<D> {
         }
     }
 
-    pub(crate) fn answer(&mut self, slot: SlotId, frame: Option<Frame<D::File>>) {
+    pub(crate) fn answer(&mut self, slot: SlotId, frame: Option<Frame>) {
         self.throttler().mute_for_response(slot, frame.as_ref());
         self.connections.answer(&mut self.context, slot, frame);
     }
@@ -184,7 +166,7 @@ impl<D: Disk> Shard<D> {
     }
 
     /// Carries a request on until it is answered or must wait.
-    pub(crate) fn run(&mut self, slot: SlotId, mut step: Step<D>) {
+    pub(crate) fn run(&mut self, slot: SlotId, mut step: Step) {
         loop {
             match step {
                 Step::Reply(frame) => return self.answer(slot, Some(frame)),
@@ -203,7 +185,7 @@ impl<D: Disk> Shard<D> {
     }
 
     /// Starts the operations of a call; the next step where none of them has to wait.
-    fn begin(&mut self, slot: SlotId, call: Call<D>) -> Option<Step<D>> {
+    fn begin(&mut self, slot: SlotId, call: Call) -> Option<Step> {
         let call = self.throttler().limit_mutations(slot, call);
         let id = CallId(self.context.next_id());
         let mut outcomes = Vec::with_capacity(call.shard_ops.len());
@@ -242,7 +224,7 @@ impl<D: Disk> Shard<D> {
     }
 
     /// An outcome of an operation that this shard waited for, or did for another.
-    pub(crate) fn deliver(&mut self, to: ReplyTo, outcome: Outcome<D>) {
+    pub(crate) fn deliver(&mut self, to: ReplyTo, outcome: Outcome) {
         if to.shard != self.context.me {
             let outcomes = vec![(to.index, outcome)];
             self.context.send_to_shard(to.shard, Message::Return { call: to.call, outcomes });
@@ -264,7 +246,7 @@ impl<D: Disk> Shard<D> {
     }
 
     /// Ends a call: nothing that it still waited for is done for it.
-    fn end_call(&mut self, id: CallId) -> Option<calls::Pending<Shard<D>, D>> {
+    fn end_call(&mut self, id: CallId) -> Option<calls::Pending<Shard>> {
         let pending = self.calls.end(&mut self.context, id)?;
         if pending.missing > 0 {
             self.forget_waits(id);
@@ -291,7 +273,7 @@ impl<D: Disk> Shard<D> {
     }
 
     /// Another shard has done operations for a call of this one.
-    pub(crate) fn returned(&mut self, call: CallId, outcomes: Vec<(u32, Outcome<D>)>) {
+    pub(crate) fn returned(&mut self, call: CallId, outcomes: Vec<(u32, Outcome)>) {
         for (index, outcome) in outcomes {
             self.deliver(ReplyTo { shard: self.context.me, call, index }, outcome);
         }

@@ -9,7 +9,6 @@ use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::Step;
 use crate::share::{Event, HostedId};
 use bytes::Bytes;
-use log::Disk;
 use metadata::Refused;
 use metadata::controller::Reply;
 use types::{ErrorCode, TopicPartition};
@@ -20,7 +19,7 @@ use wire::{ProduceRequest, ProduceResponse, Records};
 const COMMIT_MS: u16 = 10_000;
 const PRODUCE_VERSION: i16 = 9;
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// Returns whether there was anything to do.
     pub(crate) fn route_share_events(&mut self) -> bool {
         let mut any = false;
@@ -32,7 +31,7 @@ impl<D: Disk> Shard<D> {
                 }),
                 Event::Warm { partition, read } => {
                     let fetch = ShardOp::Partition { partition, op: PartitionOp::Fetch(read) };
-                    let step = Step::one(fetch, move |shard: &mut Shard<D>, _| {
+                    let step = Step::one(fetch, move |shard: &mut Shard, _| {
                         shard.shares.warmed(&mut shard.context, &mut shard.replicas, id);
                         Step::Silent
                     });
@@ -85,7 +84,7 @@ impl<D: Disk> Shard<D> {
     }
 
     fn run_for_dead_letters(&mut self, id: HostedId, shard_op: ShardOp) {
-        let step = Step::one(shard_op, move |shard: &mut Shard<D>, outcome| {
+        let step = Step::one(shard_op, move |shard: &mut Shard, outcome| {
             let result = match outcome {
                 Outcome::Produced(_) => Ok(()),
                 Outcome::Controller(Reply::CreateTopics(topics)) => {

@@ -9,23 +9,18 @@ use crate::shard::requests::Step;
 use bytes::Bytes;
 use coordinator::group::share::{Next, Wish};
 use coordinator::share_state::{Command, Reply};
-use log::Disk;
 use metadata::names::SHARE_GROUP_STATE;
 use metadata::{Delta, Image, TopicChange};
 use types::{ErrorCode, NodeId, PartitionIndex, ShardId, Text, TopicPartition};
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// Runs a command on its share coordinator, wherever that is. `then` runs once, after this call has returned.
     /// After COORDINATOR_NOT_AVAILABLE the command may or may not have taken effect.
-    pub(crate) fn call_share_state(
-        &mut self,
-        command: Command,
-        then: impl FnOnce(&mut Shard<D>, Reply) + Send + 'static,
-    ) {
+    pub(crate) fn call_share_state(&mut self, command: Command, then: impl FnOnce(&mut Shard, Reply) + Send + 'static) {
         self.run_internal(call_op(command), |shard, outcome| then(shard, reply_of(outcome)));
     }
 
-    fn run_internal(&mut self, op: ShardOp, then: impl FnOnce(&mut Shard<D>, Outcome<D>) + Send + 'static) {
+    fn run_internal(&mut self, op: ShardOp, then: impl FnOnce(&mut Shard, Outcome) + Send + 'static) {
         let step = Step::one(op, |shard, outcome| {
             then(shard, outcome);
             Step::Silent
@@ -40,7 +35,7 @@ impl<D: Disk> Shard<D> {
         }
     }
 
-    pub(crate) fn perform_share_state(&mut self, op: Op, to: ReplyTo) -> Option<Outcome<D>> {
+    pub(crate) fn perform_share_state(&mut self, op: Op, to: ReplyTo) -> Option<Outcome> {
         match op {
             Op::Local { partition, command } => {
                 self.share_state.perform(&mut self.context, &mut self.replicas, partition, command, to)
@@ -53,19 +48,14 @@ impl<D: Disk> Shard<D> {
         }
     }
 
-    fn request_end_offsets(
-        &mut self,
-        leader: NodeId,
-        partitions: &[TopicPartition],
-        to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    fn request_end_offsets(&mut self, leader: NodeId, partitions: &[TopicPartition], to: ReplyTo) -> Option<Outcome> {
         let Some(address) = self.context.broker_address(leader) else {
             return Some(Outcome::refused(ErrorCode::LEADER_NOT_AVAILABLE, ""));
         };
         let name = |topic| self.context.image.topic(topic).map(|topic| topic.name.clone()).unwrap_or_default();
         let named: Vec<(Text, i32)> = partitions.iter().map(|one| (name(one.topic), one.partition.0)).collect();
         let encoded = rpc::encode_end_offsets(&self.context, &address, &named);
-        let then = Box::new(move |shard: &mut Shard<D>, response| {
+        let then = Box::new(move |shard: &mut Shard, response| {
             let reply = share_state::Reply::EndOffsets(rpc::decode_end_offsets(&named, response));
             shard.context.done.push((to, Outcome::ShareState(Box::new(reply))));
         });
@@ -118,7 +108,7 @@ impl<D: Disk> Shard<D> {
             }
             Action::Send { to, route, calls } => {
                 let encoded = rpc::encode(&self.context, &to, route.kind, &route.group, &calls);
-                let then = Box::new(move |shard: &mut Shard<D>, response| {
+                let then = Box::new(move |shard: &mut Shard, response| {
                     let replies = rpc::decode(route.kind, calls, response);
                     shard.share_state.persister.complete_request(&mut shard.context, &route, replies);
                 });
@@ -163,7 +153,7 @@ impl<D: Disk> Shard<D> {
 
     /// Runs the commands of a share group, and returns their replies to its coordinator.
     pub(crate) fn run_share_effect(&mut self, partition: PartitionIndex, Wish { ticket, commands }: Wish) {
-        let step = Step::all(commands.into_iter().map(call_op).collect(), move |shard: &mut Shard<D>, outcomes| {
+        let step = Step::all(commands.into_iter().map(call_op).collect(), move |shard: &mut Shard, outcomes| {
             let completed = Next::Completed(ticket, outcomes.into_iter().map(reply_of).collect());
             shard.groups.host().go_on(&mut shard.context, &mut shard.replicas, partition, completed);
             Step::Silent

@@ -9,7 +9,6 @@ use super::{Event, HostedId, Shares};
 use crate::context::Context;
 use crate::interface::job::read_ranges;
 use crate::replicas::Replicas;
-use log::Disk;
 use metadata::Refused;
 use metadata::config::{Overrides, Resource, TopicConfig};
 use metadata::controller::NewTopic;
@@ -74,7 +73,7 @@ impl DeadLetters {
 }
 
 impl Hosted {
-    pub fn next_dead_letters<D: Disk>(&mut self, context: &Context<D>, replica: &mut Replica<D>) -> Option<Event> {
+    pub fn next_dead_letters(&mut self, context: &Context, replica: &mut Replica) -> Option<Event> {
         let (state, letters) = (self.state.as_mut()?, &mut self.dead_letters);
         let is_paused = letters.retry_at.is_some_and(|at| at > context.now.at);
         if letters.in_flight.is_some() || is_paused || self.cache.is_warming() {
@@ -101,10 +100,10 @@ impl Hosted {
         })
     }
 
-    fn build_batch<D: Disk>(
+    fn build_batch(
         &mut self,
-        context: &Context<D>,
-        replica: &mut Replica<D>,
+        context: &Context,
+        replica: &mut Replica,
         target: TopicPartition,
         bytes_max: usize,
     ) -> Result<Option<Event>, String> {
@@ -170,10 +169,10 @@ impl Hosted {
 }
 
 impl Shares {
-    pub fn dead_letters_done<D: Disk>(
+    pub fn dead_letters_done(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         id: HostedId,
         result: Result<(), Refused>,
     ) {
@@ -199,7 +198,7 @@ impl Shares {
 }
 
 /// The broker writes with its own permissions, so only a topic that has the prefix and has opted in is accepted.
-fn target<D: Disk>(context: &Context<D>, name: &Text, source: PartitionIndex) -> Result<Target, String> {
+fn target(context: &Context, name: &Text, source: PartitionIndex) -> Result<Target, String> {
     let settings = &context.settings.values;
     let prefix = settings.text(PREFIX).map_or("", Text::as_str);
     if name.starts_with("__") {

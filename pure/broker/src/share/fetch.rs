@@ -6,7 +6,7 @@ use super::{Event, Shares, leader};
 use crate::context::Context;
 use crate::interface::share::{Acquired, Delivery, FetchLimits, Fetched, Member, SessionId};
 use crate::replicas::Replicas;
-use log::{Disk, FileRange};
+use log::FileRange;
 use metadata::Refused;
 use record::Header;
 use replica::{Failure, Isolation, Read, Replica, Slice};
@@ -34,7 +34,7 @@ impl PageCache {
     }
 
     /// Returns the event that has to complete before the slice may be read.
-    pub fn require<F>(&mut self, partition: TopicPartition, read: Read, slice: &Slice<F>) -> Option<Event> {
+    pub fn require(&mut self, partition: TopicPartition, read: Read, slice: &Slice) -> Option<Event> {
         let is_ready = self.warmed.take_if(|warmed| *warmed == read.offset).is_some() || slice.is_cached();
         (!is_ready).then(|| self.warm(partition, read))
     }
@@ -47,14 +47,14 @@ impl PageCache {
 }
 
 impl Shares {
-    pub(super) fn acquire<D: Disk>(
+    pub(super) fn acquire(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         (member, session): (&Member, SessionId),
         partitions: &[TopicPartition],
         limits: FetchLimits,
-    ) -> Fetched<D::File> {
+    ) -> Fetched {
         let mut fetched = Fetched { partitions: Vec::new(), left: limits, is_loading: false };
         for &partition in partitions {
             if fetched.left.is_spent() {
@@ -69,14 +69,14 @@ impl Shares {
         fetched
     }
 
-    fn acquire_one<D: Disk>(
+    fn acquire_one(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         (member, session): (&Member, SessionId),
         partition: TopicPartition,
-        fetched: &mut Fetched<D::File>,
-    ) -> Result<Option<Delivery<D::File>>, Refused> {
+        fetched: &mut Fetched,
+    ) -> Result<Option<Delivery>, Refused> {
         let admits_new = !self.is_full();
         let id = self.join(context, replicas, (member, session), partition)?;
         let replica = leader(replicas, partition)?;
@@ -102,10 +102,10 @@ impl Shares {
     /// An error counts as enough, so that the fetch goes on and reports it.
     ///
     /// The fetch keeps its turn. Otherwise two fetches would pass it back and forth, and neither would acquire.
-    pub(super) fn measure<D: Disk>(
+    pub(super) fn measure(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         session: (&Member, SessionId),
         partitions: &[TopicPartition],
         enough_bytes: u32,
@@ -126,28 +126,23 @@ impl Shares {
 }
 
 /// One fetch's pass over the log of one partition.
-struct Scan<'a, D: Disk> {
+struct Scan<'a> {
     now: Now,
-    replica: &'a mut Replica<D>,
+    replica: &'a mut Replica,
     limits: FetchLimits,
-    pieces: Vec<FileRange<D::File>>,
+    pieces: Vec<FileRange>,
     warm: Option<Event>,
 }
 
 impl Hosted {
     /// The first offset that a fetch could acquire now.
-    pub fn first_readable<D: Disk>(&self, now: Instant, replica: &Replica<D>, admits_new: bool) -> Option<Offset> {
+    pub fn first_readable(&self, now: Instant, replica: &Replica, admits_new: bool) -> Option<Offset> {
         let state = self.state.as_ref()?;
         let end = readable_end(state, replica);
         state.first_available(now, admits_new).filter(|offset| *offset < end && self.exhausted != Some((*offset, end)))
     }
 
-    fn acquire<D: Disk>(
-        &mut self,
-        scan: &mut Scan<'_, D>,
-        member: &Member,
-        admits_new: bool,
-    ) -> Result<Vec<Acquired>, Failure> {
+    fn acquire(&mut self, scan: &mut Scan<'_>, member: &Member, admits_new: bool) -> Result<Vec<Acquired>, Failure> {
         let Some(state) = &mut self.state else { return Ok(Vec::new()) };
         state.set_log_start_offset(scan.replica.log().map(log::Log::start_offset).unwrap_or_default());
         let mut acquisition = state.begin_acquisition(scan.now.at, &scan.limits, admits_new);
@@ -177,14 +172,14 @@ impl Hosted {
     }
 }
 
-impl<D: Disk> Scan<'_, D> {
+impl Scan<'_> {
     /// Offers the batches of a read at `from` while they hold available records. Returns the offset to go on from.
     fn offer(
         &mut self,
         state: &mut SharePartition,
         acquisition: &mut Acquisition,
         from: Offset,
-        Slice { pieces, mut aborted, .. }: Slice<D::File>,
+        Slice { pieces, mut aborted, .. }: Slice,
     ) -> Result<Offset, Failure> {
         let Some(piece) = pieces.first() else {
             let next = self.replica.next_batch(from)?.min(readable_end(state, self.replica));
@@ -231,6 +226,6 @@ fn isolation(state: &SharePartition) -> Isolation {
     if state.config().read_committed { Isolation::Committed } else { Isolation::HighWatermark }
 }
 
-fn readable_end<D: Disk>(state: &SharePartition, replica: &Replica<D>) -> Offset {
+fn readable_end(state: &SharePartition, replica: &Replica) -> Offset {
     if state.config().read_committed { replica.last_stable_offset() } else { replica.high_watermark() }
 }

@@ -4,14 +4,13 @@ use super::hosted::Hosted;
 use super::{Shares, out_of_memory};
 use crate::context::Context;
 use crate::interface::metrics::{HealthIssue, ShareMetrics, SharePartitionMetrics};
-use log::Disk;
 use types::Instant;
 
 /// A shorter failure is expected during a leader election.
 const REPORT_AFTER_MS: u64 = 10_000;
 
 impl Shares {
-    pub fn metrics<D: Disk>(&self, context: &Context<D>) -> ShareMetrics {
+    pub fn metrics(&self, context: &Context) -> ShareMetrics {
         let partition = |hosted: &Hosted| {
             let counts = hosted.state.as_ref()?.counts();
             Some(SharePartitionMetrics {
@@ -31,7 +30,7 @@ impl Shares {
     }
 
     /// Each kind of issue names the first partition that has it.
-    pub fn health_issues<D: Disk>(&self, context: &Context<D>) -> Vec<HealthIssue> {
+    pub fn health_issues(&self, context: &Context) -> Vec<HealthIssue> {
         let lasts = |since: Instant| context.now.at.ms_since(since) >= REPORT_AFTER_MS;
         let dead_letters = self.hosted.values().find_map(|hosted| {
             let (_, reason) = hosted.dead_letters.failing.as_ref().filter(|(since, _)| lasts(*since))?;

@@ -6,7 +6,6 @@ use super::partition::SharePartition;
 use super::storage::Storage;
 use crate::interface::share::SessionId;
 use coordinator::share_state::Key;
-use log::Disk;
 use metadata::Refused;
 use replica::Replica;
 use std::collections::{BTreeMap, BTreeSet};
@@ -140,7 +139,7 @@ impl Hosted {
     }
 
     /// Adopts the replica's leader epoch, unless another broker may have led in between and changed the state.
-    pub fn follow_epoch<'r, D: Disk>(&mut self, replica: &'r mut Replica<D>) -> Result<&'r mut Replica<D>, Refused> {
+    pub fn follow_epoch<'r>(&mut self, replica: &'r mut Replica) -> Result<&'r mut Replica, Refused> {
         if replica.leader_epoch().0.saturating_sub(self.leader_epoch.0) > 1 {
             return Err(Refused::new(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""));
         }

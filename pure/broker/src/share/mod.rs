@@ -22,7 +22,6 @@ use crate::replicas::Replicas;
 use bytes::Bytes;
 use coordinator::share_state::{Command, Key};
 use hosted::Hosted;
-use log::Disk;
 use metadata::controller::NewTopic;
 use metadata::{Delta, Refused};
 use replica::{Read, Replica};
@@ -71,7 +70,7 @@ impl Shares {
         self.events.pop_front()
     }
 
-    pub fn lock_duration_ms<D: Disk>(&mut self, context: &Context<D>, group: &Text) -> i32 {
+    pub fn lock_duration_ms(&mut self, context: &Context, group: &Text) -> i32 {
         if let Some(ms) = self.lock_durations_ms.get(group) {
             return *ms;
         }
@@ -84,13 +83,13 @@ impl Shares {
     }
 
     /// `None` if the outcome comes later.
-    pub fn perform<D: Disk>(
+    pub fn perform(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         Op { member, action, .. }: Op,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let reply = match action {
             Action::Opened(session) => {
                 self.session_opened(context, &member, session);
@@ -123,7 +122,7 @@ impl Shares {
         })
     }
 
-    fn session_opened<D: Disk>(&mut self, context: &mut Context<D>, member: &Member, session: SessionId) {
+    fn session_opened(&mut self, context: &mut Context, member: &Member, session: SessionId) {
         self.sessions.remove_if(member, |other| other != session);
         for id in self.ids_of_group(&member.group) {
             if let Some(replaced) = self.hosted.get_mut(&id).and_then(|hosted| hosted.replace(&member.id, session)) {
@@ -132,13 +131,7 @@ impl Shares {
         }
     }
 
-    fn session_closed<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
-        member: &Member,
-        session: SessionId,
-    ) {
+    fn session_closed(&mut self, context: &mut Context, replicas: &mut Replicas, member: &Member, session: SessionId) {
         self.sessions.remove_if(member, |other| other == session);
         for id in self.ids_of_group(&member.group) {
             if self.hosted.get_mut(&id).is_some_and(|hosted| hosted.leave(context.now.at, &member.id, session)) {
@@ -149,10 +142,10 @@ impl Shares {
     }
 
     /// Returns false if `to` is notified when the state is stored.
-    fn acknowledge<D: Disk>(
+    fn acknowledge(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         (member, partition): (&Member, TopicPartition),
         acknowledgements: &[Acknowledgement],
         to: ReplyTo,
@@ -179,7 +172,7 @@ impl Shares {
         changed.map(|changed| !changed)
     }
 
-    pub fn on_timer<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, Timer(id): Timer) {
+    pub fn on_timer(&mut self, context: &mut Context, replicas: &mut Replicas, Timer(id): Timer) {
         if let Some(hosted) = self.hosted.get_mut(&HostedId(id)) {
             hosted.timer = None;
             hosted.forget_idle_members(context.now.at);
@@ -188,7 +181,7 @@ impl Shares {
     }
 
     /// A replica has changed, or a waiting fetch was cancelled. Returns false if the number is not of this module.
-    pub fn fired<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, number: u64) -> bool {
+    pub fn fired(&mut self, context: &mut Context, replicas: &mut Replicas, number: u64) -> bool {
         let Some(hosted) = self.hosted.get_mut(&HostedId(number)) else {
             return self.remove_waiter(number).is_some();
         };
@@ -197,14 +190,14 @@ impl Shares {
         true
     }
 
-    pub fn warmed<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, id: HostedId) {
+    pub fn warmed(&mut self, context: &mut Context, replicas: &mut Replicas, id: HostedId) {
         if let Some(hosted) = self.hosted.get_mut(&id) {
             hosted.cache.end_warming();
             self.advance(context, replicas, id);
         }
     }
 
-    pub fn image_changed<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, delta: &Delta) {
+    pub fn image_changed(&mut self, context: &mut Context, replicas: &mut Replicas, delta: &Delta) {
         let affects_configs = !delta.configs.is_empty() || !delta.brokers.is_empty() || delta.features;
         if delta.topics.is_empty() && !affects_configs {
             return;
@@ -224,17 +217,17 @@ impl Shares {
     }
 
     /// Follows the role changes of replicas that came after `image_changed`.
-    pub fn advance_all<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) {
+    pub fn advance_all(&mut self, context: &mut Context, replicas: &mut Replicas) {
         for id in self.ids.values().copied().collect::<Vec<_>>() {
             self.advance(context, replicas, id);
         }
     }
 
     /// Finds or begins to load the share partition, and registers the session with it.
-    fn join<D: Disk>(
+    fn join(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         (member, session): (&Member, SessionId),
         partition: TopicPartition,
     ) -> Result<HostedId, Refused> {
@@ -255,7 +248,7 @@ impl Shares {
     }
 
     /// Starts whatever a share partition needs next.
-    fn advance<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, id: HostedId) {
+    fn advance(&mut self, context: &mut Context, replicas: &mut Replicas, id: HostedId) {
         let (now, admits_new) = (context.now.at, !self.is_full());
         let Some(hosted) = self.hosted.get_mut(&id).filter(|_| !context.stopping) else { return };
         let replica = match leader(replicas, hosted.key.partition).and_then(|replica| hosted.follow_epoch(replica)) {
@@ -284,7 +277,7 @@ impl Shares {
     }
 
     /// Drops a share partition. Its unconfirmed acknowledgements fail with `why`, and waiting fetches try again.
-    fn evict<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, id: HostedId, why: &Refused) {
+    fn evict(&mut self, context: &mut Context, replicas: &mut Replicas, id: HostedId, why: &Refused) {
         let Some(mut hosted) = self.hosted.remove(&id) else { return };
         self.ids.remove(&hosted.key);
         self.bytes -= hosted.counted_bytes;
@@ -313,7 +306,7 @@ impl Shares {
     }
 }
 
-fn leader<D: Disk>(replicas: &mut Replicas<D>, partition: TopicPartition) -> Result<&mut Replica<D>, Refused> {
+fn leader(replicas: &mut Replicas, partition: TopicPartition) -> Result<&mut Replica, Refused> {
     let not_leader = || Refused::new(ErrorCode::NOT_LEADER_OR_FOLLOWER, "");
     let replica = replicas.get(partition).ok_or_else(not_leader)?;
     match replica.offline_reason() {

@@ -9,7 +9,6 @@ use crate::context::Context;
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::replicas::Replicas;
 use coordinator::share_state::{Command, Failure, Op, Reply, State, UNINITIALIZED_OFFSET};
-use log::Disk;
 use metadata::Refused;
 use metadata::config::OffsetReset;
 use replica::{Isolation, OffsetSpec};
@@ -64,7 +63,7 @@ impl Storage {
         self.retry_at
     }
 
-    pub fn fail_all<D: Disk>(&mut self, context: &mut Context<D>, why: &Refused) {
+    pub fn fail_all(&mut self, context: &mut Context, why: &Refused) {
         if let Some(InFlight::Write(writing)) = self.in_flight.take() {
             fail(context, writing, why);
         }
@@ -105,12 +104,7 @@ impl Hosted {
     }
 
     /// An error means that the state in memory is outdated.
-    fn state_replied<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
-        reply: Reply,
-    ) -> Result<(), Refused> {
+    fn state_replied(&mut self, context: &mut Context, replicas: &mut Replicas, reply: Reply) -> Result<(), Refused> {
         let since = leader(replicas, self.key.partition)?.leader_since().unwrap_or(context.now.at);
         let in_flight = self.storage.in_flight.take().expect("each command has one reply");
         match &reply {
@@ -158,7 +152,7 @@ impl Hosted {
     }
 
     /// `since` is the beginning of this leader's term.
-    fn load<D: Disk>(&mut self, context: &Context<D>, replicas: &mut Replicas<D>, since: Instant, stored: &State) {
+    fn load(&mut self, context: &Context, replicas: &mut Replicas, since: Instant, stored: &State) {
         let config = context.group_config(&self.key.group).delivery;
         self.storage.state_epoch = stored.state_epoch;
         let earlier = self.earlier.take();
@@ -177,13 +171,7 @@ impl Hosted {
 }
 
 impl Shares {
-    pub fn state_replied<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
-        id: HostedId,
-        reply: Reply,
-    ) {
+    pub fn state_replied(&mut self, context: &mut Context, replicas: &mut Replicas, id: HostedId, reply: Reply) {
         let Some(hosted) = self.hosted.get_mut(&id) else { return };
         match hosted.state_replied(context, replicas, reply) {
             Ok(()) => self.advance(context, replicas, id),
@@ -192,9 +180,9 @@ impl Shares {
     }
 }
 
-fn reset_offset<D: Disk>(
-    context: &Context<D>,
-    replicas: &mut Replicas<D>,
+fn reset_offset(
+    context: &Context,
+    replicas: &mut Replicas,
     partition: TopicPartition,
     reset: OffsetReset,
 ) -> Result<Offset, ErrorCode> {
@@ -228,6 +216,6 @@ fn fatal_error(failure: &Failure) -> Option<Refused> {
     Some(Refused::new(code, failure.message.as_deref().unwrap_or_default()))
 }
 
-fn fail<D: Disk>(context: &mut Context<D>, acknowledgements: Vec<ReplyTo>, why: &Refused) {
+fn fail(context: &mut Context, acknowledgements: Vec<ReplyTo>, why: &Refused) {
     context.done.extend(acknowledgements.into_iter().map(|to| (to, Outcome::refused(why.code, why.message.clone()))));
 }

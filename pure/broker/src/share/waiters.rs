@@ -10,7 +10,6 @@ use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::interface::share::{Member, SessionId, Wakeup};
 use crate::replicas::Replicas;
-use log::Disk;
 use replica::Replica;
 use std::collections::BTreeMap;
 use types::{ErrorCode, Instant, TopicPartition};
@@ -25,14 +24,14 @@ pub(super) struct Waiter {
 }
 
 impl Shares {
-    pub(super) fn watch<D: Disk>(
+    pub(super) fn watch(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         (member, session): (&Member, SessionId),
         partitions: &[TopicPartition],
         (until, to): (Wakeup, ReplyTo),
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let ids: Option<Vec<_>> = partitions.iter().map(|partition| self.id_of(member, *partition)).collect();
         // A partition that was evicted since the last attempt is loaded, or reports its error, in the next one.
         let mut ids = ids.unwrap_or_default();
@@ -57,7 +56,7 @@ impl Shares {
         context.take_done(to)
     }
 
-    pub(super) fn wake<D: Disk>(&mut self, context: &mut Context<D>, number: u64, outcome: Outcome<D>) {
+    pub(super) fn wake(&mut self, context: &mut Context, number: u64, outcome: Outcome) {
         self.remove_waiter(number);
         if let Some(waiting) = context.waits.take(number) {
             context.done.push((waiting.to, outcome));
@@ -65,7 +64,7 @@ impl Shares {
     }
 
     /// A fetch of a session that has ended must not acquire records.
-    pub(super) fn end_waits_of<D: Disk>(&mut self, context: &mut Context<D>, id: HostedId, session: SessionId) {
+    pub(super) fn end_waits_of(&mut self, context: &mut Context, id: HostedId, session: SessionId) {
         let waiters = self.hosted.get(&id).into_iter().flat_map(|hosted| &hosted.waiters);
         let ended = waiters.filter(|number| self.waiters.get(number).is_some_and(|waiter| waiter.session == session));
         for number in ended.copied().collect::<Vec<_>>() {
@@ -86,10 +85,10 @@ impl Shares {
 
 impl Hosted {
     /// The waiters to wake now.
-    pub fn choose_waiters<D: Disk>(
+    pub fn choose_waiters(
         &mut self,
         now: Instant,
-        replica: &Replica<D>,
+        replica: &Replica,
         admits_new: bool,
         all: &BTreeMap<u64, Waiter>,
     ) -> Vec<u64> {

@@ -3,7 +3,7 @@
 use super::tiered;
 use crate::replicas::has_metadata_log;
 use bytes::Bytes;
-use log::Disk;
+use log::DynDisk;
 use metadata::config::Settings;
 use metadata::feature_support::supported;
 pub use metadata::feature_support::{Unsupported, unsupported_feature};
@@ -69,7 +69,7 @@ pub fn refuse_features<'a>(finalized: impl IntoIterator<Item = (&'a str, i16)>) 
 }
 
 /// Checks the metadata log of a starting node, without writing anything.
-pub(crate) fn check<D: Disk, E>(disks: &[Result<D, E>], settings: &Settings) -> Result<(), String> {
+pub(crate) fn check<E>(disks: &[Result<DynDisk, E>], settings: &Settings) -> Result<(), String> {
     let Some(disk) = disks.iter().flatten().find(|disk| has_metadata_log(*disk)) else { return Ok(()) };
     let records = quorum::read_at_rest(disk);
     // Log recovery reports a damaged log.

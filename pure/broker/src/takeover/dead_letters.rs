@@ -5,7 +5,7 @@ use super::log_scan::{Segment, for_each_record};
 use bytes::Bytes;
 use coordinator::Machine;
 use coordinator::share_state::{Config, Coordinator, State, StateBatch};
-use log::Disk;
+use log::DynDisk;
 use metadata::Image;
 use metadata::config::ResourceKind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,8 +26,8 @@ pub(super) fn groups(image: &Image) -> BTreeSet<Text> {
 }
 
 /// Adds the archiving records in one partition of `__share_group_state` to the count of each group.
-pub(super) fn count_archiving<D: Disk>(
-    disk: &D,
+pub(super) fn count_archiving(
+    disk: &DynDisk,
     segments: &[Segment],
     counts: &mut BTreeMap<Text, i64>,
 ) -> Result<(), String> {

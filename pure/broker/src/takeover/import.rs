@@ -4,7 +4,7 @@ use crate::membership::metadata_store::local_copy;
 use crate::replicas::META_PROPERTIES;
 use crate::takeover::{LastUser, has_metadata, image_of, last_user, read_properties, tiered};
 use bytes::Bytes;
-use log::Disk;
+use log::{Disk, DynDisk};
 use metadata::zookeeper::{self, Cluster, Tree, is_encrypted};
 use metadata::{Record, wire_version};
 use types::{Rng, Uuid};
@@ -20,6 +20,7 @@ pub fn read_zookeeper(tree: &Tree) -> Result<Cluster, String> {
 /// Puts what a cluster had in ZooKeeper into the first of a node's directories, from where it goes on without one. Every node of
 /// the cluster must be given the same.
 pub fn begin_from<D: Disk>(disks: &[D], cluster: &Cluster, rng: &mut Rng) -> Result<(), String> {
+    let disks = &DynDisk::all(disks);
     check_import(disks, cluster, false)?;
     let metadata_dir = identify(disks, rng)?;
     // A metadata log holds passwords in the clear: Kafka would take the ciphertext for the password.
@@ -34,6 +35,7 @@ pub fn begin_in_zookeeper<D: Disk>(
     cluster: &Cluster,
     rng: &mut Rng,
 ) -> Result<Vec<(String, Bytes)>, String> {
+    let disks = &DynDisk::all(disks);
     check_import(disks, cluster, true)?;
     identify(disks, rng)?;
     Ok(zookeeper_log::begin_after(cluster.controller_epoch(), &encoded(cluster).collect::<Vec<_>>()))
@@ -41,6 +43,7 @@ pub fn begin_in_zookeeper<D: Disk>(
 
 /// Fails if this node may not import the cluster, whose metadata `stays` in ZooKeeper or moves to a quorum. Writes nothing.
 pub fn check_import<D: Disk>(disks: &[D], cluster: &Cluster, stays: bool) -> Result<(), String> {
+    let disks = &DynDisk::all(disks);
     if !stays && cluster.is_kept && last_user(disks)? != LastUser::Kafka {
         // What the tree shows to others may be older than the log beside it.
         let text = "Vltava already stores this cluster's metadata in ZooKeeper: start the cluster, then run \
@@ -65,7 +68,7 @@ pub(super) fn encoded(cluster: &Cluster) -> impl Iterator<Item = Bytes> {
 }
 
 /// Gives each directory of a node of this cluster the id that it has from now on; returns the first.
-fn identify<'a, D: Disk>(disks: &'a [D], rng: &mut Rng) -> Result<&'a D, String> {
+fn identify<'a>(disks: &'a [DynDisk], rng: &mut Rng) -> Result<&'a DynDisk, String> {
     let Some(metadata_dir) = disks.first() else { return Err("log.dirs is empty".to_owned()) };
     if last_user(disks)? == LastUser::Kafka {
         disks.iter().try_for_each(local_copy::set_aside)?;

@@ -4,7 +4,7 @@ use crate::replicas::{FUTURE_FOLDER, META_PROPERTIES, has_metadata_log};
 use crate::takeover::log_scan::{note_groups, partitions, segments};
 use crate::takeover::rollback::{older_properties, oldest_kafka};
 use crate::takeover::{LastUser, dead_letters, last_user, read_image, read_properties, tiered};
-use log::Disk;
+use log::{Disk, DynDisk};
 use metadata::Image;
 use metadata::config::ResourceKind;
 use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE};
@@ -96,6 +96,7 @@ impl Found {
 
 /// Looks at all log directories of a node.
 pub fn inspect<D: Disk>(disks: &[D]) -> Result<Found, String> {
+    let disks = &DynDisk::all(disks);
     let Some(metadata_dir) = disks.iter().find(|disk| has_metadata_log(*disk)) else {
         return Err(without_metadata(disks));
     };
@@ -105,6 +106,7 @@ pub fn inspect<D: Disk>(disks: &[D]) -> Result<Found, String> {
 
 /// As `inspect`, for a node whose cluster has its metadata elsewhere.
 pub fn inspect_with<D: Disk>(disks: &[D], cluster: &Cluster) -> Result<Found, String> {
+    let disks = &DynDisk::all(disks);
     let mut image = Image::default();
     image.apply_all(&cluster.records).map_err(|error| error.to_string())?;
     let Some(metadata_dir) = disks.first() else { return Err("log.dirs is empty".to_owned()) };
@@ -118,7 +120,7 @@ pub fn inspect_with<D: Disk>(disks: &[D], cluster: &Cluster) -> Result<Found, St
     Ok(found)
 }
 
-fn look<D: Disk>(disks: &[D], properties: &str, image: &Image) -> Result<Found, String> {
+fn look(disks: &[DynDisk], properties: &str, image: &Image) -> Result<Found, String> {
     let property = |name: &str| {
         let line = properties.lines().find_map(|line| line.strip_prefix(name)?.trim_start().strip_prefix('='));
         line.map(|value| value.trim().to_owned()).unwrap_or_default()
@@ -201,7 +203,7 @@ pub(super) fn passwords(image: &Image, encrypted: bool) -> Vec<String> {
 }
 
 /// Why there is nothing to take over.
-fn without_metadata<D: Disk>(disks: &[D]) -> String {
+fn without_metadata(disks: &[DynDisk]) -> String {
     let places: Vec<String> = disks.iter().map(|disk| disk.describe("")).collect();
     let places = places.join(", ");
     if disks.iter().any(|disk| disk.exists(META_PROPERTIES)) {

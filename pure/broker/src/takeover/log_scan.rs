@@ -1,7 +1,7 @@
 //! Scans a stopped node's segments for unsupported message formats, and for consumer, share and streams groups.
 
 use bytes::Bytes;
-use log::{Disk, DiskFile, Open};
+use log::{Disk, DiskFile, DynDisk, Open};
 use metadata::names::CLUSTER_METADATA;
 use record::Batches;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ const SEGMENT_BYTES_MAX: usize = 1 << 30;
 const NEWER_GROUPS: [(i16, &str); 3] = [(3, "consumer"), (11, "share"), (17, "streams")];
 
 /// Topics with records that this broker cannot read, in directories that it has not served from yet.
-pub(crate) fn old_formats<D: Disk>(disk: &D) -> Result<BTreeSet<String>, String> {
+pub(crate) fn old_formats(disk: &DynDisk) -> Result<BTreeSet<String>, String> {
     let mut old = BTreeSet::new();
     for (topic, folder) in partitions(disk)? {
         if segments(disk, &folder)?.iter().any(|segment| segment.is_old) {
@@ -26,7 +26,7 @@ pub(crate) fn old_formats<D: Disk>(disk: &D) -> Result<BTreeSet<String>, String>
 }
 
 /// The topics and folders of the partitions in a log directory; not of those that are being deleted or moved.
-pub(super) fn partitions<D: Disk>(disk: &D) -> Result<Vec<(String, String)>, String> {
+pub(super) fn partitions(disk: &DynDisk) -> Result<Vec<(String, String)>, String> {
     let folders = disk.list("").map_err(|error| error.to_string())?;
     let partition = |folder: String| {
         let (topic, index) = folder.rsplit_once('-')?;
@@ -42,7 +42,7 @@ pub(super) struct Segment {
     pub is_old: bool,
 }
 
-pub(super) fn segments<D: Disk>(disk: &D, folder: &str) -> Result<Vec<Segment>, String> {
+pub(super) fn segments(disk: &DynDisk, folder: &str) -> Result<Vec<Segment>, String> {
     let mut names = disk.list(folder).map_err(|error| error.to_string())?;
     names.sort();
     let mut segments = Vec::new();
@@ -57,8 +57,8 @@ pub(super) fn segments<D: Disk>(disk: &D, folder: &str) -> Result<Vec<Segment>, 
 }
 
 /// Collects the consumer, share and streams groups that have not been deleted.
-pub(super) fn note_groups<D: Disk>(
-    disk: &D,
+pub(super) fn note_groups(
+    disk: &DynDisk,
     segments: &[Segment],
     groups: &mut BTreeMap<&'static str, BTreeSet<Text>>,
 ) -> Result<(), String> {
@@ -81,7 +81,7 @@ pub(super) fn note_groups<D: Disk>(
 type Visitor<'a> = &'a mut dyn FnMut(&[u8], Option<&[u8]>);
 
 /// Visits the data records of an internal topic's partition, in offset order.
-pub(super) fn for_each_record<D: Disk>(disk: &D, segments: &[Segment], visit: Visitor<'_>) -> Result<(), String> {
+pub(super) fn for_each_record(disk: &DynDisk, segments: &[Segment], visit: Visitor<'_>) -> Result<(), String> {
     for segment in segments {
         let bytes = disk.read_small(&segment.path, SEGMENT_BYTES_MAX).map_err(|error| error.to_string())?;
         let data = Batches::new(&bytes).map_while(Result::ok).filter(|(header, _)| !header.attributes.is_control());

@@ -23,7 +23,7 @@ pub use tiered::{check_tiered_topics, has_used_bucket};
 
 use crate::replicas::{self, CLEAN_SHUTDOWN, has_metadata_log, was_kafka};
 use bytes::Bytes;
-use log::Disk;
+use log::{Disk, DynDisk};
 use metadata::{Image, Record};
 
 /// Who stopped last.
@@ -35,23 +35,25 @@ pub enum LastUser {
     Crashed,
 }
 
-fn read_properties<D: Disk>(disk: &D) -> Result<String, String> {
+fn read_properties(disk: &DynDisk) -> Result<String, String> {
     replicas::read_properties(disk).map_err(|error| error.to_string())
 }
 
 /// Whether a node has the metadata of its cluster here.
 pub fn has_metadata<D: Disk>(disks: &[D]) -> bool {
+    let disks = &DynDisk::all(disks);
     disks.iter().any(has_metadata_log)
 }
 
 /// Kafka leaves no mark where it has the metadata log alone.
 pub fn last_user<D: Disk>(disks: &[D]) -> Result<LastUser, String> {
+    let disks = &DynDisk::all(disks);
     let Some(marked) = disks.iter().find(|disk| disk.exists(CLEAN_SHUTDOWN)) else { return Ok(LastUser::Crashed) };
     let was_kafka = was_kafka(marked).map_err(|error| error.to_string())?;
     Ok(if was_kafka { LastUser::Kafka } else { LastUser::Vltava })
 }
 
-fn read_image<D: Disk>(metadata_dir: &D) -> Result<Image, String> {
+fn read_image(metadata_dir: &DynDisk) -> Result<Image, String> {
     let records = quorum::read_at_rest(metadata_dir)?;
     compatibility::check_records(&records)?;
     image_of(records)

@@ -2,7 +2,7 @@
 
 use super::{LastUser, last_user, older_properties, read_image, read_properties};
 use crate::replicas::{META_PROPERTIES, has_metadata_log};
-use log::Disk;
+use log::{Disk, DynDisk};
 use metadata::Image;
 use metadata::config::{METADATA_HOME, Resource, ResourceKind};
 use metadata::names::CLUSTER_METADATA;
@@ -24,6 +24,7 @@ pub struct Import {
 impl Import {
     /// None if the node has no metadata log, or one that did not come from ZooKeeper.
     pub fn read<D: Disk>(disks: &[D]) -> Result<Option<Import>, String> {
+        let disks = &DynDisk::all(disks);
         let Some(disk) = disks.iter().find(|disk| has_metadata_log(*disk)) else { return Ok(None) };
         let image = read_image(disk)?;
         let defaults = image.overrides(&Resource::new(ResourceKind::Broker, ""));
@@ -65,8 +66,9 @@ impl Import {
 ///
 /// Reads the import only if it is needed and the caller passes none.
 pub fn fence_zookeeper_mode<D: Disk>(disks: &[D], import: Option<Import>) -> Result<(), String> {
+    let disks = &DynDisk::all(disks);
     let version_0 = |disk| Some((disk, read_properties(disk).ok().filter(|text| older_properties(text).is_none())?));
-    let unfenced: Vec<(&D, String)> = disks.iter().filter_map(version_0).collect();
+    let unfenced: Vec<(&DynDisk, String)> = disks.iter().filter_map(version_0).collect();
     if unfenced.is_empty() {
         return Ok(());
     }
@@ -94,6 +96,7 @@ pub fn fence_zookeeper_mode<D: Disk>(disks: &[D], import: Option<Import>) -> Res
 
 /// Renames the metadata log, under a name that Kafka tolerates in a log directory, and returns the new path.
 pub fn set_aside<D: Disk>(disks: &[D], rng: &mut Rng) -> Result<Option<String>, String> {
+    let disks = &DynDisk::all(disks);
     let Some(disk) = disks.iter().find(|disk| has_metadata_log(*disk)) else { return Ok(None) };
     let log = format!("{CLUSTER_METADATA}-0");
     let aside = format!("{log}.{:016x}-stray", rng.next_u64());

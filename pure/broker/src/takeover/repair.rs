@@ -4,6 +4,7 @@
 use super::{LastUser, image_of, last_user};
 use crate::membership::metadata_store::local_copy;
 use bytes::Bytes;
+use log::DynDisk;
 use metadata::config::ResourceKind;
 use metadata::{Image, ProducerIdsRecord, Record, wire_version, zookeeper};
 use std::collections::BTreeSet;
@@ -116,6 +117,7 @@ pub fn plan(tree: &Tree, source: &Source) -> Result<Option<Plan>, String> {
 
 /// Fails if ZooKeeper has lost metadata, so that neither Kafka nor an import may use it.
 pub fn refuse_incomplete<D: log::Disk>(tree: &Tree, disks: &[D]) -> Result<(), String> {
+    let disks = &DynDisk::all(disks);
     let mut is_incomplete = !is_kafkas(tree) && LogState::of(tree).gap.is_some();
     let has_kafka_run = last_user(disks)? == LastUser::Kafka;
     for disk in disks.iter().filter(|_| !has_kafka_run) {

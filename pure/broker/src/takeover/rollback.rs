@@ -8,6 +8,7 @@ use crate::takeover::compatibility::kafka_releases;
 use crate::takeover::inspection::passwords;
 use crate::takeover::{image_of, read_properties};
 use log::Disk;
+use log::DynDisk;
 use metadata::Image;
 use metadata::zookeeper::{self, Tree};
 use serde_json::Value;
@@ -21,6 +22,7 @@ pub(super) fn oldest_kafka(image: &Image) -> &'static str {
 
 /// Has Kafka with ZooKeeper know these directories of a node as its own.
 pub fn give_back<D: Disk>(disks: &[D]) -> Result<(), String> {
+    let disks = &DynDisk::all(disks);
     disks.iter().try_for_each(local_copy::set_aside)?;
     for disk in disks.iter().filter(|disk| disk.exists(META_PROPERTIES)) {
         if let Some(text) = older_properties(&read_properties(disk)?) {

@@ -4,6 +4,7 @@
 use super::{has_metadata_log, image_of};
 use bytes::Bytes;
 use log::Disk;
+use log::DynDisk;
 use metadata::Image;
 use metadata::config::Settings;
 use metadata::remote_storage::{self, ENABLE, URL};
@@ -62,6 +63,7 @@ fn check_image(image: &Image, settings: &Settings) -> Result<(), String> {
 
 /// Whether the cluster of these directories has used a bucket.
 pub fn has_used_bucket<D: Disk>(disks: &[D]) -> bool {
+    let disks = &DynDisk::all(disks);
     let records =
         disks.iter().filter(|disk| has_metadata_log(*disk)).filter_map(|disk| quorum::read_at_rest(disk).ok());
     records.flatten().any(|record| metadata::backup_history::names_writer(&record))

@@ -4,11 +4,10 @@
 mod changes;
 mod results;
 
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use crate::interface::audit::{AuditAction, AuditEvent, Details, Field};
 use crate::requests::calls::Call;
 use crate::shard::requests::Started;
-use std::net::IpAddr;
 use types::Text;
 use types::codec::Reader;
 use wire::ApiKey;
@@ -18,14 +17,6 @@ macro_rules! fields {
     ($($name:ident: $value:expr),* $(,)?) => { vec![$((stringify!($name), Field::from($value))),*] };
 }
 use fields;
-
-impl<D: Disk> Shard<D> {
-    /// The audit event for a connection that never reaches the shard, if authentications are audited.
-    #[must_use]
-    pub fn failed_handshake(&self, client: IpAddr, reason: &str) -> Option<AuditEvent> {
-        self.authorization.tls_event(client, Err(reason))
-    }
-}
 
 pub(super) fn is_change(key: ApiKey) -> bool {
     is_token_change(key)
@@ -61,7 +52,7 @@ fn is_token_change(key: ApiKey) -> bool {
 }
 
 /// Starts a request, and adds its details to the events of its authorization.
-pub(super) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Reader) -> Started<D> {
+pub(super) fn start(shard: &mut Shard, request: Request, body: Reader) -> Started {
     let earlier = shard.authorization.events().len();
     let step = super::authorize_and_dispatch(shard, request.clone(), body.clone())?;
     let mut requested = wire::Request::decode(request.key, &mut body.clone(), request.version)
@@ -81,10 +72,10 @@ pub(super) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Reade
     Ok(if has_result { record_result(shard, request, details, step) } else { step })
 }
 
-fn record_result<D: Disk>(shard: &Shard<D>, request: Request, details: Details, step: Step<D>) -> Step<D> {
+fn record_result(shard: &Shard, request: Request, details: Details, step: Step) -> Step {
     match step {
         Step::Call(Call { shard_ops, until, then }) => {
-            let then = Box::new(move |shard: &mut Shard<D>, outcomes| {
+            let then = Box::new(move |shard: &mut Shard, outcomes| {
                 let next = then(shard, outcomes);
                 record_result(shard, request, details, next)
             });

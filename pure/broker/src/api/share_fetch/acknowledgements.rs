@@ -7,7 +7,6 @@ use crate::shard::Shard;
 use crate::shard::requests::Step;
 use ::metadata::Refused;
 use ::metadata::acl::Operation;
-use log::Disk;
 use std::collections::BTreeMap;
 use types::{ErrorCode, Offset, TopicPartition};
 
@@ -53,18 +52,14 @@ pub(in crate::api) fn parse<'a>(
     Ok(runs)
 }
 
-pub(super) fn authorize<D: Disk>(
-    shard: &Shard<D>,
-    caller: &Caller,
-    partition: TopicPartition,
-) -> Result<(), ErrorCode> {
+pub(super) fn authorize(shard: &Shard, caller: &Caller, partition: TopicPartition) -> Result<(), ErrorCode> {
     caller.may_by_id(shard, Operation::Read, partition.topic)?;
     shard.resolve_id(partition.topic, partition.partition).map(drop)
 }
 
 /// If the session is `closing`, its other records are released.
-pub(in crate::api) fn apply<D: Disk>(
-    shard: &Shard<D>,
+pub(in crate::api) fn apply(
+    shard: &Shard,
     (caller, member): (&Caller, &Member),
     all: Acknowledgements,
     closing: Option<SessionId>,
@@ -96,7 +91,7 @@ pub(in crate::api) struct Applying {
 
 impl Applying {
     /// Continues when all are stored or have failed.
-    pub fn then<D: Disk>(self, then: impl FnOnce(&mut Shard<D>, Results) -> Step<D> + Send + 'static) -> Step<D> {
+    pub fn then(self, then: impl FnOnce(&mut Shard, Results) -> Step + Send + 'static) -> Step {
         Step::all(self.shard_ops, move |shard, outcomes| {
             let result = |outcome| match outcome {
                 Outcome::Changed | Outcome::Refused { code: ErrorCode::NONE, .. } => Ok(()),

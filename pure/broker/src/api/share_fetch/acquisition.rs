@@ -12,7 +12,6 @@ use crate::requests::calls::Until;
 use crate::shard::Shard;
 use crate::shard::requests::{Call, Step};
 use ::metadata::Refused;
-use log::Disk;
 use types::{ErrorCode, Instant, ShardId, TopicPartition};
 
 /// How long a fetch waits beyond its deadline for partitions that load their state or read from the disk.
@@ -27,8 +26,8 @@ pub(super) struct Wanted {
     pub deadline: Instant,
 }
 
-pub(super) struct PendingFetch<D: Disk> {
-    pub response: Response<D>,
+pub(super) struct PendingFetch {
+    pub response: Response,
     caller: Caller,
     member: Member,
     session: SessionId,
@@ -42,19 +41,14 @@ pub(super) struct PendingFetch<D: Disk> {
     is_urgent: bool,
 }
 
-impl<D: Disk> PendingFetch<D> {
-    pub fn new(
-        response: Response<D>,
-        (caller, member): (Caller, Member),
-        session: SessionView,
-        wanted: Wanted,
-    ) -> Self {
+impl PendingFetch {
+    pub fn new(response: Response, (caller, member): (Caller, Member), session: SessionView, wanted: Wanted) -> Self {
         let SessionView { id: session, partitions } = session;
         let (unvisited, loading) = (Vec::new(), Vec::new());
         PendingFetch { response, caller, member, session, wanted, partitions, unvisited, loading, is_urgent: false }
     }
 
-    pub fn attempt(mut self, shard: &mut Shard<D>) -> Step<D> {
+    pub fn attempt(mut self, shard: &mut Shard) -> Step {
         // ACLs may change while a fetch waits.
         self.partitions.retain(|partition| {
             let allowed = acknowledgements::authorize(shard, &self.caller, *partition);
@@ -72,7 +66,7 @@ impl<D: Disk> PendingFetch<D> {
         self.acquire(shard)
     }
 
-    fn measure(self, shard: &Shard<D>) -> Step<D> {
+    fn measure(self, shard: &Shard) -> Step {
         let (session, enough_bytes) = (self.session, self.wanted.min_bytes);
         let action = |partitions| Action::Measure { session, partitions, enough_bytes };
         let shard_ops = self.unvisited.iter().map(|owner| self.op(shard, *owner, action)).collect();
@@ -92,7 +86,7 @@ impl<D: Disk> PendingFetch<D> {
         })
     }
 
-    fn acquire(mut self, shard: &mut Shard<D>) -> Step<D> {
+    fn acquire(mut self, shard: &mut Shard) -> Step {
         let (session, limits) = (self.session, self.wanted.limits);
         let has_ended = session.shard == shard.context.me && shard.shares.sessions.id_of(&self.member) != Some(session);
         if has_ended || limits.is_spent() {
@@ -121,7 +115,7 @@ impl<D: Disk> PendingFetch<D> {
     }
 
     /// Fails if the session has been replaced.
-    fn add(&mut self, owner: ShardId, fetched: Fetched<D::File>) -> Result<(), Refused> {
+    fn add(&mut self, owner: ShardId, fetched: Fetched) -> Result<(), Refused> {
         self.wanted.limits = fetched.left;
         self.loading.extend(fetched.is_loading.then_some(owner));
         let (mut ended, mut has_errors) = (Ok(()), false);
@@ -140,7 +134,7 @@ impl<D: Disk> PendingFetch<D> {
         ended
     }
 
-    fn wait(self, shard: &mut Shard<D>) -> Step<D> {
+    fn wait(self, shard: &mut Shard) -> Step {
         let (session, now) = (self.session, shard.context.now.at);
         let (owners, until, deadline) = match now < self.wanted.deadline {
             true => (self.shards(shard), Wakeup::Records, self.wanted.deadline),
@@ -153,7 +147,7 @@ impl<D: Disk> PendingFetch<D> {
         if shard_ops.is_empty() || now >= deadline || shard.context.stopping {
             return self.response.send(shard);
         }
-        let then = move |shard: &mut Shard<D>, outcomes: Vec<Outcome<D>>| {
+        let then = move |shard: &mut Shard, outcomes: Vec<Outcome>| {
             let has_ended = outcomes.iter().any(|outcome| matches!(outcome, Outcome::Refused { .. }));
             if has_ended { self.response.send(shard) } else { self.attempt(shard) }
         };
@@ -161,7 +155,7 @@ impl<D: Disk> PendingFetch<D> {
     }
 
     /// The shards of the partitions, in the order of their first partition.
-    fn shards(&self, shard: &Shard<D>) -> Vec<ShardId> {
+    fn shards(&self, shard: &Shard) -> Vec<ShardId> {
         let mut owners = Vec::new();
         for owner in self.partitions.iter().map(|partition| shard.context.node.shard_of(*partition)) {
             if !owners.contains(&owner) {
@@ -171,7 +165,7 @@ impl<D: Disk> PendingFetch<D> {
         owners
     }
 
-    fn op(&self, shard: &Shard<D>, owner: ShardId, action: impl FnOnce(Vec<TopicPartition>) -> Action) -> ShardOp {
+    fn op(&self, shard: &Shard, owner: ShardId, action: impl FnOnce(Vec<TopicPartition>) -> Action) -> ShardOp {
         let owned = self.partitions.iter().filter(|partition| shard.context.node.shard_of(**partition) == owner);
         let action = action(owned.copied().collect());
         ShardOp::Share(Box::new(Op { shard: owner, member: self.member.clone(), action }))

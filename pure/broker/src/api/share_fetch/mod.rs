@@ -9,7 +9,7 @@ mod response;
 pub(super) mod session;
 
 use super::authorization::Caller;
-use super::{Disk, Request, Shard, Step};
+use super::{Request, Shard, Step};
 use crate::interface::share::{FetchLimits, SessionUpdate};
 use crate::requests::calls::Until;
 use crate::shard::requests::Call;
@@ -22,7 +22,7 @@ use types::{ErrorCode, Instant, PartitionIndex, TopicPartition};
 use wire::ShareFetchRequest;
 use wire::share_fetch_request::FetchPartition;
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: ShareFetchRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ShareFetchRequest) -> Step {
     let caller = Caller::of(shard, &request);
     let member = session::authorize_member(shard, &caller, body.group_id.as_ref(), body.member_id.as_ref());
     let member = match member.and_then(|member| validate(&body).map(|()| member)) {
@@ -33,7 +33,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Share
     let wanted = wanted(shard, &request, &body);
     let response = Response::new(request.clone(), &member.group, &update.added);
     let (epoch, reader) = (update.epoch, member.clone());
-    let then: session::Then<D> = Box::new(move |shard, session| {
+    let then: session::Then = Box::new(move |shard, session| {
         let session = match session {
             Ok(session) => session,
             Err(refused) => return fail_session(shard, response.request, refused, wanted.deadline),
@@ -66,11 +66,11 @@ fn validate(body: &ShareFetchRequest) -> Result<(), Refused> {
 }
 
 /// At the session limit the response is delayed, as in Kafka, because clients retry at once.
-fn fail_session<D: Disk>(shard: &mut Shard<D>, request: Request, refused: Refused, deadline: Instant) -> Step<D> {
+fn fail_session(shard: &mut Shard, request: Request, refused: Refused, deadline: Instant) -> Step {
     if refused.code != ErrorCode::SHARE_SESSION_LIMIT_REACHED || deadline <= shard.context.now.at {
         return response::fail(shard, &request, refused);
     }
-    let then = Box::new(move |shard: &mut Shard<D>, _| response::fail(shard, &request, refused));
+    let then = Box::new(move |shard: &mut Shard, _| response::fail(shard, &request, refused));
     Step::Call(Call { shard_ops: Vec::new(), until: Until::Time(deadline), then })
 }
 
@@ -107,7 +107,7 @@ fn session_update(body: &ShareFetchRequest) -> SessionUpdate {
     }
 }
 
-fn wanted<D: Disk>(shard: &mut Shard<D>, request: &Request, body: &ShareFetchRequest) -> Wanted {
+fn wanted(shard: &mut Shard, request: &Request, body: &ShareFetchRequest) -> Wanted {
     let unsigned = |value: i32| u32::try_from(value).unwrap_or(0);
     let bytes_max = shard.context.settings.unsigned("fetch.max.bytes");
     let bytes_max = bytes_max.min(shard.throttler().burst_max(request, Limit::Fetch).max(1));

@@ -11,22 +11,22 @@ use crate::shard::Shard;
 use crate::shard::requests::Step;
 use ::metadata::Refused;
 use ::metadata::quotas::Limit;
-use log::{Disk, FileRange};
+use log::FileRange;
 use std::collections::BTreeMap;
 use types::{ErrorCode, Text, TopicPartition};
 use wire::share_fetch_response::{AcquiredRecords, NodeEndpoint, PartitionData, ShareFetchableTopicResponse};
 use wire::{Records, ShareFetchResponse};
 
 /// Has the partitions that the request names, and those of its session that have records or an error.
-pub(super) struct Response<D: Disk> {
+pub(super) struct Response {
     pub request: Request,
     group: Text,
     partitions: BTreeMap<TopicPartition, PartitionData>,
-    files: Vec<Vec<FileRange<D::File>>>,
+    files: Vec<Vec<FileRange>>,
 }
 
-impl<D: Disk> Response<D> {
-    pub fn new(request: Request, group: &Text, named: &[TopicPartition]) -> Response<D> {
+impl Response {
+    pub fn new(request: Request, group: &Text, named: &[TopicPartition]) -> Response {
         let partitions = named.iter().map(|partition| (*partition, PartitionData::default())).collect();
         Response { request, group: group.clone(), partitions, files: Vec::new() }
     }
@@ -46,7 +46,7 @@ impl<D: Disk> Response<D> {
         }
     }
 
-    pub fn set_fetched(&mut self, partition: TopicPartition, result: Result<Delivery<D::File>, Refused>) {
+    pub fn set_fetched(&mut self, partition: TopicPartition, result: Result<Delivery, Refused>) {
         let data = self.partitions.entry(partition).or_default();
         match result {
             Ok(Delivery { acquired, pieces }) => {
@@ -59,7 +59,7 @@ impl<D: Disk> Response<D> {
         }
     }
 
-    pub fn send(self, shard: &mut Shard<D>) -> Step<D> {
+    pub fn send(self, shard: &mut Shard) -> Step {
         let Response { request, group, partitions, files } = self;
         let (mut responses, mut leaders) = (Vec::<ShareFetchableTopicResponse>::new(), Leaders::default());
         let mut sent = 0;
@@ -101,7 +101,7 @@ impl<D: Disk> Response<D> {
     }
 }
 
-pub(super) fn fail<D: Disk>(shard: &mut Shard<D>, request: &Request, refused: Refused) -> Step<D> {
+pub(super) fn fail(shard: &mut Shard, request: &Request, refused: Refused) -> Step {
     shard.context.metrics.error(request.key, refused.code);
     let (error_code, error_message) = (refused.code, error_message(refused));
     request.reply(&ShareFetchResponse { error_code, error_message, ..Default::default() })

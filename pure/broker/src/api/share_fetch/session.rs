@@ -8,17 +8,16 @@ use crate::shard::Shard;
 use crate::shard::requests::Step;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::{GroupProtocol, Refused};
-use log::Disk;
 use types::limits::GROUP_TEXT_BYTES_MAX;
 use types::{ErrorCode, Text};
 
 const MEMBER_ID_CHARS_MAX: usize = 36;
 const SESSIONS_MAX: &str = "group.share.max.share.sessions";
 
-pub(in crate::api) type Then<D> = Box<dyn FnOnce(&mut Shard<D>, Result<SessionView, Refused>) -> Step<D> + Send>;
+pub(in crate::api) type Then = Box<dyn FnOnce(&mut Shard, Result<SessionView, Refused>) -> Step + Send>;
 
-pub(in crate::api) fn authorize_member<D: Disk>(
-    shard: &Shard<D>,
+pub(in crate::api) fn authorize_member(
+    shard: &Shard,
     caller: &Caller,
     group: Option<&Text>,
     member: Option<&Text>,
@@ -36,13 +35,7 @@ pub(in crate::api) fn authorize_member<D: Disk>(
 }
 
 /// Opens a session on this shard. Every shard then drops the member's previous session and reports how many it has.
-pub(super) fn open<D: Disk>(
-    shard: &mut Shard<D>,
-    request: &Request,
-    member: Member,
-    update: &SessionUpdate,
-    then: Then<D>,
-) -> Step<D> {
+pub(super) fn open(shard: &mut Shard, request: &Request, member: Member, update: &SessionUpdate, then: Then) -> Step {
     let id = SessionId { shard: shard.context.me, number: shard.context.next_id() };
     let session = match shard.shares.sessions.open(&member, (id, request.slot.connection), &update.added) {
         Ok(session) => session,
@@ -65,12 +58,7 @@ pub(super) fn open<D: Disk>(
 }
 
 /// Applies a request to the member's session, which is on another shard only if another connection has opened it.
-pub(in crate::api) fn resume<D: Disk>(
-    shard: &mut Shard<D>,
-    member: &Member,
-    update: &SessionUpdate,
-    then: Then<D>,
-) -> Step<D> {
+pub(in crate::api) fn resume(shard: &mut Shard, member: &Member, update: &SessionUpdate, then: Then) -> Step {
     if let Some(found) = shard.shares.sessions.update(member, update).transpose() {
         return then(shard, found);
     }
@@ -84,7 +72,7 @@ pub(in crate::api) fn resume<D: Disk>(
     })
 }
 
-pub(super) fn reply<D: Disk>(outcome: Outcome<D>) -> Result<Reply<D::File>, Refused> {
+pub(super) fn reply(outcome: Outcome) -> Result<Reply, Refused> {
     match outcome {
         Outcome::Share(reply) => Ok(*reply),
         other => {

@@ -2,7 +2,7 @@
 
 use crate::api::authorization::Caller;
 use crate::api::share_group_heartbeat::{authorize, error_of, group_op, reply_of};
-use crate::api::{Disk, Request, Shard, Step};
+use crate::api::{Request, Shard, Step};
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::Failure;
 use coordinator::group::share::{Command, Reply};
@@ -14,7 +14,7 @@ use wire::alter_share_group_offsets_response::{
 };
 use wire::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: AlterShareGroupOffsetsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterShareGroupOffsetsRequest) -> Step {
     let caller = Caller::of(shard, &request);
     let (mut topics, mut offsets) = (Vec::new(), BTreeMap::new());
     let command = authorize(shard, &caller, Operation::Read, &body.group_id).map(|()| {
@@ -38,8 +38,8 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Alter
 }
 
 /// Adds the topic's valid offsets to `offsets`, and returns its part of the response.
-fn resolve<D: Disk>(
-    shard: &Shard<D>,
+fn resolve(
+    shard: &Shard,
     caller: &Caller,
     topic: RequestTopic,
     offsets: &mut BTreeMap<TopicPartition, Offset>,

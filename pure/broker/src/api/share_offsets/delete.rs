@@ -2,14 +2,14 @@
 
 use crate::api::authorization::Caller;
 use crate::api::share_group_heartbeat::{authorize, error_of, group_op, reply_of};
-use crate::api::{Disk, Request, Shard, Step};
+use crate::api::{Request, Shard, Step};
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::share::{Command, Reply};
 use types::{ErrorCode, Text, Uuid};
 use wire::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as Topic;
 use wire::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: DeleteShareGroupOffsetsRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteShareGroupOffsetsRequest) -> Step {
     let caller = Caller::of(shard, &request);
     let mut topics = Vec::new();
     let command = authorize(shard, &caller, Operation::Delete, &body.group_id).map(|()| {
@@ -40,7 +40,7 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Delet
     })
 }
 
-fn resolve<D: Disk>(shard: &Shard<D>, caller: &Caller, topic_name: Text) -> Topic {
+fn resolve(shard: &Shard, caller: &Caller, topic_name: Text) -> Topic {
     let allowed = caller.may(shard, Operation::Read, ResourceType::Topic, &topic_name);
     let topic = shard.context.image.topic_by_name(&topic_name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     match allowed.and(topic) {

@@ -6,7 +6,7 @@
 use crate::api::authorization::Caller;
 use crate::api::request_limits::{admit, refuse_repeats};
 use crate::api::share_group_heartbeat::{authorize, error_of, group_op, reply_of};
-use crate::api::{Disk, Outcome, PartitionOp, Request, Shard, ShardOp, Step};
+use crate::api::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
 use crate::coordinators::share_state;
 use crate::interface::share_state::{Op as ShareStateOp, Reply as ShareStateReply};
 use ::metadata::acl::{Operation, ResourceType};
@@ -25,11 +25,7 @@ use wire::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 
 const UNKNOWN_LAG: i64 = -1;
 
-pub(crate) fn start<D: Disk>(
-    shard: &mut Shard<D>,
-    request: Request,
-    body: DescribeShareGroupOffsetsRequest,
-) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeShareGroupOffsetsRequest) -> Step {
     if let Some(refused) = refuse_repeats(&request, body.groups.iter().map(|group| &group.group_id)) {
         return refused;
     }
@@ -64,17 +60,13 @@ pub(crate) fn start<D: Disk>(
 }
 
 /// An unknown topic has no error, only no offsets.
-fn named<D: Disk>(
-    shard: &Shard<D>,
-    caller: &Caller,
-    RequestTopic { topic_name, partitions, .. }: RequestTopic,
-) -> Topic {
+fn named(shard: &Shard, caller: &Caller, RequestTopic { topic_name, partitions, .. }: RequestTopic) -> Topic {
     let allowed = caller.may(shard, Operation::Describe, ResourceType::Topic, &topic_name);
     let id = allowed.ok().and(shard.context.image.topic_by_name(&topic_name)).map_or(Uuid::ZERO, |topic| topic.id);
     topic(topic_name, id, partitions, allowed.err().unwrap_or(ErrorCode::NONE))
 }
 
-fn visible<D: Disk>(shard: &Shard<D>, caller: &Caller, partitions: &Partitions) -> Vec<Topic> {
+fn visible(shard: &Shard, caller: &Caller, partitions: &Partitions) -> Vec<Topic> {
     let visible = |(id, partitions)| {
         let name =
             shard.topic_name(id).filter(|name| caller.sees(shard, Operation::Describe, ResourceType::Topic, name))?;
@@ -109,7 +101,7 @@ fn entries(groups: &mut [Group]) -> impl Iterator<Item = (&Text, TopicPartition,
     })
 }
 
-fn read_summaries<D: Disk>(shard: &Shard<D>, request: Request, mut groups: Vec<Group>) -> Step<D> {
+fn read_summaries(shard: &Shard, request: Request, mut groups: Vec<Group>) -> Step {
     if entries(&mut groups).count() > LARGE_CALL_WORKS_PER_SHARD_MAX {
         return Step::Close(format!(
             "a {:?} request covers more than {LARGE_CALL_WORKS_PER_SHARD_MAX} partitions",
@@ -149,12 +141,7 @@ fn read_summaries<D: Disk>(shard: &Shard<D>, request: Request, mut groups: Vec<G
 }
 
 /// `completed` has the delivery complete count of each entry whose lag can be computed.
-fn read_end_offsets<D: Disk>(
-    shard: &Shard<D>,
-    request: Request,
-    mut groups: Vec<Group>,
-    completed: Vec<Option<i32>>,
-) -> Step<D> {
+fn read_end_offsets(shard: &Shard, request: Request, mut groups: Vec<Group>, completed: Vec<Option<i32>>) -> Step {
     let mut by_leader: BTreeMap<NodeId, Partitions> = BTreeMap::new();
     for ((_, partition, _), _) in entries(&mut groups).zip(&completed).filter(|(_, count)| count.is_some()) {
         if let Some(leader) = shard.context.image.partition(partition).and_then(|partition| partition.leader) {
@@ -189,8 +176,8 @@ fn read_end_offsets<D: Disk>(
     })
 }
 
-fn end_offsets<D: Disk>(
-    (partitions, outcome): (Vec<TopicPartition>, Outcome<D>),
+fn end_offsets(
+    (partitions, outcome): (Vec<TopicPartition>, Outcome),
 ) -> impl Iterator<Item = (TopicPartition, Result<Offset, ErrorCode>)> {
     let offsets = match outcome {
         Outcome::Listed(listed) => vec![Ok(listed.offset)],

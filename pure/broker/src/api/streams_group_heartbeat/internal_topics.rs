@@ -2,7 +2,7 @@
 //!
 //! The response waits briefly for the controller, so that it can report why a topic could not be created.
 
-use super::{Caller, Disk, Outcome, Request, Shard, Step, respond};
+use super::{Caller, Outcome, Request, Shard, Step, respond};
 use crate::interface::operation::{ControllerOp, ShardOp};
 use crate::requests::calls::{Call, Until};
 use crate::requests::quotas::Client;
@@ -25,7 +25,7 @@ pub(super) struct Creation {
 }
 
 impl Creation {
-    pub fn start<D: Disk>(mut self, shard: &mut Shard<D>, caller: &Caller) -> Step<D> {
+    pub fn start(mut self, shard: &mut Shard, caller: &Caller) -> Step {
         let mut topics = std::mem::take(&mut self.reply.topics_to_create);
         if let Err(problem) = authorize(shard, caller, &topics) {
             return self.finish(shard, Some(problem));
@@ -36,7 +36,7 @@ impl Creation {
         }
         let names: Vec<Text> = topics.iter().map(|topic| topic.name.clone()).collect();
         let create = ControllerOp::CreateInternal(topics.into_iter().map(new_topic).collect());
-        let then = move |shard: &mut Shard<D>, outcomes: Vec<Outcome<D>>| {
+        let then = move |shard: &mut Shard, outcomes: Vec<Outcome>| {
             errors.extend(failures(outcomes.into_iter().next().unwrap_or(Outcome::Pending), names));
             self.finish(shard, summary(&errors))
         };
@@ -48,7 +48,7 @@ impl Creation {
     }
 
     /// Removes the topics that exceed the client's `controller_mutation_rate`, and returns their errors.
-    fn apply_quota<D: Disk>(&self, shard: &mut Shard<D>, topics: &mut Vec<InternalTopic>) -> Vec<String> {
+    fn apply_quota(&self, shard: &mut Shard, topics: &mut Vec<InternalTopic>) -> Vec<String> {
         let id = self.request.client_id.clone().unwrap_or_default();
         let client = Client { requester: self.request.requester(shard), id };
         let (limits, now) = (shard.context.image.quotas(), shard.context.now.at);
@@ -58,7 +58,7 @@ impl Creation {
         throttled.map(|topic| format!("{} (The throttling quota has been exceeded.)", topic.name)).collect()
     }
 
-    fn finish<D: Disk>(mut self, shard: &mut Shard<D>, problem: Option<String>) -> Step<D> {
+    fn finish(mut self, shard: &mut Shard, problem: Option<String>) -> Step {
         let status = self.reply.statuses.iter_mut().find(|status| status.code == StatusCode::MissingInternalTopics);
         if let Some((status, problem)) = status.zip(problem) {
             status.detail = format!("{}; {problem}.", status.detail);
@@ -71,7 +71,7 @@ impl Creation {
 }
 
 /// As in Kafka, no topic is created unless the caller may create all.
-fn authorize<D: Disk>(shard: &Shard<D>, caller: &Caller, topics: &[InternalTopic]) -> Result<(), String> {
+fn authorize(shard: &Shard, caller: &Caller, topics: &[InternalTopic]) -> Result<(), String> {
     let names = topics.iter().map(|topic| &topic.name);
     if caller.runs(shard, Operation::Create) {
         names.for_each(|name| caller.changes_topic(shard, Operation::Create, name));
@@ -93,7 +93,7 @@ fn new_topic(topic: InternalTopic) -> NewTopic {
     }
 }
 
-fn failures<D: Disk>(outcome: Outcome<D>, names: Vec<Text>) -> Vec<String> {
+fn failures(outcome: Outcome, names: Vec<Text>) -> Vec<String> {
     let results = match outcome {
         Outcome::Controller(Reply::CreateTopics(results)) => results,
         Outcome::Pending => Vec::new(),

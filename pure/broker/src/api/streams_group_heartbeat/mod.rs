@@ -23,7 +23,7 @@ use wire::StreamsGroupHeartbeatRequest;
 /// Topics that an error message names.
 const TOPICS_NAMED_MAX: usize = 10;
 
-pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: StreamsGroupHeartbeatRequest) -> Step<D> {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: StreamsGroupHeartbeatRequest) -> Step {
     let caller = Caller::of(shard, &request);
     let heartbeat = match validate(shard, &request, &caller, body) {
         Ok(heartbeat) => Box::new(heartbeat),
@@ -46,8 +46,8 @@ pub(crate) fn start<D: Disk>(shard: &mut Shard<D>, request: Request, body: Strea
 }
 
 /// Everything that can be checked without the coordinator, in Kafka's order.
-fn validate<D: Disk>(
-    shard: &Shard<D>,
+fn validate(
+    shard: &Shard,
     request: &Request,
     caller: &Caller,
     mut body: StreamsGroupHeartbeatRequest,
@@ -68,11 +68,7 @@ fn validate<D: Disk>(
     Ok(heartbeat)
 }
 
-fn validate_topics<D: Disk>(
-    shard: &Shard<D>,
-    caller: &Caller,
-    topology: &StreamsGroupTopologyValue,
-) -> Result<(), Failure> {
+fn validate_topics(shard: &Shard, caller: &Caller, topology: &StreamsGroupTopologyValue) -> Result<(), Failure> {
     // A larger topology is rejected later, so the remaining topics need no checks.
     let topics: BTreeSet<&Text> = topics_of(topology).take(streams::limits::TOPOLOGY_TOPICS_MAX).collect();
     let named = |is_wrong: fn(&str) -> bool| {
@@ -89,11 +85,7 @@ fn validate_topics<D: Disk>(
     Ok(topics.into_iter().try_for_each(|topic| caller.may(shard, Operation::Describe, ResourceType::Topic, topic))?)
 }
 
-fn respond<D: Disk>(
-    shard: &mut Shard<D>,
-    request: &Request,
-    result: Result<(Text, HeartbeatReply), Failure>,
-) -> Step<D> {
+fn respond(shard: &mut Shard, request: &Request, result: Result<(Text, HeartbeatReply), Failure>) -> Step {
     let response = result.map_or_else(response::failure, |(member, reply)| response::success(member, reply));
     shard.context.metrics.error(request.key, response.error_code);
     request.reply(&response)

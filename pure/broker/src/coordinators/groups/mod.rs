@@ -16,7 +16,7 @@ use coordinator::group::cluster::{Cluster, ClusterChange};
 use coordinator::group::command::{Command, OffsetCommit, Reply};
 use coordinator::group::{Coordinator, DeletedTopic, Expired, GroupView};
 use coordinator::machine::Producer;
-use log::{Admission, Disk};
+use log::Admission;
 use metadata::config::Settings;
 use metadata::names::CONSUMER_OFFSETS;
 use metadata::{Delta, Image};
@@ -41,7 +41,7 @@ impl HostedCoordinator for Coordinator {
         JobFor::LoadGroups(partition)
     }
 
-    fn outcome<D: Disk>(reply: Reply) -> Outcome<D> {
+    fn outcome(reply: Reply) -> Outcome {
         Outcome::Group(reply)
     }
 }
@@ -53,12 +53,12 @@ impl Groups {
     }
 
     /// The partition of `__consumer_offsets` that a group belongs to, where that topic is there.
-    pub(crate) fn partition<D: Disk>(context: &Context<D>, group: &str) -> Option<TopicPartition> {
+    pub(crate) fn partition(context: &Context, group: &str) -> Option<TopicPartition> {
         partition_of(context, CONSUMER_OFFSETS, group)
     }
 
     /// A command for a group's coordinator.
-    pub(crate) fn shard_op<D: Disk>(context: &Context<D>, group: &str, command: Command) -> ShardOp {
+    pub(crate) fn shard_op(context: &Context, group: &str, command: Command) -> ShardOp {
         match Groups::partition(context, group) {
             Some(partition) => {
                 ShardOp::Group { partition: partition.partition, command: Box::new(command), verified: None }
@@ -68,15 +68,15 @@ impl Groups {
     }
 
     /// `verified` is the number of a question that the transaction's coordinator has answered with yes.
-    pub(crate) fn perform<D: Disk>(
+    pub(crate) fn perform(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: PartitionIndex,
         command: Command,
         verified: Option<u64>,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         if let Command::OffsetCommit(OffsetCommit { transaction: Some(producer), .. }) = &command
             && let Some(refused) = self.admit(context, replicas, partition, *producer, verified)
         {
@@ -86,16 +86,16 @@ impl Groups {
     }
 
     /// Whether offsets may go into a transaction: what else to do where they may not, or not yet.
-    fn admit<D: Disk>(
+    fn admit(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: PartitionIndex,
         producer: Producer,
         verified: Option<u64>,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         self.host.active(partition)?;
-        let replica = replicas.leader(place::<Coordinator, D>(context, partition)?)?;
+        let replica = replicas.leader(place::<Coordinator>(context, partition)?)?;
         match replica.admit_producer(producer.id, producer.epoch, verified, context.next_id())? {
             Admission::Granted => None,
             Admission::Ask(question) => Some(Outcome::Unverified { question, producer, records: bytes::Bytes::new() }),
@@ -107,12 +107,7 @@ impl Groups {
     }
 
     /// This shard leads a partition of `__consumer_offsets` now.
-    pub(crate) fn begin<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
-        partition: TopicPartition,
-    ) {
+    pub(crate) fn begin(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
         let rng = Rng::new(context.rng.next_u64());
         let machine = Coordinator::new(context.settings.group_config(), self.snapshot(context), rng);
         self.host.host(context, replicas, partition, machine);
@@ -127,12 +122,7 @@ impl Groups {
     }
 
     /// Offsets of topics that are gone go with them.
-    pub(crate) fn forget_offsets<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
-        topics: &[DeletedTopic],
-    ) {
+    pub(crate) fn forget_offsets(&mut self, context: &mut Context, replicas: &mut Replicas, topics: &[DeletedTopic]) {
         let deleted = topics.iter().map(|topic| topic.name.clone()).collect();
         self.update_cluster(context, &ClusterChange { topics: deleted, ..ClusterChange::default() });
         let now = context.now;
@@ -140,25 +130,25 @@ impl Groups {
     }
 
     /// The settings of groups have changed.
-    pub(crate) fn configure<D: Disk>(&mut self, context: &Context<D>) {
+    pub(crate) fn configure(&mut self, context: &Context) {
         let config = context.settings.group_config();
         self.host.machines_mut().for_each(|machine| machine.configure(config.clone()));
         self.settings = None;
         self.update_cluster(context, &ClusterChange::default());
     }
 
-    pub(crate) fn image_changed<D: Disk>(&mut self, context: &Context<D>, last: &Image, delta: &Delta) {
+    pub(crate) fn image_changed(&mut self, context: &Context, last: &Image, delta: &Delta) {
         if self.host.machines().next().is_some() {
             self.update_cluster(context, &cluster::change(last, &context.image, delta));
         }
     }
 
-    fn update_cluster<D: Disk>(&mut self, context: &Context<D>, change: &ClusterChange) {
+    fn update_cluster(&mut self, context: &Context, change: &ClusterChange) {
         let cluster = self.snapshot(context);
         self.host.machines_mut().for_each(|machine| machine.update_cluster(cluster.clone(), change));
     }
 
-    fn snapshot<D: Disk>(&mut self, context: &Context<D>) -> Arc<dyn Cluster> {
+    fn snapshot(&mut self, context: &Context) -> Arc<dyn Cluster> {
         let settings = self.settings.get_or_insert_with(|| Arc::new(context.settings.values.clone())).clone();
         Arc::new(Snapshot { image: context.image.clone(), settings })
     }
@@ -168,7 +158,7 @@ impl Groups {
     }
 
     /// Names groups whose offsets have expired of late.
-    pub(crate) fn health_issues<D: Disk>(&self, context: &Context<D>) -> Option<HealthIssue> {
+    pub(crate) fn health_issues(&self, context: &Context) -> Option<HealthIssue> {
         let is_recent = |expired: &&Expired| context.now.wall.0 - expired.at.0 < EXPIRED_TOLD_MS;
         let expired = self.host.machines().flat_map(Coordinator::expired).filter(is_recent);
         let named: Vec<&str> = expired.map(|expired| expired.group.as_str()).collect();

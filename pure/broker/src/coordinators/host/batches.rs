@@ -3,7 +3,6 @@
 use crate::context::Context;
 use crate::replicas::Replicas;
 use coordinator::machine::{Producer, Record};
-use log::Disk;
 use record::{Builder, Template};
 use replica::{Acks, Origin};
 use types::{ErrorCode, Offset, TopicPartition};
@@ -12,9 +11,9 @@ use types::{ErrorCode, Offset, TopicPartition};
 const BATCH_OVERHEAD_BYTES: usize = 1_024;
 
 /// Appends the first records as one batch. Returns its offset and the number of records in it.
-pub(super) fn append_batch<D: Disk>(
-    context: &Context<D>,
-    replicas: &mut Replicas<D>,
+pub(super) fn append_batch(
+    context: &Context,
+    replicas: &mut Replicas,
     partition: TopicPartition,
     producer: Option<Producer>,
     records: &[Record],

@@ -6,7 +6,6 @@ use crate::interface::job::Job;
 use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
 use bytes::Bytes;
-use log::Disk;
 use record::{Batches, EndTransaction};
 use replica::{Isolation, Read};
 use types::{Offset, PartitionIndex, TopicPartition};
@@ -16,10 +15,10 @@ const LOAD_BYTES: u32 = 4 << 20;
 
 impl<M: HostedCoordinator> Host<M> {
     /// This shard leads a partition of the topic now: its machine is made from the log.
-    pub(crate) fn host<D: Disk>(
+    pub(crate) fn host(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: TopicPartition,
         machine: M,
     ) {
@@ -33,7 +32,7 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// This shard no longer leads the partition.
-    pub(crate) fn unhost<D: Disk>(&mut self, context: &mut Context<D>, partition: PartitionIndex) {
+    pub(crate) fn unhost(&mut self, context: &mut Context, partition: PartitionIndex) {
         if let Some(mut hosted) = self.hosted.remove(&partition) {
             let replies = hosted.machine.unloaded();
             self.send_replies(context, replies);
@@ -41,7 +40,7 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// The topic is gone, and with it all that it held.
-    pub(crate) fn unhost_deleted<D: Disk>(&mut self, context: &mut Context<D>) {
+    pub(crate) fn unhost_deleted(&mut self, context: &mut Context) {
         if context.image.topic_by_name(M::TOPIC).is_none() {
             let all: Vec<PartitionIndex> = self.hosted.keys().copied().collect();
             all.into_iter().for_each(|partition| self.unhost(context, partition));
@@ -49,7 +48,7 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// Reads on in the log of a machine that loads, or ends that.
-    fn load<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>, partition: TopicPartition) {
+    fn load(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
         let index = partition.partition;
         let (Some(hosted), Some(replica)) = (self.hosted.get_mut(&index), replicas.leader(partition)) else {
             return;
@@ -92,10 +91,10 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// A part of the log of a machine that loads has been read.
-    pub(crate) fn was_read<D: Disk>(
+    pub(crate) fn was_read(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: TopicPartition,
         read: Result<Bytes, log::DiskError>,
     ) {
@@ -157,7 +156,7 @@ impl<M: HostedCoordinator> Host<M> {
         Ok(())
     }
 
-    fn give_up_on<D: Disk>(&mut self, context: &mut Context<D>, partition: TopicPartition, reason: &str) {
+    fn give_up_on(&mut self, context: &mut Context, partition: TopicPartition, reason: &str) {
         let index = partition.partition;
         if let Some(hosted) = self.hosted.get_mut(&index) {
             hosted.state = State::Broken;

@@ -15,7 +15,6 @@ use crate::replicas::Replicas;
 use batches::append_batch;
 use coordinator::Machine;
 use coordinator::machine::{Decision, Record, Token};
-use log::Disk;
 use std::collections::{BTreeMap, VecDeque};
 use types::{ErrorCode, Instant, NodeId, Offset, PartitionIndex, TopicPartition};
 
@@ -30,7 +29,7 @@ pub(crate) trait HostedCoordinator: Machine {
 
     fn reading(partition: TopicPartition) -> JobFor;
 
-    fn outcome<D: Disk>(reply: Self::Reply) -> Outcome<D>;
+    fn outcome(reply: Self::Reply) -> Outcome;
 }
 
 pub(crate) struct Host<M: HostedCoordinator> {
@@ -85,24 +84,24 @@ impl<M: HostedCoordinator> Default for Host<M> {
 }
 
 /// The partition of an internal topic that a name belongs to, where that topic is there.
-pub(crate) fn partition_of<D: Disk>(context: &Context<D>, topic: &str, name: &str) -> Option<TopicPartition> {
+pub(crate) fn partition_of(context: &Context, topic: &str, name: &str) -> Option<TopicPartition> {
     let topic = context.image.topic_by_name(topic)?;
     let partition = PartitionIndex(java_hash(name) % topic.partition_count().max(1));
     Some(TopicPartition { topic: topic.id, partition })
 }
 
 impl<M: HostedCoordinator> Host<M> {
-    pub(crate) fn perform<D: Disk>(
+    pub(crate) fn perform(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: PartitionIndex,
         command: M::Command,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let Some(hosted) = self.hosted.get_mut(&partition) else {
             // Where this node leads the partition, its log is still being opened.
-            let code = match leader_of::<M, D>(context, partition) == Some(context.node.id) {
+            let code = match leader_of::<M>(context, partition) == Some(context.node.id) {
                 true => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
                 false => ErrorCode::NOT_COORDINATOR,
             };
@@ -121,10 +120,10 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// Goes on with what a machine waited for.
-    pub(crate) fn go_on<D: Disk>(
+    pub(crate) fn go_on(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: PartitionIndex,
         next: M::Next,
     ) {
@@ -135,10 +134,10 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// Asks every machine that serves; what they decide is carried out.
-    pub(crate) fn tell_all<D: Disk>(
+    pub(crate) fn tell_all(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         tell: impl Fn(&mut M) -> Decision<M>,
     ) {
         let all: Vec<PartitionIndex> = self.hosted.keys().copied().collect();
@@ -170,10 +169,10 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// Stores what a machine decided, sends what it answers, and lets it go on where that is committed at once.
-    fn carry_out<D: Disk>(
+    fn carry_out(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: PartitionIndex,
         decision: Decision<M>,
     ) {
@@ -187,10 +186,10 @@ impl<M: HostedCoordinator> Host<M> {
         self.schedule(context, partition);
     }
 
-    fn carry_out_one<D: Disk>(
+    fn carry_out_one(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: PartitionIndex,
         mut decision: Decision<M>,
     ) -> VecDeque<M::Next> {
@@ -208,10 +207,10 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// Appends and replays the records of a decision. After an error, it holds only those that were not appended.
-    fn store<D: Disk>(
+    fn store(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         index: PartitionIndex,
         decision: &mut Decision<M>,
     ) -> Result<(), ErrorCode> {
@@ -219,7 +218,7 @@ impl<M: HostedCoordinator> Host<M> {
         let (of, mut stored) = (decision.producer.map(|producer| producer.id), 0);
         while stored < decision.records.len() {
             let rest = &decision.records[stored..];
-            let partition = place::<M, D>(context, index).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            let partition = place::<M>(context, index).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER);
             match partition.and_then(|partition| append_batch(context, replicas, partition, decision.producer, rest)) {
                 Ok((base_offset, count)) => {
                     machine.begin_batch(base_offset);
@@ -239,10 +238,10 @@ impl<M: HostedCoordinator> Host<M> {
 
     /// Keeps replies back until everything appended so far is committed, and what the machine goes on with then; returns the
     /// latter where that is so already.
-    fn wait_until_committed<D: Disk>(
+    fn wait_until_committed(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: PartitionIndex,
         replies: Vec<(Token, M::Reply)>,
         next: Vec<M::Next>,
@@ -250,7 +249,7 @@ impl<M: HostedCoordinator> Host<M> {
         if replies.is_empty() && next.is_empty() {
             return VecDeque::new();
         }
-        let tp = place::<M, D>(context, partition);
+        let tp = place::<M>(context, partition);
         let led = tp.and_then(|tp| Some((tp, replicas.leader(tp)?)));
         let Some((tp, end, replica)) = led.and_then(|(tp, replica)| Some((tp, end_offset(replica)?, replica))) else {
             // Whether what they saw is ever committed cannot be known here any more.
@@ -278,10 +277,10 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// What a waiter of this host waited for is committed, or will never be. False where it is none of this host's.
-    pub(crate) fn fired<D: Disk>(
+    pub(crate) fn fired(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         waiter: u64,
         code: ErrorCode,
     ) -> bool {
@@ -295,7 +294,7 @@ impl<M: HostedCoordinator> Host<M> {
         self.committed(context, waiter, code)
     }
 
-    fn committed<D: Disk>(&mut self, context: &mut Context<D>, waiter: u64, code: ErrorCode) -> bool {
+    fn committed(&mut self, context: &mut Context, waiter: u64, code: ErrorCode) -> bool {
         let Some(Committing { deadline, replies, .. }) = self.committing.remove(&waiter) else {
             return false;
         };
@@ -308,26 +307,21 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// The records that replies depend on are not committed in time; they may be later. False where none depend on them.
-    pub(crate) fn give_up_committing<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
-        waiter: u64,
-    ) -> bool {
+    pub(crate) fn give_up_committing(&mut self, context: &mut Context, replicas: &mut Replicas, waiter: u64) -> bool {
         if let Some(committing) = self.committing.get(&waiter) {
             replicas.cancel(committing.partition, waiter);
         }
         self.committed(context, waiter, ErrorCode::REQUEST_TIMED_OUT)
     }
 
-    fn refuse_replies<D: Disk>(&mut self, context: &mut Context<D>, replies: Vec<(Token, M::Reply)>, code: ErrorCode) {
+    fn refuse_replies(&mut self, context: &mut Context, replies: Vec<(Token, M::Reply)>, code: ErrorCode) {
         self.send_replies(
             context,
             replies.into_iter().map(|(token, reply)| (token, M::refused(reply, code))).collect(),
         );
     }
 
-    fn send_replies<D: Disk>(&mut self, context: &mut Context<D>, replies: Vec<(Token, M::Reply)>) {
+    fn send_replies(&mut self, context: &mut Context, replies: Vec<(Token, M::Reply)>) {
         for (token, reply) in replies {
             if let Some(waiting) = context.waits.take(token) {
                 context.done.push((waiting.to, M::outcome(reply)));
@@ -336,7 +330,7 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// Sets the timer for the machine's `next_wake`.
-    pub(super) fn schedule<D: Disk>(&mut self, context: &mut Context<D>, partition: PartitionIndex) {
+    pub(super) fn schedule(&mut self, context: &mut Context, partition: PartitionIndex) {
         let next = self.hosted.get(&partition).and_then(|hosted| hosted.machine.next_wake());
         if let Some(at) = next.filter(|at| self.wake.is_none_or(|wake| *at < wake)) {
             context.reset_timer(&mut self.wake, at, M::DUE);
@@ -344,7 +338,7 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// Time-outs are due.
-    pub(crate) fn tick<D: Disk>(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) {
+    pub(crate) fn tick(&mut self, context: &mut Context, replicas: &mut Replicas) {
         self.wake = None;
         let is_due = |hosted: &Hosted<M>| hosted.machine.next_wake().is_some_and(|at| at <= context.now.at);
         let due: Vec<PartitionIndex> =
@@ -361,24 +355,18 @@ impl<M: HostedCoordinator> Host<M> {
 }
 
 /// A partition of the topic that holds a machine's records, where that topic is there.
-pub(super) fn place<M: HostedCoordinator, D: Disk>(
-    context: &Context<D>,
-    partition: PartitionIndex,
-) -> Option<TopicPartition> {
+pub(super) fn place<M: HostedCoordinator>(context: &Context, partition: PartitionIndex) -> Option<TopicPartition> {
     let topic = context.image.topic_by_name(M::TOPIC)?.id;
     Some(TopicPartition { topic, partition })
 }
 
 /// The node that the machine of a partition lives on.
-pub(super) fn leader_of<M: HostedCoordinator, D: Disk>(
-    context: &Context<D>,
-    partition: PartitionIndex,
-) -> Option<NodeId> {
-    context.image.partition(place::<M, D>(context, partition)?)?.leader
+pub(super) fn leader_of<M: HostedCoordinator>(context: &Context, partition: PartitionIndex) -> Option<NodeId> {
+    context.image.partition(place::<M>(context, partition)?)?.leader
 }
 
 /// Where the replica's log ends; none where it is offline.
-fn end_offset<D: Disk>(replica: &replica::Replica<D>) -> Option<Offset> {
+fn end_offset(replica: &replica::Replica) -> Option<Offset> {
     replica.log().map(log::Log::end_offset)
 }
 

@@ -14,19 +14,16 @@ use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
 use crate::interface::share_state::{Op, Reply, Timer};
 use crate::replicas::Replicas;
 use coordinator::share_state::{self, Command, Config, Coordinator, Effect, Failure, Key, Request};
-use log::Disk;
 use metadata::config::{Overrides, Resource, TopicConfig};
 use metadata::names::SHARE_GROUP_STATE;
 use persister::Persister;
 use pruning::Pruning;
-use std::marker::PhantomData;
 use types::{Offset, PartitionIndex, Text, TopicPartition};
 
-pub(crate) struct ShareState<D: Disk> {
+pub(crate) struct ShareState {
     pub host: Host<Coordinator>,
     pub persister: Persister,
     pub pruning: Pruning,
-    disk: PhantomData<D>,
 }
 
 impl HostedCoordinator for Coordinator {
@@ -38,27 +35,27 @@ impl HostedCoordinator for Coordinator {
         JobFor::LoadShareState(partition)
     }
 
-    fn outcome<D: Disk>(reply: share_state::Reply) -> Outcome<D> {
+    fn outcome(reply: share_state::Reply) -> Outcome {
         Outcome::ShareState(Box::new(Reply::State(reply)))
     }
 }
 
-impl<D: Disk> Default for ShareState<D> {
+impl Default for ShareState {
     fn default() -> Self {
         let (persister, pruning) = (Persister::default(), Pruning::default());
-        ShareState { host: Host::default(), persister, pruning, disk: PhantomData }
+        ShareState { host: Host::default(), persister, pruning }
     }
 }
 
-impl<D: Disk> ShareState<D> {
+impl ShareState {
     pub(crate) fn perform(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: PartitionIndex,
         command: Command,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let partition_exists = context.image.partition(command.key.partition).is_some();
         self.host.perform(context, replicas, partition, Request { command, partition_exists }, to)
     }
@@ -66,8 +63,8 @@ impl<D: Disk> ShareState<D> {
     /// This shard has gained or lost the leadership of a partition of `__share_group_state`.
     pub(crate) fn lead(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: TopicPartition,
         leads: bool,
     ) {
@@ -79,7 +76,7 @@ impl<D: Disk> ShareState<D> {
     }
 
     /// Returns whether the coordinators had any effects.
-    pub(crate) fn run_effects(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) -> bool {
+    pub(crate) fn run_effects(&mut self, context: &mut Context, replicas: &mut Replicas) -> bool {
         let effects = self.host.take_effects();
         for (index, effect) in &effects {
             let Some(machine) = self.host.active(*index) else { continue };
@@ -90,7 +87,7 @@ impl<D: Disk> ShareState<D> {
                     self.host.schedule(context, *index);
                 }
                 Effect::Prune(prune) => {
-                    if let Some(partition) = place::<Coordinator, D>(context, *index) {
+                    if let Some(partition) = place::<Coordinator>(context, *index) {
                         self.pruning.start(context, replicas, partition, prune.before);
                     }
                 }
@@ -99,7 +96,7 @@ impl<D: Disk> ShareState<D> {
         !effects.is_empty()
     }
 
-    pub(crate) fn remove_deleted_topics(&mut self, context: &mut Context<D>, replicas: &mut Replicas<D>) {
+    pub(crate) fn remove_deleted_topics(&mut self, context: &mut Context, replicas: &mut Replicas) {
         let image = context.image.clone();
         self.host.tell_all(context, replicas, |machine| {
             machine.remove_deleted_topics(|topic| image.topic(topic).is_some());
@@ -115,7 +112,7 @@ impl<D: Disk> ShareState<D> {
     }
 
     /// The configs of the broker or of the topic may have changed.
-    pub(crate) fn configure(&mut self, context: &Context<D>) {
+    pub(crate) fn configure(&mut self, context: &Context) {
         let mut current = None;
         for machine in self.host.machines_mut() {
             machine.configure(current.get_or_insert_with(|| config(context)).clone());
@@ -124,7 +121,7 @@ impl<D: Disk> ShareState<D> {
 }
 
 /// The partition of `__share_group_state` that holds a share partition's state, if the topic exists.
-pub(crate) fn partition<D: Disk>(context: &Context<D>, key: &Key) -> Option<TopicPartition> {
+pub(crate) fn partition(context: &Context, key: &Key) -> Option<TopicPartition> {
     partition_of(context, SHARE_GROUP_STATE, &key.to_string())
 }
 
@@ -133,7 +130,7 @@ pub(crate) fn call_op(command: Command) -> ShardOp {
     ShardOp::ShareState(Box::new(Op::Call(command)))
 }
 
-pub(crate) fn reply_of<D: Disk>(outcome: Outcome<D>) -> share_state::Reply {
+pub(crate) fn reply_of(outcome: Outcome) -> share_state::Reply {
     match outcome {
         Outcome::ShareState(reply) => match *reply {
             Reply::State(reply) => reply,
@@ -147,7 +144,7 @@ pub(crate) fn reply_of<D: Disk>(outcome: Outcome<D>) -> share_state::Reply {
 }
 
 /// The topic can have any configs: an operator may have created it, or a release without share groups.
-fn config<D: Disk>(context: &Context<D>) -> Config {
+fn config(context: &Context) -> Config {
     let settings = &context.settings;
     let overrides = context.image.overrides(&Resource::topic(Text::from_static(SHARE_GROUP_STATE)));
     let topic = TopicConfig::effective(&settings.values, overrides.unwrap_or(&Overrides::new()));

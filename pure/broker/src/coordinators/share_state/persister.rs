@@ -10,7 +10,6 @@ use crate::interface::operation::ReplyTo;
 use crate::interface::rpc::Address;
 use crate::interface::share_state::Timer;
 use coordinator::share_state::{Command, Coordinator, Failure, Op, Reply};
-use log::Disk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text};
 
@@ -72,7 +71,7 @@ impl Persister {
         !self.ready.is_empty() || !self.changed.is_empty()
     }
 
-    pub fn next_action<D: Disk>(&mut self, context: &mut Context<D>) -> Option<Action> {
+    pub fn next_action(&mut self, context: &mut Context) -> Option<Action> {
         while let Some(call) = self.ready.pop_front() {
             if let Some(action) = self.route(context, call) {
                 return Some(action);
@@ -86,7 +85,7 @@ impl Persister {
         None
     }
 
-    fn route<D: Disk>(&mut self, context: &mut Context<D>, call: Call) -> Option<Action> {
+    fn route(&mut self, context: &mut Context, call: Call) -> Option<Action> {
         let Some(partition) = super::partition(context, &call.command.key) else {
             self.retry(context, call, "__share_group_state does not exist yet");
             return (!std::mem::replace(&mut self.is_creating_topic, true)).then_some(Action::CreateTopic);
@@ -105,7 +104,7 @@ impl Persister {
         None
     }
 
-    fn send<D: Disk>(&mut self, context: &mut Context<D>, route: Route) -> Option<Action> {
+    fn send(&mut self, context: &mut Context, route: Route) -> Option<Action> {
         let queue = self.routes.get_mut(&route)?;
         if queue.in_flight >= REQUESTS_PER_ROUTE_MAX || queue.waiting.is_empty() {
             return None;
@@ -127,9 +126,9 @@ impl Persister {
         self.is_creating_topic = false;
     }
 
-    pub fn complete_request<D: Disk>(
+    pub fn complete_request(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         route: &Route,
         replies: impl Iterator<Item = (Call, Reply)>,
     ) {
@@ -143,7 +142,7 @@ impl Persister {
         }
     }
 
-    pub fn complete<D: Disk>(&mut self, context: &mut Context<D>, call: Call, reply: Reply) {
+    pub fn complete(&mut self, context: &mut Context, call: Call, reply: Reply) {
         match reply {
             Err(Failure { code, message }) if is_retriable(context, &call.command, code) => {
                 self.retry(context, call, &message.map_or_else(|| code.to_string(), |message| message.to_string()));
@@ -152,7 +151,7 @@ impl Persister {
         }
     }
 
-    fn retry<D: Disk>(&mut self, context: &mut Context<D>, call: Call, reason: &str) {
+    fn retry(&mut self, context: &mut Context, call: Call, reason: &str) {
         let elapsed_ms = context.now.at.ms_since(call.started);
         if elapsed_ms >= RETRY_MS {
             let message = format!("The share coordinator is not available: {reason}");
@@ -189,7 +188,7 @@ fn take_request(waiting: &mut VecDeque<Call>) -> Vec<Call> {
     calls
 }
 
-fn is_retriable<D: Disk>(context: &Context<D>, command: &Command, code: ErrorCode) -> bool {
+fn is_retriable(context: &Context, command: &Command, code: ErrorCode) -> bool {
     match code {
         ErrorCode::NOT_COORDINATOR
         | ErrorCode::COORDINATOR_NOT_AVAILABLE

@@ -6,7 +6,6 @@
 use crate::context::{Context, Deadline};
 use crate::interface::share_state::Timer;
 use crate::replicas::Replicas;
-use log::Disk;
 use std::collections::BTreeMap;
 use types::{Offset, TopicPartition};
 
@@ -24,10 +23,10 @@ struct Waiting {
 }
 
 impl Pruning {
-    pub(super) fn start<D: Disk>(
+    pub(super) fn start(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         partition: TopicPartition,
         before: Offset,
     ) {
@@ -48,10 +47,10 @@ impl Pruning {
     }
 
     /// Returns the logs that are flushed by now, each with its new start offset.
-    pub(crate) fn take_flushed<D: Disk>(
+    pub(crate) fn take_flushed(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
     ) -> Vec<(TopicPartition, Offset)> {
         let mut flushed = Vec::new();
         self.waiting.retain(|partition, waiting| {

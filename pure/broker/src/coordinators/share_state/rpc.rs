@@ -4,7 +4,6 @@ use super::Call;
 use crate::context::Context;
 use crate::interface::rpc::{Address, EncodedRpc, Rpc, RpcChannel, RpcError, RpcResult, decode_result};
 use coordinator::share_state::{Failure, Op, Reply, State, StateBatch, UNKNOWN_COUNT};
-use log::Disk;
 use std::collections::BTreeMap;
 use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, TopicPartition};
 use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -48,19 +47,13 @@ impl Kind {
     }
 }
 
-fn encode_rpc<D: Disk, C: wire::Call>(context: &Context<D>, to: &Address, version: i16, request: &C) -> EncodedRpc {
+fn encode_rpc<C: wire::Call>(context: &Context, to: &Address, version: i16, request: &C) -> EncodedRpc {
     let timeout_ms = context.settings.unsigned("share.coordinator.write.timeout.ms") + NETWORK_MS;
     Rpc { to, channel: RpcChannel::ShareState, version, request, timeout_ms }.encode(&context.node.peer_name)
 }
 
 /// `calls` are of one kind and group, and sorted by topic.
-pub(crate) fn encode<D: Disk>(
-    context: &Context<D>,
-    to: &Address,
-    kind: Kind,
-    group: &Text,
-    calls: &[Call],
-) -> EncodedRpc {
+pub(crate) fn encode(context: &Context, to: &Address, kind: Kind, group: &Text, calls: &[Call]) -> EncodedRpc {
     macro_rules! request {
         ($request:ident, $module:ident::$topic:ident, $op:pat => { $($field:ident: $value:expr),* }) => {{
             let partition = |call: &Call| {
@@ -173,11 +166,7 @@ fn decode_batch(batch: &wire::read_share_group_state_response::StateBatch) -> St
 }
 
 /// ListOffsets for the high watermarks of distinct partitions, given by topic name.
-pub(crate) fn encode_end_offsets<D: Disk>(
-    context: &Context<D>,
-    to: &Address,
-    partitions: &[(Text, i32)],
-) -> EncodedRpc {
+pub(crate) fn encode_end_offsets(context: &Context, to: &Address, partitions: &[(Text, i32)]) -> EncodedRpc {
     let partition = |(_, partition_index): &(Text, i32)| ListOffsetsPartition {
         partition_index: *partition_index,
         current_leader_epoch: LeaderEpoch::NONE.0,

@@ -6,7 +6,6 @@ use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
 use crate::membership::Membership;
 use crate::membership::controller::Active;
 use crate::membership::controller::voter_features::PendingUpdate;
-use log::Disk;
 use metadata::controller::{Command, Decision, NewTopic, Registration, Reply};
 use metadata::names::is_internal;
 use metadata::{Broker, upgrade};
@@ -17,13 +16,13 @@ const REFUSAL_LOG_INTERVAL_MS: u64 = 10_000;
 /// A heartbeat that finds the log idle for this long advances it. Kafka's default `metadata.max.idle.interval.ms`.
 const IDLE_MAX_MS: u64 = 500;
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     pub(crate) fn perform_controller(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         shard_op: ControllerOp,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let Some(controller_host) = &mut self.controller_host else {
             return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
         };
@@ -87,12 +86,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Decides as the active controller; what follows is `drive_quorum`.
-    pub(crate) fn decide(
-        &mut self,
-        context: &mut Context<D>,
-        command: &Command,
-        to: Option<ReplyTo>,
-    ) -> Option<Outcome<D>> {
+    pub(crate) fn decide(&mut self, context: &mut Context, command: &Command, to: Option<ReplyTo>) -> Option<Outcome> {
         let now = context.now;
         let controller_host = self.controller_host.as_mut()?;
         let (decision, result) = controller_host.decide(now, command, to, &mut context.rng);
@@ -110,7 +104,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Somebody else leads, or nobody: what waits is told so, for nobody here knows what becomes of it.
-    pub(crate) fn resign(&mut self, context: &mut Context<D>, epoch: LeaderEpoch) {
+    pub(crate) fn resign(&mut self, context: &mut Context, epoch: LeaderEpoch) {
         let Some(controller_host) = &mut self.controller_host else {
             return;
         };
@@ -128,7 +122,7 @@ impl<D: Disk> Membership<D> {
 
 impl Active {
     /// Logs the decisions that no response explains to the operator.
-    fn log_decision<D: Disk>(&mut self, context: &mut Context<D>, command: &Command, decision: &Decision) {
+    fn log_decision(&mut self, context: &mut Context, command: &Command, decision: &Decision) {
         if let Reply::RegisterBroker(Err(refused)) = &decision.reply
             && refused.code == ErrorCode::UNSUPPORTED_VERSION
             && self.refusal_logged_at.is_none_or(|at| context.now.at.ms_since(at) >= REFUSAL_LOG_INTERVAL_MS)

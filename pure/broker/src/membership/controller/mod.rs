@@ -17,7 +17,6 @@ use crate::membership::metadata_store::MetadataStore;
 use crate::membership::store_migration::{self, target_store};
 use crate::membership::zookeeper_mirror;
 use bytes::Bytes;
-use log::Disk;
 use metadata::config::Settings;
 use metadata::controller::{Command, Controller, Decision, Liveness, Reply};
 use metadata::{Delta, Image, Record, upgrade, wire_version};
@@ -28,8 +27,8 @@ use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Rng, Uuid};
 /// How many records of a snapshot are decoded at once. Decoded, they take several times the memory.
 const DECODED_RECORDS_MAX: usize = 16_384;
 
-pub(crate) struct ControllerHost<D: Disk> {
-    pub store: MetadataStore<D>,
+pub(crate) struct ControllerHost {
+    pub store: MetadataStore,
     node: NodeId,
     /// This run of its broker.
     incarnation: Option<Uuid>,
@@ -85,8 +84,8 @@ struct Decided {
 /// Why the metadata log cannot be used.
 pub(crate) type Unusable = String;
 
-impl<D: Disk> ControllerHost<D> {
-    pub fn new(store: MetadataStore<D>, node: NodeId, incarnation: Option<Uuid>) -> ControllerHost<D> {
+impl ControllerHost {
+    pub fn new(store: MetadataStore, node: NodeId, incarnation: Option<Uuid>) -> ControllerHost {
         ControllerHost {
             store,
             node,

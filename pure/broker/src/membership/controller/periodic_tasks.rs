@@ -4,7 +4,6 @@ use crate::context::{Context, Deadline};
 use crate::interface::backup::BackupStatus;
 use crate::interface::{Level, LogFields};
 use crate::membership::Membership;
-use log::Disk;
 use metadata::backup_history::{BackupId, Claim};
 use metadata::controller::{Command, Reply};
 use types::{NodeId, Text};
@@ -14,9 +13,9 @@ const BALANCE_AGAIN_MS: u64 = 1_000;
 /// How soon a broker is to be fenced again that could not be, for the log took no more.
 const FENCE_AGAIN_MS: u64 = 50;
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// Looks when the next broker's session runs out.
-    pub(crate) fn schedule_sessions(&mut self, context: &mut Context<D>) {
+    pub(crate) fn schedule_sessions(&mut self, context: &mut Context) {
         let Some(controller_host) = &mut self.controller_host else {
             return;
         };
@@ -29,7 +28,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Brokers that were not heard of for a whole session are fenced.
-    pub(crate) fn end_sessions(&mut self, context: &mut Context<D>) {
+    pub(crate) fn end_sessions(&mut self, context: &mut Context) {
         let now = context.now.at;
         let Some(controller_host) = &mut self.controller_host else {
             return;
@@ -55,14 +54,14 @@ impl<D: Disk> Membership<D> {
         self.schedule_sessions(context);
     }
 
-    pub(crate) fn claim_backups(&mut self, context: &mut Context<D>, writer: i64, newest: Option<BackupId>) {
+    pub(crate) fn claim_backups(&mut self, context: &mut Context, writer: i64, newest: Option<BackupId>) {
         if let Some(host) = self.controller_host.as_ref().filter(|host| host.active.is_some()) {
             let offset = host.applied_offset().0;
             self.decide(context, &Command::ClaimBackups(Claim { writer, newest, offset }), None);
         }
     }
 
-    pub(crate) fn report_backups(&mut self, context: &mut Context<D>, status: BackupStatus) {
+    pub(crate) fn report_backups(&mut self, context: &mut Context, status: BackupStatus) {
         if self.active_epoch().is_some() {
             let failing = (status == BackupStatus::Failing).then_some(context.node.id);
             self.decide(context, &Command::ReportBackups { failing }, None);
@@ -75,7 +74,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Takes a broker that is dead out of all it leads and is in sync for.
-    pub(crate) fn fence(&mut self, context: &mut Context<D>, broker: NodeId, epoch: i64) {
+    pub(crate) fn fence(&mut self, context: &mut Context, broker: NodeId, epoch: i64) {
         if self.is_active_controller(context) {
             self.decide(context, &Command::FenceBroker { broker, epoch }, None);
             self.drive_quorum(context);
@@ -84,7 +83,7 @@ impl<D: Disk> Membership<D> {
 
     /// Gives partitions back to their preferred leaders where too many are led by others, and looks for leaders of
     /// those without.
-    pub(crate) fn balance(&mut self, context: &mut Context<D>) {
+    pub(crate) fn balance(&mut self, context: &mut Context) {
         let interval_ms = context.settings.unsigned("leader.imbalance.check.interval.seconds").saturating_mul(1000);
         let mut again_ms = interval_ms.max(1000);
         if self.controller_host.as_ref().is_some_and(|controller_host| controller_host.active.is_some()) {
@@ -103,7 +102,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Takes away delegation tokens that nobody can use any more.
-    pub(crate) fn end_tokens(&mut self, context: &mut Context<D>) {
+    pub(crate) fn end_tokens(&mut self, context: &mut Context) {
         let now = context.now.wall.0;
         if let Some(controller_host) =
             self.controller_host.as_ref().filter(|controller_host| controller_host.active.is_some())

@@ -6,7 +6,6 @@ use crate::interface::operation::{Outcome, ReplyTo};
 use crate::interface::{Message, Output};
 use crate::membership::controller::ControllerHost;
 use crate::membership::{Event, Membership, zookeeper_mirror};
-use log::Disk;
 use metadata::controller::Reply;
 use metadata::{Image, upgrade};
 use std::sync::Arc;
@@ -21,9 +20,9 @@ pub(super) struct Unseen {
     pub replies: Vec<(ReplyTo, Reply)>,
 }
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// Everybody sees what is committed; then those who asked for it are told.
-    pub(crate) fn publish_committed(&mut self, context: &mut Context<D>) {
+    pub(crate) fn publish_committed(&mut self, context: &mut Context) {
         let Some(controller_host) = &mut self.controller_host else {
             return;
         };
@@ -65,7 +64,7 @@ impl<D: Disk> Membership<D> {
     }
 
     /// Another shard has seen an image.
-    pub(crate) fn image_seen(&mut self, context: &mut Context<D>, shard: ShardId, number: u64) {
+    pub(crate) fn image_seen(&mut self, context: &mut Context, shard: ShardId, number: u64) {
         let controller_host = self.controller_host.as_mut();
         if let Some(unseen) = controller_host.and_then(|it| it.unseen.iter_mut().find(|unseen| unseen.number == number))
         {
@@ -74,7 +73,7 @@ impl<D: Disk> Membership<D> {
         self.answer_seen(context);
     }
 
-    pub(crate) fn answer_seen(&mut self, context: &mut Context<D>) {
+    pub(crate) fn answer_seen(&mut self, context: &mut Context) {
         while let Some(controller_host) = &mut self.controller_host
             && let Some(seen) = controller_host
                 .unseen
@@ -84,12 +83,12 @@ impl<D: Disk> Membership<D> {
         }
     }
 
-    fn reply_for_controller(&mut self, context: &mut Context<D>, replies: Vec<(ReplyTo, Reply)>) {
+    fn reply_for_controller(&mut self, context: &mut Context, replies: Vec<(ReplyTo, Reply)>) {
         context.done.extend(replies.into_iter().map(|(to, reply)| (to, Outcome::Controller(reply))));
     }
 }
 
-impl<D: Disk> ControllerHost<D> {
+impl ControllerHost {
     pub(super) fn published_image(&self) -> Image {
         let mut image = self.image.clone();
         image.offset = self.applied_offset().0;

@@ -1,13 +1,12 @@
 //! Synchronous startup and shutdown of a node that is the only voter, so that it can serve as soon as it has booted.
 
 use crate::membership::controller::{ControllerHost, Unusable};
-use log::Disk;
 use metadata::config::Settings;
 use metadata::controller::{Command, Registration, Reply};
 use metadata::{Delta, Image, upgrade};
 use types::{Now, Rng};
 
-impl<D: Disk> ControllerHost<D> {
+impl ControllerHost {
     /// While a lone node starts, nothing else goes on: everything is done at once, waiting for the disk. True where
     /// this node is the active controller then.
     pub fn start_single_voter(

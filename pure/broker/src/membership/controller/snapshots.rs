@@ -7,11 +7,10 @@ use crate::interface::Level;
 use crate::interface::job::{Job, JobFor};
 use crate::membership::Membership;
 use crate::membership::controller::ControllerHost;
-use log::Disk;
 use quorum::{SnapshotId, WrittenSnapshot};
 
-impl<D: Disk> ControllerHost<D> {
-    pub(super) fn snapshot_if_due(&mut self, context: &mut Context<D>) {
+impl ControllerHost {
+    pub(super) fn snapshot_if_due(&mut self, context: &mut Context) {
         let bytes_max = context.settings.unsigned("metadata.log.max.record.bytes.between.snapshots");
         let is_due = self.unsnapshotted_bytes >= bytes_max || self.store.wants_snapshot();
         if !is_due || self.is_snapshotting || self.image.has_open_transaction() {
@@ -34,8 +33,8 @@ impl<D: Disk> ControllerHost<D> {
     }
 }
 
-impl<D: Disk> Membership<D> {
-    pub(crate) fn snapshot_written(&mut self, context: &mut Context<D>, written: WrittenSnapshot) {
+impl Membership {
+    pub(crate) fn snapshot_written(&mut self, context: &mut Context, written: WrittenSnapshot) {
         let Some(controller_host) = &mut self.controller_host else { return };
         controller_host.is_snapshotting = false;
         if let Some(quorum) = controller_host.store.quorum() {
@@ -45,7 +44,7 @@ impl<D: Disk> Membership<D> {
     }
 }
 
-fn log_result<D: Disk>(context: &mut Context<D>, result: Result<SnapshotId, String>) {
+fn log_result(context: &mut Context, result: Result<SnapshotId, String>) {
     match result {
         Ok(id) => context.log(Level::Info, format!("wrote a metadata snapshot at offset {}", id.end_offset)),
         Err(why) => context.log(Level::Warn, format!("failed to write a metadata snapshot: {why}")),

@@ -9,7 +9,6 @@ use crate::interface::rpc::{Address, Rpc, RpcChannel};
 use crate::membership::Membership;
 use crate::membership::controller::ControllerHost;
 use crate::probe;
-use log::Disk;
 use metadata::controller::{Command, FeatureUpdate};
 use metadata::upgrade;
 use std::collections::BTreeSet;
@@ -26,13 +25,9 @@ pub(super) struct PendingUpdate {
     pub to: ReplyTo,
 }
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// Checks the next voter, or decides once none is left. The voter set is read each time, since it may change meanwhile.
-    pub(super) fn update_features(
-        &mut self,
-        context: &mut Context<D>,
-        mut pending: PendingUpdate,
-    ) -> Option<Outcome<D>> {
+    pub(super) fn update_features(&mut self, context: &mut Context, mut pending: PendingUpdate) -> Option<Outcome> {
         let Some(controller_host) =
             self.controller_host.as_mut().filter(|controller_host| controller_host.active.is_some())
         else {
@@ -86,7 +81,7 @@ impl<D: Disk> Membership<D> {
     }
 }
 
-impl<D: Disk> ControllerHost<D> {
+impl ControllerHost {
     /// The upgrade of a static quorum lists voters without their directory ids, which Kafka's voters do not expect.
     fn check_kraft_version(&mut self, updates: &[FeatureUpdate]) -> Result<(), String> {
         let is_raised = updates.iter().any(|update| update.name == "kraft.version" && update.level > 0);

@@ -5,7 +5,7 @@ use crate::context::Context;
 use crate::interface::Level;
 use crate::membership::Membership;
 use bytes::Bytes;
-use log::{Disk, DiskError, DiskFile, Open};
+use log::{Disk, DiskError, DiskFile, DynDisk, Open};
 use metadata::wire_version;
 use quorum::Entry;
 use types::{Instant, Offset};
@@ -19,7 +19,7 @@ const SLACK_BYTES: u64 = 1 << 20;
 const RETRY_MS: u64 = 5_000;
 
 /// None if this directory has no copy.
-pub(crate) fn read<D: Disk>(disk: &D) -> Result<Option<LocalCopy>, String> {
+pub(crate) fn read(disk: &DynDisk) -> Result<Option<LocalCopy>, String> {
     if !disk.exists(FILE) {
         return Ok(None);
     }
@@ -28,7 +28,7 @@ pub(crate) fn read<D: Disk>(disk: &D) -> Result<Option<LocalCopy>, String> {
 }
 
 /// Once Kafka runs the cluster, the copy must not be used for a repair.
-pub(crate) fn set_aside<D: Disk>(disk: &D) -> Result<(), String> {
+pub(crate) fn set_aside(disk: &DynDisk) -> Result<(), String> {
     if !disk.exists(FILE) {
         return Ok(());
     }
@@ -36,7 +36,7 @@ pub(crate) fn set_aside<D: Disk>(disk: &D) -> Result<(), String> {
 }
 
 /// The metadata has left ZooKeeper for good.
-pub(crate) fn remove<D: Disk>(disk: &D) -> Result<(), DiskError> {
+pub(crate) fn remove(disk: &DynDisk) -> Result<(), DiskError> {
     [FILE, OUTDATED].into_iter().try_for_each(|name| disk.remove(name))
 }
 
@@ -47,9 +47,9 @@ pub fn decode(bytes: Vec<u8>, path: &str) -> Result<LocalCopy, String> {
     })
 }
 
-impl<D: Disk> Membership<D> {
+impl Membership {
     /// Persists what was applied, before the shards act on it.
-    pub(crate) fn update_local_copy(&mut self, context: &mut Context<D>) {
+    pub(crate) fn update_local_copy(&mut self, context: &mut Context) {
         let Some(controller_host) = &mut self.controller_host else { return };
         let (store, now, applied) = (&controller_host.store, context.now.at, controller_host.applied());
         // While the log is replayed at a start, the existing copy is the newer one.
@@ -100,9 +100,9 @@ impl CopyWriter {
     }
 
     /// Brings the file to `position`. Of several failures in a row, only the first is returned.
-    fn write<D: Disk>(
+    fn write(
         &mut self,
-        (disk, now): (&D, Instant),
+        (disk, now): (&DynDisk, Instant),
         position: Position,
         snapshot: impl FnOnce() -> Vec<Bytes>,
     ) -> Result<(), DiskError> {

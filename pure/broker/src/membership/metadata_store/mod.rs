@@ -4,39 +4,39 @@ pub(crate) mod local_copy;
 
 use bytes::Bytes;
 use local_copy::CopyWriter;
-use log::{Disk, Trust};
+use log::{Disk, DynDisk, Trust};
 use quorum::{AppendError, Description, Output, Quorum, SnapshotId, Voter};
 use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset, Rng};
 use zookeeper_log::{Operation, Shown, ZooKeeperLog};
 
-pub(crate) struct MetadataStore<D: Disk> {
-    backend: Backend<D>,
+pub(crate) struct MetadataStore {
+    backend: Backend,
     /// The ZooKeeper that it came from, and may go back to.
     former: Option<Box<ZooKeeperLog>>,
     /// Nothing is appended any more: it moves.
     is_closed: bool,
     /// The quorum's log is still on the disk, though it is the store no more.
     has_old_log: bool,
-    resources: StoreResources<D>,
+    resources: StoreResources,
     pub local_copy: CopyWriter,
 }
 
-enum Backend<D: Disk> {
-    Quorum(Box<Quorum<D>>),
+enum Backend {
+    Quorum(Box<Quorum>),
     ZooKeeper(Box<ZooKeeperLog>),
 }
 
 /// What this node needs to be part of either.
-pub(crate) struct StoreResources<D: Disk> {
-    pub disk: D,
+pub(crate) struct StoreResources {
+    pub disk: DynDisk,
     pub quorum: quorum::Config,
     /// None where no ZooKeeper is named.
     pub zookeeper_log: Option<zookeeper_log::Config>,
 }
 
 /// An action or event from the store.
-pub(crate) enum StoreOutput<D: Disk> {
-    Quorum(Output<D>),
+pub(crate) enum StoreOutput {
+    Quorum(Output),
     ZooKeeper {
         token: u64,
         operation: Operation,
@@ -50,15 +50,15 @@ pub(crate) enum StoreOutput<D: Disk> {
     Returned,
 }
 
-impl<D: Disk> MetadataStore<D> {
+impl MetadataStore {
     /// Where the disk has a metadata log, that is the store.
     pub fn open(
-        resources: StoreResources<D>,
+        resources: StoreResources,
         is_quorum: bool,
         now: Now,
         trust: Trust,
         rng: Rng,
-    ) -> Result<MetadataStore<D>, String> {
+    ) -> Result<MetadataStore, String> {
         let backend = match resources.zookeeper_log.clone().filter(|_| !is_quorum) {
             Some(config) => {
                 let mut zookeeper_log = Box::new(ZooKeeperLog::new(config, now));
@@ -86,12 +86,12 @@ impl<D: Disk> MetadataStore<D> {
     }
 
     /// Where the metadata log is, or would be.
-    pub fn disk(&self) -> &D {
+    pub fn disk(&self) -> &DynDisk {
         &self.resources.disk
     }
 
     /// The quorum, where it is the store.
-    pub fn quorum(&mut self) -> Option<&mut Quorum<D>> {
+    pub fn quorum(&mut self) -> Option<&mut Quorum> {
         match &mut self.backend {
             Backend::Quorum(quorum) => Some(quorum),
             Backend::ZooKeeper(_) => None,
@@ -133,7 +133,7 @@ impl<D: Disk> MetadataStore<D> {
     }
 
     /// `applied` is the end of what this node has of the log.
-    pub fn take_outputs(&mut self, applied: Offset) -> Vec<StoreOutput<D>> {
+    pub fn take_outputs(&mut self, applied: Offset) -> Vec<StoreOutput> {
         let mut pending = match &mut self.backend {
             Backend::Quorum(quorum) => quorum.take_outputs().into_iter().map(StoreOutput::Quorum).collect(),
             Backend::ZooKeeper(zookeeper_log) => {
@@ -323,7 +323,7 @@ impl<D: Disk> MetadataStore<D> {
     }
 }
 
-fn convert<D: Disk>(output: zookeeper_log::Output) -> StoreOutput<D> {
+fn convert(output: zookeeper_log::Output) -> StoreOutput {
     use zookeeper_log::Output as From;
     StoreOutput::Quorum(match output {
         From::Ask { token, operation } => return StoreOutput::ZooKeeper { token, operation },

@@ -6,7 +6,7 @@ use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::{Outcome, PartitionOp, ReplyTo, Seen};
 use crate::replicas::Replicas;
 use crate::replicas::partitions::failed;
-use log::{Disk, DiskError};
+use log::DiskError;
 use replica::{Isolation, Read};
 use types::{ErrorCode, Instant, TopicPartition};
 
@@ -14,14 +14,14 @@ use types::{ErrorCode, Instant, TopicPartition};
 const DOUBT_MS: u64 = 500;
 const DOUBT_AGAIN_MS: u64 = 5;
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     pub(super) fn fetch(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         read: &Read,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let now = context.now;
         let mut read = *read;
         if let Some(left) = read.fetcher.and_then(|fetcher| self.may_send(context, partition, fetcher.id)) {
@@ -65,12 +65,12 @@ impl<D: Disk> Replicas<D> {
     /// Has a reader wait until it is known whether this replica leads.
     pub(super) fn await_leadership(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         read: Read,
         until: Instant,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         if context.now.at >= until {
             return Some(Outcome::refused(
                 ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -83,7 +83,7 @@ impl<D: Disk> Replicas<D> {
         None
     }
 
-    pub(crate) fn warmed(&mut self, context: &mut Context<D>, waiter: u64, result: Result<(), DiskError>) {
+    pub(crate) fn warmed(&mut self, context: &mut Context, waiter: u64, result: Result<(), DiskError>) {
         let Some(Waiting { to, wait: Wait::Warm { partition, slice } }) = context.waits.take(waiter) else {
             return;
         };
@@ -103,12 +103,12 @@ impl<D: Disk> Replicas<D> {
 
     pub(super) fn watch(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         seen: Seen,
         isolation: Isolation,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let replica = self.partitions.replica(partition)?;
         let now = replica.log().map(|log| Seen {
             end: match isolation {

@@ -16,9 +16,9 @@ const DUE_PER_TURN: usize = 256;
 const ACTIVE_PER_TURN: usize = 1024;
 const TURN_MS: u64 = 1;
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// Starts the sync that a partition wants, and sees that it is looked after soon.
-    pub(super) fn schedule_flush(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    pub(super) fn schedule_flush(&mut self, context: &mut Context, partition: TopicPartition) {
         let now = context.now.at;
         if self.is_held(partition) {
             return;
@@ -35,7 +35,7 @@ impl<D: Disk> Replicas<D> {
         self.flush_within(context, flush_ms.clamp(1, FLUSH_AFTER_MS));
     }
 
-    fn flush_within(&mut self, context: &mut Context<D>, ms: u64) {
+    fn flush_within(&mut self, context: &mut Context, ms: u64) {
         let at = context.now.at.plus_ms(ms);
         if self.partitions.flush_at.is_none_or(|earlier| at < earlier) {
             context.reset_timer(&mut self.partitions.flush_at, at, Deadline::Flush);
@@ -43,7 +43,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Sets the maintenance timers. Called after each input.
-    pub(crate) fn schedule_maintenance(&mut self, context: &mut Context<D>) {
+    pub(crate) fn schedule_maintenance(&mut self, context: &mut Context) {
         if !self.partitions.schedule.active().is_empty() {
             self.flush_within(context, FLUSH_AFTER_MS);
         }
@@ -53,7 +53,7 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    pub(crate) fn maintain_active(&mut self, context: &mut Context<D>) {
+    pub(crate) fn maintain_active(&mut self, context: &mut Context) {
         self.partitions.flush_at = None;
         let active = self.partitions.schedule.take_active(ACTIVE_PER_TURN);
         self.maintain(context, &active);
@@ -62,7 +62,7 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    pub(crate) fn maintain_due(&mut self, context: &mut Context<D>) {
+    pub(crate) fn maintain_due(&mut self, context: &mut Context) {
         let partitions = &mut self.partitions;
         partitions.quiescent_at = None;
         let due = std::iter::from_fn(|| partitions.schedule.pop_due(context.now.at)).take(DUE_PER_TURN);
@@ -73,7 +73,7 @@ impl<D: Disk> Replicas<D> {
         self.maintain(context, &due);
     }
 
-    fn maintain(&mut self, context: &mut Context<D>, partitions: &[TopicPartition]) {
+    fn maintain(&mut self, context: &mut Context, partitions: &[TopicPartition]) {
         partitions.iter().for_each(|partition| self.tick_partition(context, *partition));
         // Firing accesses the partitions, which would make them active again afterwards.
         self.fire_waiters(context);
@@ -94,7 +94,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// The periodic checks that concern the whole shard.
-    pub(crate) fn check_shard(&mut self, context: &mut Context<D>) {
+    pub(crate) fn check_shard(&mut self, context: &mut Context) {
         self.reopen_partitions(context);
         self.check_free_space(context);
         self.changes.tick(context.now.at);
@@ -106,7 +106,7 @@ impl<D: Disk> Replicas<D> {
         context.set_timer(at, Deadline::Maintenance);
     }
 
-    fn tick_partition(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    fn tick_partition(&mut self, context: &mut Context, partition: TopicPartition) {
         let now = context.now;
         let mut jobs = Vec::new();
         if self.is_held(partition) {
@@ -129,7 +129,7 @@ impl<D: Disk> Replicas<D> {
 
     /// Closes files of the partitions that were not used for longest, where others and connections need room. Those with
     /// writes that no sync has covered are closed after one.
-    pub(crate) fn close_files(&mut self, context: &mut Context<D>) {
+    pub(crate) fn close_files(&mut self, context: &mut Context) {
         let directory = self.online_directories().next();
         let too_many = directory.map_or(0, |directory| self.disk(directory).files_too_many());
         if too_many == 0 {
@@ -152,12 +152,7 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    pub(crate) fn partition_job_done(
-        &mut self,
-        context: &mut Context<D>,
-        partition: TopicPartition,
-        done: log::JobDone,
-    ) {
+    pub(crate) fn partition_job_done(&mut self, context: &mut Context, partition: TopicPartition, done: log::JobDone) {
         let now = context.now;
         let mut jobs = Vec::new();
         if let Some(replica) = self.partitions.replica(partition) {
@@ -176,7 +171,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Writes down what a quick start needs.
-    pub(crate) fn close_partitions(&mut self, context: &mut Context<D>) {
+    pub(crate) fn close_partitions(&mut self, context: &mut Context) {
         for hosted in self.partitions.hosted.values_mut() {
             if let State::Open(replica) = &mut hosted.state {
                 replica.stop();

@@ -11,15 +11,15 @@ use crate::interface::operation::{CheckpointRow, Claim, Outcome, PartitionOp, Re
 use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
 use activity::{Activity, Schedule};
-use log::{Disk, Log};
+use log::Log;
 use record::Header;
 use replica::{Failure, Fired, OffsetSpec, Replica};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::{ErrorCode, Instant, PartitionIndex, Text, TopicId, TopicPartition};
 
-pub(crate) struct Partitions<D: Disk> {
-    pub hosted: BTreeMap<TopicPartition, Hosted<D>>,
+pub(crate) struct Partitions {
+    pub hosted: BTreeMap<TopicPartition, Hosted>,
     /// The configurations of topics that have partitions here.
     pub configs: BTreeMap<TopicId, Arc<log::Config>>,
     /// The number of hosted partitions in each log directory.
@@ -34,7 +34,7 @@ pub(crate) struct Partitions<D: Disk> {
     pub fired: Vec<Fired>,
 }
 
-impl<D: Disk> Default for Partitions<D> {
+impl Default for Partitions {
     fn default() -> Self {
         Partitions {
             hosted: BTreeMap::new(),
@@ -49,21 +49,21 @@ impl<D: Disk> Default for Partitions<D> {
     }
 }
 
-pub(crate) struct Hosted<D: Disk> {
+pub(crate) struct Hosted {
     pub topic: Text,
     /// The number of its log directory.
     pub directory: usize,
-    pub state: State<D>,
+    pub state: State,
     pub activity: Activity,
 }
 
-impl<D: Disk> Hosted<D> {
-    pub fn new(topic: Text, directory: usize, state: State<D>) -> Hosted<D> {
+impl Hosted {
+    pub fn new(topic: Text, directory: usize, state: State) -> Hosted {
         Hosted { topic, directory, state, activity: Activity::default() }
     }
 }
 
-pub(crate) enum State<D: Disk> {
+pub(crate) enum State {
     /// Its log is being opened; what is asked of it meanwhile waits.
     Opening {
         parked: Vec<(PartitionOp, ReplyTo)>,
@@ -71,17 +71,17 @@ pub(crate) enum State<D: Disk> {
         row: Box<CheckpointRow>,
     },
     /// Leading or following.
-    Open(Box<Replica<D>>),
+    Open(Box<Replica>),
 }
 
-impl<D: Disk> Partitions<D> {
-    pub fn insert(&mut self, partition: TopicPartition, hosted: Hosted<D>) {
+impl Partitions {
+    pub fn insert(&mut self, partition: TopicPartition, hosted: Hosted) {
         self.remove(partition);
         *self.counts.entry(hosted.directory).or_default() += 1;
         self.hosted.insert(partition, hosted);
     }
 
-    pub fn remove(&mut self, partition: TopicPartition) -> Option<Hosted<D>> {
+    pub fn remove(&mut self, partition: TopicPartition) -> Option<Hosted> {
         let hosted = self.hosted.remove(&partition)?;
         self.schedule.remove(partition, &hosted.activity);
         *self.counts.entry(hosted.directory).or_default() -= 1;
@@ -105,7 +105,7 @@ impl<D: Disk> Partitions<D> {
     }
 
     /// The replica, whatever its role, where its log is open. The partition becomes active.
-    pub fn replica(&mut self, partition: TopicPartition) -> Option<&mut Replica<D>> {
+    pub fn replica(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
         let hosted = self.hosted.get_mut(&partition)?;
         match &mut hosted.state {
             State::Open(replica) => {
@@ -117,27 +117,27 @@ impl<D: Disk> Partitions<D> {
     }
 
     /// As `replica`, without making the partition active.
-    pub fn peek(&self, partition: TopicPartition) -> Option<&Replica<D>> {
+    pub fn peek(&self, partition: TopicPartition) -> Option<&Replica> {
         match &self.hosted.get(&partition)?.state {
             State::Open(replica) => Some(replica),
             State::Opening { .. } => None,
         }
     }
 
-    pub fn active_replicas(&self) -> impl Iterator<Item = (TopicPartition, &Replica<D>)> {
+    pub fn active_replicas(&self) -> impl Iterator<Item = (TopicPartition, &Replica)> {
         self.schedule.active().iter().filter_map(|partition| Some((*partition, self.peek(*partition)?)))
     }
 
     /// The replica, where this shard leads the partition and its log is open.
-    pub fn leader(&mut self, partition: TopicPartition) -> Option<&mut Replica<D>> {
+    pub fn leader(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
         self.replica(partition).filter(|replica| replica.is_leader())
     }
 
-    pub fn open_replicas(&self) -> impl Iterator<Item = (TopicPartition, &Replica<D>)> {
+    pub fn open_replicas(&self) -> impl Iterator<Item = (TopicPartition, &Replica)> {
         self.named_replicas().map(|(partition, _, replica)| (partition, replica))
     }
 
-    pub fn named_replicas(&self) -> impl Iterator<Item = (TopicPartition, &Text, &Replica<D>)> {
+    pub fn named_replicas(&self) -> impl Iterator<Item = (TopicPartition, &Text, &Replica)> {
         self.hosted.iter().filter_map(|(partition, hosted)| match &hosted.state {
             State::Open(replica) => Some((*partition, &hosted.topic, &**replica)),
             State::Opening { .. } => None,
@@ -145,15 +145,15 @@ impl<D: Disk> Partitions<D> {
     }
 }
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// Takes a new operation. `None` if its outcome comes later.
     pub(crate) fn submit(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         op: PartitionOp,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         self.apply_now(context, partition);
         let op = self.delay_produce(context, partition, op, to)?;
         self.perform_partition(context, partition, op, to)
@@ -162,11 +162,11 @@ impl<D: Disk> Replicas<D> {
     /// As `submit`, for an operation whose turn has come.
     pub(super) fn perform_partition(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         op: PartitionOp,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let answered = match &op {
             PartitionOp::MoveTo { directory } => return Some(self.move_replica(context, partition, *directory)),
             PartitionOp::Produce { records, claim: Claim::Verified(_), .. } => {
@@ -184,11 +184,11 @@ impl<D: Disk> Replicas<D> {
 
     fn perform_in_turn(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         op: PartitionOp,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let op = self.park(partition, op, to)?;
         match self.partitions.hosted.get_mut(&partition).map(|hosted| &mut hosted.state) {
             None => {
@@ -233,7 +233,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Questions that are answered at once.
-    fn ask(&mut self, context: &mut Context<D>, partition: TopicPartition, op: PartitionOp) -> Outcome<D> {
+    fn ask(&mut self, context: &mut Context, partition: TopicPartition, op: PartitionOp) -> Outcome {
         let replica = self.partitions.replica(partition).expect("the caller has found it");
         let outcome = match op {
             PartitionOp::ListOffset { spec, isolation, current_leader_epoch } => {
@@ -273,7 +273,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Says once why a partition has gone offline.
-    pub(crate) fn note_offline(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    pub(crate) fn note_offline(&mut self, context: &mut Context, partition: TopicPartition) {
         let Some(hosted) = self.partitions.hosted.get(&partition) else {
             return;
         };
@@ -294,6 +294,6 @@ impl<D: Disk> Replicas<D> {
     }
 }
 
-pub(super) fn failed<D: Disk>(failure: Failure) -> Outcome<D> {
+pub(super) fn failed(failure: Failure) -> Outcome {
     Outcome::refused(failure.code, failure.message)
 }

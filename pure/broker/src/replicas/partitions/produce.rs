@@ -7,21 +7,21 @@ use crate::interface::operation::{Acknowledge, Claim, Marker, Outcome, ReplyTo};
 use crate::replicas::{Event, Replicas};
 use bytes::Bytes;
 use coordinator::machine::Producer;
-use log::{Admission, Disk};
+use log::Admission;
 use metadata::names::CONSUMER_OFFSETS;
 use record::{EndTransaction, Header};
 use replica::{Acks, Appended, Origin};
 use types::{ErrorCode, Instant, TopicPartition};
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     pub(super) fn produce(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         records: Bytes,
         acknowledge: Option<Acknowledge>,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let (now, bytes) = (context.now, records.len());
         let replica = self.partitions.leader(partition)?;
         let all = acknowledge.is_some_and(|acknowledge| acknowledge.all);
@@ -55,12 +55,12 @@ impl<D: Disk> Replicas<D> {
     /// Answers when the records have what was asked for.
     fn acknowledge_later(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         appended: Appended,
         Acknowledge { all, by: deadline, .. }: Acknowledge,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let waiter = context.next_id();
         let replica = self.partitions.leader(partition)?;
         match all {
@@ -75,11 +75,11 @@ impl<D: Disk> Replicas<D> {
     /// Has the coordinator of a transaction asked before its first records are taken.
     pub(super) fn produce_in_transaction(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         (records, acknowledge, to): (Bytes, Option<Acknowledge>, ReplyTo),
         claim: Claim,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         // What is wrong with it is said when it is appended.
         let is_asked = |header: &Header| header.attributes.is_transactional() && header.has_producer();
         let Some(header) = Header::parse(&records).ok().filter(is_asked) else {
@@ -110,12 +110,12 @@ impl<D: Disk> Replicas<D> {
     /// Ends a producer's transaction in this partition.
     pub(super) fn mark(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         marker: Marker,
         by: Instant,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let Marker { producer, commit, coordinator_epoch, bumped_epoch } = marker;
         let replica = self.partitions.leader(partition)?;
         let end = EndTransaction { commit, coordinator_epoch: coordinator_epoch.0 };
@@ -139,7 +139,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Says why the disk refuses writes: once until it takes one again, for producers try and try again.
-    fn note_refused(&mut self, context: &mut Context<D>, partition: TopicPartition, rejected: &record::Rejected) {
+    fn note_refused(&mut self, context: &mut Context, partition: TopicPartition, rejected: &record::Rejected) {
         let online = self.partitions.replica(partition).is_some_and(|replica| replica.offline_reason().is_none());
         if !online {
             return self.note_offline(context, partition);

@@ -4,11 +4,10 @@ use crate::context::{Context, Deadline};
 use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::Outcome;
 use crate::replicas::{Event, Replicas};
-use log::Disk;
 use replica::Fired;
 use types::{ErrorCode, TopicPartition};
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// A partition's waiters may have fired, or it may want a sync or to be looked after.
     pub(crate) fn touch(&mut self, partition: TopicPartition) {
         if self.partitions.touched.last() != Some(&partition) {
@@ -17,7 +16,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Carries out what waiters of touched partitions waited for. True where there was any.
-    pub(crate) fn fire_waiters(&mut self, context: &mut Context<D>) -> bool {
+    pub(crate) fn fire_waiters(&mut self, context: &mut Context) -> bool {
         let mut fired = std::mem::take(&mut self.partitions.fired);
         let touched = std::mem::take(&mut self.partitions.touched);
         for partition in &touched {
@@ -39,7 +38,7 @@ impl<D: Disk> Replicas<D> {
         any
     }
 
-    fn fire(&mut self, context: &mut Context<D>, fired: Fired) {
+    fn fire(&mut self, context: &mut Context, fired: Fired) {
         let (waiter, code) = match fired {
             Fired::Committed { waiter } | Fired::Changed { watcher: waiter } => (waiter, ErrorCode::NONE),
             Fired::Failed { waiter, code } => (waiter, code),
@@ -66,7 +65,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// A waiter's time is up.
-    pub(crate) fn give_up(&mut self, context: &mut Context<D>, waiter: u64) {
+    pub(crate) fn give_up(&mut self, context: &mut Context, waiter: u64) {
         let Some(Waiting { to, wait }) = context.waits.take(waiter) else {
             return;
         };
@@ -98,7 +97,7 @@ impl<D: Disk> Replicas<D> {
     /// Drops what a call that no longer waits has left behind.
     pub(crate) fn forget_waits_of(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         shard: types::ShardId,
         call: crate::interface::operation::CallId,
     ) {

@@ -5,13 +5,13 @@
 
 use crate::context::Context;
 use crate::replicas::Replicas;
-use log::{Disk, Log, Trust};
+use log::{Log, Trust};
 use metadata::names;
 use types::TopicPartition;
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// Returns whether the replica is elected and has to wait.
-    pub(in crate::replicas) fn note_election(&mut self, context: &mut Context<D>, partition: TopicPartition) -> bool {
+    pub(in crate::replicas) fn note_election(&mut self, context: &mut Context, partition: TopicPartition) -> bool {
         let must_wait = self.must_catch_up(context, partition);
         let Some(remote) = &mut self.remote else { return false };
         if must_wait {
@@ -25,14 +25,14 @@ impl<D: Disk> Replicas<D> {
 
     /// Whether a replica that has lost power may still have to adopt uploaded records. Until it has, a restart must count as a power
     /// loss too, because nothing else records the need.
-    pub(in crate::replicas) fn may_yet_catch_up(&self, context: &Context<D>) -> bool {
+    pub(in crate::replicas) fn may_yet_catch_up(&self, context: &Context) -> bool {
         let Some(remote) = self.remote.as_ref().filter(|remote| remote.is_active) else { return false };
         let awaits_election = context.image.broker(context.node.id).is_none_or(|it| it.fenced) || self.has_unapplied();
         let has_lost_power = || self.directories.iter().any(|it| it.last_run.trust == Trust::PowerLost);
         (awaits_election || !remote.elected.is_empty()) && has_lost_power()
     }
 
-    pub(super) fn must_catch_up(&self, context: &Context<D>, partition: TopicPartition) -> bool {
+    pub(super) fn must_catch_up(&self, context: &Context, partition: TopicPartition) -> bool {
         let Some(remote) = self.remote.as_ref().filter(|remote| remote.is_active) else { return false };
         let state = context.image.partition(partition).filter(|state| state.leader == Some(context.node.id));
         let replica = self.partitions.peek(partition);
@@ -62,7 +62,7 @@ impl<D: Disk> Replicas<D> {
 }
 
 /// Coordinators and the cleaner read only local records, and a leader that drops remote records must have none.
-pub(super) fn needs_local_records<D: Disk>(context: &Context<D>, partition: TopicPartition, log: &Log<D>) -> bool {
+pub(super) fn needs_local_records(context: &Context, partition: TopicPartition, log: &Log) -> bool {
     let (config, topic) = (log.config(), context.image.topic(partition.topic));
     let is_restored = config.remote.uploads && (config.cleanup.compact || config.remote.drops_remote_records);
     is_restored || topic.is_some_and(|topic| names::is_internal(&topic.name))

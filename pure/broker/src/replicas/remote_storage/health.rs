@@ -4,7 +4,6 @@ use crate::context::Context;
 use crate::interface::Level;
 use crate::interface::metrics::{HealthIssue, RemoteMetrics};
 use crate::replicas::Replicas;
-use log::Disk;
 use remote::ProblemKind;
 use replica::Replica;
 use std::collections::BTreeMap;
@@ -24,12 +23,7 @@ fn describe(kind: ProblemKind) -> (&'static str, &'static str) {
 }
 
 /// An outage affects every partition in the same way, and the health check logs it once for all of them.
-pub(super) fn log_problem<D: Disk>(
-    context: &mut Context<D>,
-    kind: ProblemKind,
-    partition: TopicPartition,
-    message: &str,
-) {
+pub(super) fn log_problem(context: &mut Context, kind: ProblemKind, partition: TopicPartition, message: &str) {
     let level = match kind {
         ProblemKind::Conflict | ProblemKind::Damage | ProblemKind::Recall => Level::Error,
         ProblemKind::Manifest | ProblemKind::Upload | ProblemKind::Lag | ProblemKind::Download => Level::Debug,
@@ -38,8 +32,8 @@ pub(super) fn log_problem<D: Disk>(
     context.log_about(context.about(partition), level, text);
 }
 
-impl<D: Disk> Replicas<D> {
-    pub(in crate::replicas) fn remote_warnings(&mut self, context: &Context<D>) -> Vec<HealthIssue> {
+impl Replicas {
+    pub(in crate::replicas) fn remote_warnings(&mut self, context: &Context) -> Vec<HealthIssue> {
         let Some(remote) = &mut self.remote else { return Vec::new() };
         let mut by_kind: BTreeMap<ProblemKind, (Vec<TopicPartition>, &str)> = BTreeMap::new();
         for ((kind, partition), problem) in remote.manager.problems(context.now.at) {
@@ -63,7 +57,7 @@ impl<D: Disk> Replicas<D> {
     pub(in crate::replicas) fn remote_metrics(
         &self,
         partition: TopicPartition,
-        replica: &Replica<D>,
+        replica: &Replica,
     ) -> Option<RemoteMetrics> {
         let remote = self.remote.as_ref().filter(|remote| remote.is_active && replica.is_leader())?;
         let log = replica.log().filter(|log| log.config().remote.uploads || log.has_remote_records())?;

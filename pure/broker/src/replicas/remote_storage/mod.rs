@@ -8,7 +8,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::job::{Job, JobFor};
 use crate::replicas::{Event, Replicas};
-use log::{Disk, Log};
+use log::Log;
 use remote::{Manager, Needs, Role};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -19,8 +19,8 @@ use types::{Instant, LeaderEpoch, Offset, TopicPartition};
 const DUE_PER_TURN: usize = 256;
 const TURN_MS: u64 = 1;
 
-pub(super) struct RemoteStorage<D: Disk> {
-    manager: Manager<D>,
+pub(super) struct RemoteStorage {
+    manager: Manager,
     /// The upgrade is finalized, and no broker runs Kafka.
     is_active: bool,
     /// The partitions that this broker is elected for, but does not lead yet.
@@ -28,16 +28,16 @@ pub(super) struct RemoteStorage<D: Disk> {
     wake_at: Option<Instant>,
 }
 
-impl<D: Disk> RemoteStorage<D> {
-    pub fn new(context: &Context<D>, storage: Arc<remote::Storage>) -> RemoteStorage<D> {
+impl RemoteStorage {
+    pub fn new(context: &Context, storage: Arc<remote::Storage>) -> RemoteStorage {
         let manager = Manager::new(storage, context.node.cluster_id.clone(), context.me, context.now);
         RemoteStorage { manager, is_active: false, elected: BTreeSet::new(), wake_at: None }
     }
 }
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// Called with each image, before its partitions are updated.
-    pub(super) fn configure_remote(&mut self, context: &mut Context<D>) {
+    pub(super) fn configure_remote(&mut self, context: &mut Context) {
         let Some(remote) = &mut self.remote else { return };
         let tuning = context.remote_tuning();
         let has_switched = remote.manager.tuning().is_read_only != tuning.is_read_only;
@@ -57,7 +57,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Does whatever is due in the bucket for a partition.
-    pub(super) fn drive_remote(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    pub(super) fn drive_remote(&mut self, context: &mut Context, partition: TopicPartition) {
         let Some(role) = self.remote_role(context, partition) else { return };
         let may_recall = !self.moves.contains_key(&partition);
         let (Some(remote), Some(replica)) = (&mut self.remote, self.partitions.replica(partition)) else { return };
@@ -78,7 +78,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// `None` if nothing may be done for the partition at the moment.
-    fn remote_role(&mut self, context: &mut Context<D>, partition: TopicPartition) -> Option<Role> {
+    fn remote_role(&mut self, context: &mut Context, partition: TopicPartition) -> Option<Role> {
         let remote = self.remote.as_ref().filter(|_| !context.stopping && !self.is_held(partition))?;
         if remote.elected.contains(&partition) && !self.must_catch_up(context, partition) {
             self.take_role(context, partition);
@@ -103,7 +103,7 @@ impl<D: Disk> Replicas<D> {
         })
     }
 
-    fn satisfy(&mut self, context: &mut Context<D>, partition: TopicPartition, needs: Needs) {
+    fn satisfy(&mut self, context: &mut Context, partition: TopicPartition, needs: Needs) {
         if needs.sync {
             self.touch(partition);
         }
@@ -127,7 +127,7 @@ impl<D: Disk> Replicas<D> {
     /// A follower's leader has the offsets `remote_offsets` only in the bucket, and the follower's log ends before the local ones.
     pub(crate) fn restart_behind_remote(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         epoch: LeaderEpoch,
         remote_offsets: Range<Offset>,
@@ -139,7 +139,7 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    pub(crate) fn remote_job_done(&mut self, context: &mut Context<D>, done: remote::Done<D>) {
+    pub(crate) fn remote_job_done(&mut self, context: &mut Context, done: remote::Done) {
         // A deposed leader must drop its writer first. It may have truncated the segment under a scan, which looks like corruption.
         self.drive_remote(context, done.partition);
         let (Some(remote), partition, now) = (&mut self.remote, done.partition, context.now) else { return };
@@ -153,7 +153,7 @@ impl<D: Disk> Replicas<D> {
         self.retry_remote_reads(context, partition);
     }
 
-    pub(crate) fn drive_due_remote(&mut self, context: &mut Context<D>) {
+    pub(crate) fn drive_due_remote(&mut self, context: &mut Context) {
         self.remote.iter_mut().for_each(|remote| remote.wake_at = None);
         for _ in 0..DUE_PER_TURN {
             let Some(partition) = self.remote.as_mut().and_then(|remote| remote.manager.take_due(context.now.at))
@@ -166,7 +166,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Evicts chunks, starts the jobs and sets the timer. Called after each input, when the reads that waited have their chunks.
-    pub(crate) fn flush_remote(&mut self, context: &mut Context<D>) {
+    pub(crate) fn flush_remote(&mut self, context: &mut Context) {
         let Some(remote) = &mut self.remote else { return };
         let now = context.now;
         while let Some((partition, base)) = remote.manager.take_evicted(now.at) {

@@ -5,20 +5,19 @@ use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
 use crate::replicas::Replicas;
 use crate::replicas::partitions::failed;
-use log::Disk;
 use replica::{Failure, Isolation, ListedOffset, OffsetSpec, Slice};
 use types::{ErrorCode, Instant, LeaderEpoch, Offset, Timestamp, TopicPartition};
 
-impl<D: Disk> Replicas<D> {
+impl Replicas {
     /// Performs the operation if its records are cached, and otherwise lets it wait. `None` if its outcome comes later.
     pub(in crate::replicas) fn read_remote(
         &mut self,
-        context: &mut Context<D>,
+        context: &mut Context,
         partition: TopicPartition,
         op: PartitionOp,
         until: Instant,
         to: ReplyTo,
-    ) -> Option<Outcome<D>> {
+    ) -> Option<Outcome> {
         let is_late = context.now.at >= until;
         let wait = match &op {
             PartitionOp::Fetch(read) => match self.download(context, partition, read.offset) {
@@ -48,7 +47,7 @@ impl<D: Disk> Replicas<D> {
         None
     }
 
-    fn give_up_download(&mut self, partition: TopicPartition, wait: remote::Wait) -> Outcome<D> {
+    fn give_up_download(&mut self, partition: TopicPartition, wait: remote::Wait) -> Outcome {
         match (wait, self.partitions.replica(partition).expect("it has remote records").empty_slice()) {
             (_, Err(failure)) => failed(failure),
             (remote::Wait::Pending, Ok(slice)) => Outcome::Fetched(Slice { is_pending: true, ..slice }),
@@ -57,12 +56,7 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// Succeeds if the offset needs no download, or none any more.
-    fn download(
-        &mut self,
-        context: &Context<D>,
-        partition: TopicPartition,
-        offset: Offset,
-    ) -> Result<(), remote::Wait> {
+    fn download(&mut self, context: &Context, partition: TopicPartition, offset: Offset) -> Result<(), remote::Wait> {
         let log = self.partitions.peek(partition).and_then(|replica| replica.log()).filter(|log| log.is_remote(offset));
         match (log, &mut self.remote) {
             (None, _) => Ok(()),
@@ -72,14 +66,14 @@ impl<D: Disk> Replicas<D> {
     }
 
     /// A fetch was served from the cache.
-    pub(in crate::replicas) fn prefetch(&mut self, context: &Context<D>, partition: TopicPartition, offset: Offset) {
+    pub(in crate::replicas) fn prefetch(&mut self, context: &Context, partition: TopicPartition, offset: Offset) {
         let _ = self.download(context, partition, offset);
     }
 
     /// The first record with this timestamp or a later one, remote or local. `None` while that needs a download.
     pub(crate) fn offset_for_timestamp(
         &mut self,
-        context: &Context<D>,
+        context: &Context,
         partition: TopicPartition,
         timestamp: Timestamp,
         (isolation, current_leader_epoch): (Isolation, LeaderEpoch),
@@ -91,7 +85,7 @@ impl<D: Disk> Replicas<D> {
         let replica = self.partitions.replica(partition).ok_or_else(gone)?;
         let local = replica.list_offset(OffsetSpec::At(timestamp), isolation, current_leader_epoch)?;
         let Some(log) = replica.log().filter(|log| log.has_remote_records()) else { return Ok(Some(local)) };
-        let lookup = |remote: &mut super::RemoteStorage<D>| {
+        let lookup = |remote: &mut super::RemoteStorage| {
             remote.manager.offset_for_timestamp(context.now, partition, log, timestamp)
         };
         match self.remote.as_deref_mut().map_or(Err(no_bucket()), lookup) {
@@ -104,7 +98,7 @@ impl<D: Disk> Replicas<D> {
         }
     }
 
-    pub(super) fn retry_remote_reads(&mut self, context: &mut Context<D>, partition: TopicPartition) {
+    pub(super) fn retry_remote_reads(&mut self, context: &mut Context, partition: TopicPartition) {
         let waiters: Vec<_> =
             self.remote_waiters.extract_if((partition, 0)..=(partition, u64::MAX), |_| true).collect();
         for (_, waiter) in waiters {

@@ -13,7 +13,6 @@ use crate::context::{Context, Deadline};
 use crate::interface::rpc::{Address, FULL_TAG, Rpc, RpcChannel};
 use crate::replicas::Replicas;
 use crate::replication::Replication;
-use log::Disk;
 use replica::FetchPosition;
 use std::collections::{BTreeMap, BTreeSet};
 use types::codec::TaggedFields;
@@ -100,7 +99,7 @@ impl Fetcher {
 
 impl Replication {
     /// A partition follows `leader` from now on, or what it is to be asked from has changed.
-    pub(crate) fn follow<D: Disk>(&mut self, replicas: &mut Replicas<D>, partition: TopicPartition, leader: NodeId) {
+    pub(crate) fn follow(&mut self, replicas: &mut Replicas, partition: TopicPartition, leader: NodeId) {
         self.stop_following_but(partition, Some(leader));
         let fetcher = self.fetchers.entry(leader).or_default();
         let part = fetcher.parts.entry(partition).or_default();
@@ -128,11 +127,7 @@ impl Replication {
     }
 
     /// What is to be asked of a leader's broker now, if there is anything.
-    pub(crate) fn next_fetch<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
-    ) -> Option<Fetch> {
+    pub(crate) fn next_fetch(&mut self, context: &mut Context, replicas: &mut Replicas) -> Option<Fetch> {
         while let Some(leader) = self.wake_fetchers.pop_first() {
             if let Some(fetch) = self.fetch_from(context, replicas, leader) {
                 return Some(fetch);
@@ -148,12 +143,7 @@ impl Replication {
 
     /// A broker is reached elsewhere, or is not the same process: what its session knew is gone. Names the address at which
     /// nothing more is to be waited for.
-    pub(crate) fn refetch_from<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        leader: NodeId,
-        is_reborn: bool,
-    ) -> Option<Address> {
+    pub(crate) fn refetch_from(&mut self, context: &mut Context, leader: NodeId, is_reborn: bool) -> Option<Address> {
         let fetcher = self.fetchers.get_mut(&leader)?;
         let owes = is_reborn && fetcher.busy;
         if owes {
@@ -165,12 +155,7 @@ impl Replication {
         context.broker_address(leader).filter(|_| owes)
     }
 
-    fn fetch_from<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
-        leader: NodeId,
-    ) -> Option<Fetch> {
+    fn fetch_from(&mut self, context: &mut Context, replicas: &mut Replicas, leader: NodeId) -> Option<Fetch> {
         let now = context.now.at;
         let fetcher = self.fetchers.get(&leader)?;
         if fetcher.busy || context.stopping || fetcher.retry_at.is_some_and(|at| at > now) {
@@ -191,10 +176,10 @@ impl Replication {
     }
 
     /// What the leader is to be asked; none where nothing may be fetched now.
-    fn fetch_request<D: Disk>(
+    fn fetch_request(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         leader: NodeId,
     ) -> Option<FetchRequest> {
         let (now, me) = (context.now.at, context.node.id);
@@ -304,7 +289,7 @@ impl Replication {
     }
 
     /// A follower no longer waits for its disk.
-    pub(crate) fn resume_follower<D: Disk>(&mut self, replicas: &mut Replicas<D>, partition: TopicPartition) {
+    pub(crate) fn resume_follower(&mut self, replicas: &mut Replicas, partition: TopicPartition) {
         let followed = replicas.get(partition).filter(|replica| !replica.is_leader());
         if let Some(leader) = followed.and_then(|replica| replica.leader()) {
             self.ask_again(leader, partition);
@@ -312,17 +297,11 @@ impl Replication {
         }
     }
 
-    fn pause_part<D: Disk>(&mut self, context: &mut Context<D>, leader: NodeId, partition: TopicPartition) {
+    fn pause_part(&mut self, context: &mut Context, leader: NodeId, partition: TopicPartition) {
         self.pause_part_for(context, leader, partition, RETRY_MS);
     }
 
-    fn pause_part_for<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        leader: NodeId,
-        partition: TopicPartition,
-        ms: u64,
-    ) {
+    fn pause_part_for(&mut self, context: &mut Context, leader: NodeId, partition: TopicPartition, ms: u64) {
         let until = context.now.at.plus_ms(ms);
         if let Some(part) = self.part_of(leader, partition) {
             (part.pause_until, part.start, part.local_start) = (Some(until), None, None);
@@ -331,7 +310,7 @@ impl Replication {
         context.set_timer(until, Deadline::Fetchers);
     }
 
-    fn pause_fetcher<D: Disk>(&mut self, context: &mut Context<D>, leader: NodeId) {
+    fn pause_fetcher(&mut self, context: &mut Context, leader: NodeId) {
         let backoff_ms = context.settings.unsigned("replica.fetch.backoff.ms").clamp(1, BACKOFF_MAX_MS);
         let until = context.now.at.plus_ms(backoff_ms);
         if let Some(fetcher) = self.fetchers.get_mut(&leader) {

@@ -5,7 +5,6 @@ use crate::context::Context;
 use crate::interface::rpc::{Address, Rpc, RpcChannel};
 use crate::replicas::Replicas;
 use crate::replication::Replication;
-use log::Disk;
 use replica::{FetchPosition, OutOfRange};
 use types::{NodeId, Offset, Text, TopicPartition};
 use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -59,10 +58,10 @@ impl Range {
 
 impl Replication {
     /// Nothing of the leader's log begins where this replica ends: where does it begin and end?
-    pub(super) fn ask_range<D: Disk>(
+    pub(super) fn ask_range(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         leader: NodeId,
         partition: TopicPartition,
     ) {
@@ -94,13 +93,7 @@ impl Replication {
     }
 
     /// Where it ends, too: the replica begins there or is cut back.
-    pub(crate) fn range_ends<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
-        range: &Range,
-        end: Offset,
-    ) {
+    pub(crate) fn range_ends(&mut self, context: &mut Context, replicas: &mut Replicas, range: &Range, end: Offset) {
         let Range { leader, partition, position, .. } = *range;
         let starts = self.part_of(leader, partition).and_then(|part| part.start.take().zip(part.local_start.take()));
         let (now, leader_epoch, is_held) = (context.now, position.leader_epoch, replicas.is_held(partition));

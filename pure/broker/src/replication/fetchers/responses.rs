@@ -5,7 +5,6 @@ use crate::interface::rpc::RpcError;
 use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
 use crate::replication::Replication;
-use log::Disk;
 use replica::{Divergence, Failure, FetchPosition, Fetched};
 use types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicPartition};
 use wire::fetch_response::PartitionData;
@@ -15,10 +14,10 @@ use wire::{FetchResponse, Records};
 const FULL_RETRY_MS: u64 = 1_000;
 
 impl Replication {
-    pub(crate) fn fetch_answered<D: Disk>(
+    pub(crate) fn fetch_answered(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         leader: NodeId,
         answer: Result<FetchResponse, RpcError>,
     ) {
@@ -72,10 +71,10 @@ impl Replication {
     }
 
     /// One partition's part of an answer.
-    fn take_fetched<D: Disk>(
+    fn take_fetched(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         leader: NodeId,
         partition: TopicPartition,
         data: PartitionData,
@@ -154,10 +153,10 @@ impl Replication {
         }
     }
 
-    pub(super) fn cut_back<D: Disk>(
+    pub(super) fn cut_back(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         leader: NodeId,
         partition: TopicPartition,
         cut: Result<Offset, Failure>,
@@ -184,10 +183,10 @@ impl Replication {
         }
     }
 
-    fn following_failed<D: Disk>(
+    fn following_failed(
         &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
+        context: &mut Context,
+        replicas: &mut Replicas,
         leader: NodeId,
         partition: TopicPartition,
         failure: &Failure,
@@ -209,12 +208,7 @@ impl Replication {
     }
 
     /// What following did to a replica is looked after as what a producer did to a leader is.
-    fn after_following<D: Disk>(
-        &mut self,
-        context: &mut Context<D>,
-        replicas: &mut Replicas<D>,
-        partition: TopicPartition,
-    ) {
+    fn after_following(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
         replicas.note_offline(context, partition);
         replicas.touch(partition);
     }

@@ -7,7 +7,6 @@ use crate::requests::authorizer::Requester;
 use crate::requests::calls::{Call, Step};
 use crate::requests::quotas::{Client, Throttler};
 use crate::requests::throttle_time::ThrottleTimeField;
-use log::Disk;
 use metadata::controller::{Command, NewTopic, Reply, TopicName};
 use metadata::{Image, Refused};
 use std::sync::Arc;
@@ -34,9 +33,9 @@ impl MutationRequest {
     }
 }
 
-impl<D: Disk> Throttler<'_, D> {
+impl Throttler<'_> {
     /// Keeps from the controller what its client may not create or delete yet (KIP-599).
-    pub(crate) fn limit_mutations<S: 'static>(&mut self, slot: SlotId, mut call: Call<S, D>) -> Call<S, D> {
+    pub(crate) fn limit_mutations<S: 'static>(&mut self, slot: SlotId, mut call: Call<S>) -> Call<S> {
         let [ShardOp::Controller(shard_op)] = &mut call.shard_ops[..] else { return call };
         let ControllerOp::Decide(command) = &mut **shard_op else { return call };
         if self.context.image.quotas().is_empty() {
@@ -90,7 +89,7 @@ impl<D: Disk> Throttler<'_, D> {
     }
 
     /// What the controller's answer says of waiting holds for its client's connection.
-    pub(crate) fn mute_for_response(&mut self, slot: SlotId, frame: Option<&Frame<D::File>>) {
+    pub(crate) fn mute_for_response(&mut self, slot: SlotId, frame: Option<&Frame>) {
         if self.context.image.quotas().is_empty() {
             return;
         }

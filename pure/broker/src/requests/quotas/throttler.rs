@@ -13,14 +13,14 @@ use types::Now;
 use wire::ApiKey;
 
 /// Borrows the state that quota enforcement needs, for one call.
-pub(crate) struct Throttler<'a, D: Disk> {
+pub(crate) struct Throttler<'a> {
     pub quotas: &'a mut Quotas,
-    pub connections: &'a mut Connections<D>,
-    pub context: &'a mut Context<D>,
+    pub connections: &'a mut Connections,
+    pub context: &'a mut Context,
     pub read_header: ReadHeader,
 }
 
-impl<D: Disk> Throttler<'_, D> {
+impl Throttler<'_> {
     fn client_of(&self, request: &Request) -> Option<Client> {
         let requester = self.connections.peer(request.slot.connection)?.requester.clone();
         Some(Client { requester, id: request.client_id.clone().unwrap_or_default() })
@@ -99,22 +99,35 @@ impl<D: Disk> Throttler<'_, D> {
     }
 
     /// The last input is done by now, with these outputs.
-    pub fn charge_time(&mut self, now: Now, out: &mut Outbox<D>) {
-        let Some(request) = self.quotas.timed.take() else { return };
+    pub fn charge_time(&mut self, now: Now, out: &mut Outbox) -> Option<LateThrottle> {
+        let request = self.quotas.timed.take()?;
         let us = now.at.0.saturating_sub(self.context.now.at.0);
         self.context.now = now;
         std::mem::swap(&mut self.context.out, out);
         self.charge(&request, Limit::Time, us);
         let wait_ms = self.wait_ms(&request);
+        std::mem::swap(&mut self.context.out, out);
         let field = ThrottleTimeField { key: request.key, version: request.version, is_enveloped: false };
-        for output in self.context.out.outputs.iter_mut().filter(|_| wait_ms > 0) {
+        (wait_ms > 0).then_some(LateThrottle { connection: request.slot.connection, field, wait_ms })
+    }
+}
+
+/// A throttle time that became known after the response was encoded.
+pub(crate) struct LateThrottle {
+    connection: ConnId,
+    field: ThrottleTimeField,
+    wait_ms: i32,
+}
+
+impl LateThrottle {
+    pub fn apply<D: Disk>(&self, out: &mut Outbox<D>) {
+        for output in &mut out.outputs {
             if let Output::Send { connection, frame } = output
-                && *connection == request.slot.connection
+                && *connection == self.connection
             {
-                field.raise_to(frame, wait_ms);
+                self.field.raise_to(frame, self.wait_ms);
             }
         }
-        std::mem::swap(&mut self.context.out, out);
     }
 }
 

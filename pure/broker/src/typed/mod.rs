@@ -1,0 +1,121 @@
+//! The public entry points, generic over the caller's disk. They wrap it in a `DynDisk`, so that the broker is compiled once.
+
+mod convert;
+
+use crate::boot::{BootError, Start};
+use crate::interface::audit::AuditEvent;
+use crate::interface::job::{Job, JobDone, JobTarget};
+use crate::interface::{ConnId, Input, Level, Opaque, Outbox};
+use convert::{Erase, Restore};
+use log::{Disk, DynDisk};
+use std::marker::PhantomData;
+use std::net::IpAddr;
+use std::sync::Arc;
+use types::{Instant, NodeId, Now, Text};
+
+/// The last step of a move between log directories.
+pub type Swap<D> = Opaque<D, crate::interface::log_swap::Swap>;
+
+/// A broker about to run: each shard gets `Input::Started` first.
+pub struct Booted<D: Disk> {
+    pub shards: Vec<Shard<D>>,
+    pub node_id: NodeId,
+    pub cluster_id: Text,
+    /// The configured advertised addresses.
+    pub advertised: Vec<(Text, u16)>,
+    /// For the operator.
+    pub notes: Vec<(Level, String)>,
+}
+
+/// Makes the shards of a broker without remote storage.
+pub fn boot<D: Disk>(start: Start<D>) -> Result<Booted<D>, BootError> {
+    boot_with_bucket(start, None)
+}
+
+/// Makes the shards of a broker. `storage` is the bucket that `vltava.remote.storage.url` names.
+pub fn boot_with_bucket<D: Disk>(
+    start: Start<D>,
+    storage: Option<Arc<remote::Storage>>,
+) -> Result<Booted<D>, BootError> {
+    let crate::boot::Booted { shards, node_id, cluster_id, advertised, notes } =
+        crate::boot::boot(start.erase(), storage)?;
+    let shards = shards.into_iter().map(|inner| Shard { inner, out: Outbox::default(), disk: PhantomData }).collect();
+    Ok(Booted { shards, node_id, cluster_id, advertised, notes })
+}
+
+/// The connections and partitions of one thread.
+pub struct Shard<D: Disk> {
+    inner: crate::shard::Shard,
+    /// Empty between calls; kept for its capacity.
+    out: Outbox,
+    disk: PhantomData<D>,
+}
+
+impl<D: Disk> Shard<D> {
+    /// Handles one input, and appends its outputs to `out` in order.
+    pub fn handle(&mut self, now: Now, input: Input<D>, out: &mut Outbox<D>) {
+        self.inner.handle(now, input.erase(), &mut self.out);
+        self.flush(out);
+    }
+
+    /// When `Input::Wake` is due at the latest.
+    #[must_use]
+    pub fn next_wake(&self) -> Option<Instant> {
+        self.inner.next_wake()
+    }
+
+    /// `sasl.server.max.receive.size`, while the connection has yet to authenticate. Check it before reading a frame.
+    #[must_use]
+    pub fn unauthenticated_bytes_max(&self, connection: ConnId) -> Option<usize> {
+        self.inner.sasl_sessions.frame_bytes_max(connection)
+    }
+
+    /// Whether a request quota applies to the last input, so that `spent` must be called.
+    #[must_use]
+    pub fn counts_time(&self) -> bool {
+        self.inner.quotas.timed.is_some()
+    }
+
+    /// Charges the time since the last input to its client's request quota. `out` holds the outputs of that input.
+    pub fn spent(&mut self, now: Now, out: &mut Outbox<D>) {
+        let throttle = self.inner.throttler().charge_time(now, &mut self.out);
+        self.flush(out);
+        if let Some(throttle) = throttle {
+            throttle.apply(out);
+        }
+    }
+
+    /// The audit event for a connection that never reaches the shard, if authentications are audited.
+    #[must_use]
+    pub fn failed_handshake(&self, client: IpAddr, reason: &str) -> Option<AuditEvent> {
+        self.inner.authorization.tls_event(client, Err(reason))
+    }
+
+    fn flush(&mut self, out: &mut Outbox<D>) {
+        out.outputs.extend(self.out.outputs.drain(..).map(Restore::restore));
+    }
+}
+
+impl<D: Disk> Job<D> {
+    /// Does the work; waits for the disk.
+    #[must_use]
+    pub fn run(self) -> JobDone<D> {
+        self.erase().execute().restore()
+    }
+
+    /// None if it waits for no log directory.
+    #[must_use]
+    pub fn target(&self) -> Option<JobTarget<'_, D>> {
+        let disk: &DynDisk = match self {
+            Job::Warm(ranges) | Job::Read(ranges) => return ranges.first().map(|range| JobTarget::File(&range.file)),
+            Job::RemoveFolder { disk, .. } => return Some(JobTarget::Disk(disk)),
+            Job::Remote(_) | Job::Backup(_) => return None,
+            Job::Recover(recovery) => &recovery.disk,
+            Job::Log(job) => job.disk(),
+            Job::Swap(swap) => &swap.to,
+            Job::Checkpoint(checkpoint) => &checkpoint.disk,
+            Job::Snapshot(snapshot) => snapshot.0.disk(),
+        };
+        Some(JobTarget::Disk(convert::disk_of(disk)))
+    }
+}
