@@ -1,5 +1,6 @@
 //! One API call: its parameters and the user's client.
 
+use crate::guard::Location;
 use crate::params::Params;
 use crate::report::Report;
 use crate::sessions::{Connection, Session};
@@ -15,6 +16,7 @@ use vltava_client::Client;
 #[derive(Clone)]
 pub struct Call {
     pub console: Rc<Console>,
+    pub location: Location,
     pub session: Rc<Session>,
     pub connection: Rc<Connection>,
     pub params: Rc<Params>,

@@ -81,14 +81,14 @@ impl Front {
             guard::check_client(&self.options, peer, request.headers())?;
             return Ok(asset);
         }
-        guard::check_client(&self.options, peer, request.headers())?;
+        let location = guard::check_client(&self.options, peer, request.headers())?;
         guard::check_origin(&self.options, request.method(), request.headers())?;
         let permit = self.calls.clone().try_acquire_owned();
         let permit = permit
             .map_err(|_| ApiError::busy(format!("the console is already handling {CALLS_MAX} requests: try again")))?;
         let (reply, response) = oneshot::channel();
         let failed = || ApiError::unavailable("the console failed to handle the request: see the log");
-        self.worker()?.try_send(Work { request, peer, reply, permit }).map_err(|_| failed())?;
+        self.worker()?.try_send(Work { request, peer, location, reply, permit }).map_err(|_| failed())?;
         response.await.map_err(|_| failed())
     }
 

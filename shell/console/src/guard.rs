@@ -10,8 +10,16 @@ const LOCAL_PEERS: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ip
 /// A reverse proxy on this machine makes every client a loopback peer, but usually adds one of these.
 const PROXY_HEADERS: [&str; 4] = ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip"];
 
+/// Where a request comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Location {
+    /// From loopback, to a loopback name, and without a sign of a proxy.
+    Local,
+    Remote,
+}
+
 /// Checks the peer and the Host header.
-pub fn check_client(options: &Options, peer: IpAddr, headers: &HeaderMap) -> Result<(), ApiError> {
+pub fn check_client(options: &Options, peer: IpAddr, headers: &HeaderMap) -> Result<Location, ApiError> {
     let host = text(headers, "host")
         .and_then(host_name)
         .ok_or_else(|| ApiError::invalid("the Host header is missing or invalid"))?;
@@ -25,11 +33,15 @@ pub fn check_client(options: &Options, peer: IpAddr, headers: &HeaderMap) -> Res
         )));
     }
     let cluster = options.cluster.as_ref().map_err(|why| ApiError::unavailable(format!("no web console: {why}")))?;
-    let is_local =
-        LOCAL_PEERS.contains(&peer) && names_loopback && !PROXY_HEADERS.iter().any(|name| headers.contains_key(*name));
+    let is_local = LOCAL_PEERS.contains(&peer.to_canonical())
+        && names_loopback
+        && !PROXY_HEADERS.iter().any(|name| headers.contains_key(*name));
     let has_sign_in = !matches!(cluster.access, Access::Anonymous);
-    if is_local || options.allow_insecure || has_sign_in && options.is_https {
-        return Ok(());
+    if is_local {
+        return Ok(Location::Local);
+    }
+    if options.allow_insecure || has_sign_in && options.is_https {
+        return Ok(Location::Remote);
     }
     let reason = if has_sign_in { "it does not use HTTPS" } else { "the cluster does not authenticate its users" };
     let opt_in = setting(options, "vltava.console.allow.insecure=true", "--allow-insecure");
@@ -92,8 +104,12 @@ mod tests {
     use super::*;
     use crate::options::Cluster;
 
-    /// `setup` lists what is on: `sign-in`, `https`, `insecure`.
     fn is_served(setup: &str, peer: &str, host: &str) -> bool {
+        location(setup, peer, host).is_some()
+    }
+
+    /// `setup` lists what is on: `sign-in`, `https`, `insecure`.
+    fn location(setup: &str, peer: &str, host: &str) -> Option<Location> {
         let access =
             if setup.contains("sign-in") { Access::SignIn(vec!["PLAIN".to_owned()]) } else { Access::Anonymous };
         let options = Options {
@@ -106,7 +122,21 @@ mod tests {
             node: None,
         };
         let headers = HeaderMap::from_iter([(header::HOST, host.parse().expect("a valid header"))]);
-        check_client(&options, peer.parse().expect("an address"), &headers).is_ok()
+        check_client(&options, peer.parse().expect("an address"), &headers).ok()
+    }
+
+    #[test]
+    fn only_loopback_is_local_in_either_address_family() {
+        for (peer, host, expected) in [
+            ("127.0.0.1", "localhost", Location::Local),
+            ("::ffff:127.0.0.1", "127.0.0.1", Location::Local),
+            ("::1", "[::1]", Location::Local),
+            ("::ffff:192.0.2.7", "localhost", Location::Remote),
+            ("192.0.2.1", "192.0.2.1", Location::Remote),
+            ("127.0.0.1", "broker.example", Location::Remote),
+        ] {
+            assert_eq!(location("sign-in https", peer, host), Some(expected), "{peer}, {host}");
+        }
     }
 
     #[test]

@@ -2,8 +2,10 @@
 
 use crate::call::Call;
 use crate::error::ApiError;
+use crate::host_acls;
 use crate::options::LocalFuture;
 use crate::report::Report;
+use operations::session::Progress;
 use serde_json::{Value, json};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -54,9 +56,11 @@ impl Jobs {
         let job = Rc::new(Job { id: self.last_id.get(), subject, title, owner, report, result: RefCell::default() });
         all.push(job.clone());
         let (task, json) = (tokio::task::spawn_local(work(call.clone())), job.json());
+        let watcher = tokio::task::spawn_local(stop_when_denied(call.clone()));
         tokio::task::spawn_local(async move {
             let result =
                 task.await.unwrap_or_else(|error| Err(ApiError::unavailable(format!("the job failed: {error}"))));
+            watcher.abort();
             job.result.replace(Some(result));
         });
         Ok(json)
@@ -73,6 +77,14 @@ impl Jobs {
         job.report.stop();
         Some(job)
     }
+}
+
+/// Stops the job as its user would, so that it ends between two steps.
+async fn stop_when_denied(call: Call) {
+    let error = host_acls::denial(&call).await;
+    tracing::warn!("stopping a console job: {}", error.message);
+    call.report.warn(&error.message);
+    call.report.stop();
 }
 
 impl Job {

@@ -9,6 +9,7 @@ mod call;
 mod error;
 mod front;
 mod guard;
+mod host_acls;
 mod jobs;
 mod options;
 mod params;

@@ -37,11 +37,17 @@ pub enum Access {
     Key(String),
 }
 
-/// The state of the local broker that the Kafka protocol does not expose. It is shown to users who may describe the cluster.
+/// The state of the local broker that the Kafka protocol does not expose. Its health and traffic are shown to users who may
+/// describe the cluster.
 pub trait LocalNode: Send + Sync {
     fn id(&self) -> i32;
     fn health_issues(&self) -> LocalFuture<'_, Vec<HealthIssue>>;
     fn traffic(&self) -> LocalFuture<'_, Option<Traffic>>;
+    /// The principal that an OAUTHBEARER token authenticates as, if the token is valid.
+    fn token_principal(&self, token: &str) -> Option<String>;
+    /// Whether an ACL with a host other than `*` applies to the principal, or to any if that is unknown. `None` while the
+    /// broker has no current metadata.
+    fn has_host_acl<'a>(&'a self, principal: Option<&'a str>) -> LocalFuture<'a, Option<bool>>;
 }
 
 /// A line of `/health`.

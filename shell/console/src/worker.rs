@@ -3,6 +3,8 @@
 use crate::api::{self, Effect, Route};
 use crate::call::Call;
 use crate::error::ApiError;
+use crate::guard::Location;
+use crate::host_acls;
 use crate::jobs::Jobs;
 use crate::options::{Cluster, Options};
 use crate::params::Params;
@@ -33,6 +35,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(45);
 pub struct Work {
     pub request: Request,
     pub peer: IpAddr,
+    pub location: Location,
     pub reply: oneshot::Sender<Response>,
     pub permit: OwnedSemaphorePermit,
 }
@@ -69,20 +72,25 @@ impl Console {
         self.options.cluster.as_ref().expect("the guard refuses all requests without a cluster")
     }
 
-    async fn run(self: Rc<Console>, Work { request, peer, reply, permit }: Work) {
+    async fn run(self: Rc<Console>, Work { request, peer, location, reply, permit }: Work) {
         let late = || {
             ApiError::unavailable(format!(
                 "the cluster did not respond within {} s; a change may still take effect",
                 CALL_TIMEOUT.as_secs()
             ))
         };
-        let result = timeout(CALL_TIMEOUT, self.respond(request, peer)).await.unwrap_or_else(|_| Err(late()));
+        let result = timeout(CALL_TIMEOUT, self.respond(request, peer, location)).await.unwrap_or_else(|_| Err(late()));
         drop(permit);
         // The browser may have gone.
         let _ = reply.send(result.unwrap_or_else(|error| error.response()));
     }
 
-    async fn respond(self: Rc<Console>, request: Request, peer: IpAddr) -> Result<Response, ApiError> {
+    async fn respond(
+        self: Rc<Console>,
+        request: Request,
+        peer: IpAddr,
+        location: Location,
+    ) -> Result<Response, ApiError> {
         let (head, body) = request.into_parts();
         let path = &head.uri.path()[api::PREFIX.len()..];
         match (&head.method, path) {
@@ -90,7 +98,7 @@ impl Console {
             (&Method::POST, "sign-out") => return Ok(sessions::sign_out(&self, &head.headers)),
             (&Method::POST, "sign-in") => {
                 let params = params(&head, body, BODY_BYTES_MAX).await?.only("user password mechanism")?;
-                return sessions::sign_in(&self, peer, &head.headers, &params).await;
+                return sessions::sign_in(&self, (peer, location), &head.headers, &params).await;
             }
             _ => {}
         }
@@ -102,8 +110,11 @@ impl Console {
         let slot = has_records.then(|| self.slots.take(session.owner()).map(Rc::new)).transpose()?;
         let body_bytes_max = if *has_records { RECORD_BODY_BYTES_MAX } else { BODY_BYTES_MAX };
         let params = Rc::new(params(&head, body, body_bytes_max).await?.only(parameters)?);
+        // After the body has arrived, so that a slow sender cannot outwait the check.
+        host_acls::check(&self, location, &session).await?;
         let connection = session.connection().await?;
-        let call = Call { console: self, session, connection, params, report: Report::default(), _slot: slot };
+        let call =
+            Call { console: self, location, session, connection, params, report: Report::default(), _slot: slot };
         Ok(match handler(&call).await? {
             Reply::Other(response) => response,
             Reply::Json(mut value) => {

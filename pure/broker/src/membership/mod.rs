@@ -157,6 +157,11 @@ impl Membership {
         self.image_known && self.lifecycle.as_ref().is_none_or(|lifecycle| !lifecycle.fenced)
     }
 
+    /// As `is_serving`, and it knows an active controller: a broker that is cut off does not learn that it was fenced.
+    pub fn follows_controller(&self) -> bool {
+        self.is_serving() && self.active_controller.is_some()
+    }
+
     /// The first image is here.
     pub fn know_image(&mut self) {
         self.image_known = true;

@@ -8,6 +8,7 @@ use crate::interface::job::{Job, JobDone, JobTarget};
 use crate::interface::{ConnId, Input, Level, Opaque, Outbox};
 use convert::{Erase, Restore};
 use log::{Disk, DynDisk};
+use metadata::acl::Rules;
 use std::marker::PhantomData;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -68,6 +69,13 @@ impl<D: Disk> Shard<D> {
     #[must_use]
     pub fn unauthenticated_bytes_max(&self, connection: ConnId) -> Option<usize> {
         self.inner.sasl_sessions.frame_bytes_max(connection)
+    }
+
+    /// The cluster's ACLs, unless they may be outdated: the metadata is not loaded yet, the broker is fenced, or it knows no
+    /// active controller. Call it on shard 0, which runs the control plane.
+    #[must_use]
+    pub fn current_acls(&self) -> Option<&Rules> {
+        self.inner.membership.follows_controller().then(|| self.inner.context.image.rules())
     }
 
     /// Whether a request quota applies to the last input, so that `spent` must be called.

@@ -1,11 +1,12 @@
 //! Searches, tails, exports, shows and produces records.
 //!
 //! A stream ends before the HTTP server would close its connection, with a cursor from which the client continues.
-//! Closing the connection cancels it, and so does the end of the session.
+//! Closing the connection cancels it, and so do the end of the session and a new host-specific ACL.
 
 use super::lookup;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
+use crate::host_acls;
 use crate::records::filter::Filter;
 use crate::records::merge::{self, Merge};
 use crate::records::reader::Reader;
@@ -132,6 +133,7 @@ async fn while_wanted(
         result = work => result,
         () = sink.closed() => Ok(()),
         () = call.session.ended() => Err(ApiError::new(StatusCode::UNAUTHORIZED, "your sign-in has ended")),
+        error = host_acls::failure(call) => Err(error),
     }
 }
 

@@ -19,6 +19,7 @@ use crate::worker::Console;
 use attempts::Attempts;
 use axum::http::{HeaderMap, StatusCode, header};
 use base64ct::{Base64UrlUnpadded, Encoding};
+use session::Identity;
 use sha2::{Digest, Sha256};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ use std::rc::Rc;
 const SESSIONS_MAX: usize = 256;
 /// A further sign-in replaces the user's oldest session.
 const SESSIONS_PER_USER_MAX: usize = 16;
+const ANONYMOUS: &str = "User:ANONYMOUS";
 const TOKEN_HEADER: &str = "x-console-token";
 
 /// Secrets are compared by their digests, so that the time taken reveals nothing about them.
@@ -49,7 +51,8 @@ impl Sessions {
                 return Ok(session.clone());
             }
             let config = (console.cluster().config)().doing("reading the console's client configuration")?;
-            return Ok(anonymous.insert(Session::new(config, None, None)).clone());
+            let identity = Identity { principal: Some(ANONYMOUS.to_owned()), ..Identity::default() };
+            return Ok(anonymous.insert(Session::new(config, identity, None)).clone());
         }
         let token = guard::text(headers, TOKEN_HEADER).unwrap_or_default();
         let cookies = headers

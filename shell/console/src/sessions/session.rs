@@ -15,10 +15,20 @@ const CONNECTION_LIFETIME: Duration = Duration::from_secs(60);
 /// For each Kafka request with its retries, unless the configuration has a shorter one.
 const REQUEST_TIMEOUT_MS: u64 = 7000;
 
+/// The fields of the same names in `Session`.
+#[derive(Default)]
+pub struct Identity {
+    pub user: Option<String>,
+    pub principal: Option<String>,
+    pub owner: Option<String>,
+}
+
 pub struct Session {
     config: AdminConfig,
     /// The name given at sign-in. A token has none.
     pub user: Option<String>,
+    /// What ACLs are matched against, such as `User:alice`, if it is known.
+    pub principal: Option<String>,
     /// Who the session's jobs and slots belong to: a name that the cluster has verified, or a token's fingerprint.
     owner: Option<String>,
     pub expires_at: Option<Instant>,
@@ -34,15 +44,12 @@ pub struct Connection {
     pub denials: Denials,
     /// Reads the timestamps for the lag in seconds, without connecting again for each refresh.
     pub lag_consumer: Cell<Option<Consumer>>,
+    /// When DescribeAcls last showed no host-specific ACL.
+    pub no_host_acls_at: Cell<Option<Instant>>,
 }
 
 impl Session {
-    /// `identity` is the user's name, if known, and the owner.
-    pub fn new(
-        mut config: AdminConfig,
-        identity: Option<(Option<String>, String)>,
-        lifetime: Option<Duration>,
-    ) -> Rc<Session> {
+    pub fn new(mut config: AdminConfig, identity: Identity, lifetime: Option<Duration>) -> Rc<Session> {
         let (options, defaults) = (&mut config.options, vltava_client::Options::default());
         if options.api_timeout_ms == defaults.api_timeout_ms {
             (options.api_timeout_ms, options.request_timeout_ms, options.connect_timeout_ms) =
@@ -53,10 +60,11 @@ impl Session {
         }
         options.allow_auto_create_topics = false;
         options.fetch_offsets_with_names();
-        let (user, owner) = identity.unzip();
+        let Identity { user, principal, owner } = identity;
         Rc::new(Session {
             config,
-            user: user.flatten(),
+            user,
+            principal,
             owner,
             expires_at: lifetime.map(|lifetime| Instant::now() + lifetime),
             is_ended: watch::Sender::default(),
@@ -121,6 +129,12 @@ impl Session {
         let brokers = client.overview_of(Vec::new()).await?.brokers;
         self.brokers.replace(brokers.into_iter().map(|broker| (broker.host, broker.port)).collect());
         let bootstrap = Vec::from_iter(given.iter().map(|(host, port)| format!("{host}:{port}"))).join(",");
-        Ok(Connection { client, bootstrap, denials: Denials::default(), lag_consumer: Cell::new(None) })
+        Ok(Connection {
+            client,
+            bootstrap,
+            denials: Denials::default(),
+            lag_consumer: Cell::new(None),
+            no_host_acls_at: Cell::new(None),
+        })
     }
 }

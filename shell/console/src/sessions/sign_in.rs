@@ -1,7 +1,9 @@
 //! The API calls that need no session: signing in and out, and finding out how to.
 
-use super::{Session, cookie_name, fingerprint, random_token};
+use super::{Identity, Session, cookie_name, fingerprint, random_token};
 use crate::error::{ApiError, Doing};
+use crate::guard::Location;
+use crate::host_acls;
 use crate::options::Access;
 use crate::params::Params;
 use crate::reply;
@@ -34,7 +36,7 @@ fn state(console: &Console, session: Option<&Session>) -> Value {
 
 pub async fn sign_in(
     console: &Rc<Console>,
-    peer: IpAddr,
+    (peer, location): (IpAddr, Location),
     headers: &HeaderMap,
     params: &Params,
 ) -> Result<Response, ApiError> {
@@ -43,10 +45,11 @@ pub async fn sign_in(
     }
     let user = params.optional_text("user")?.filter(|user| user.len() <= USER_BYTES_MAX);
     let shown = escape_controls(user.unwrap_or("-"), &[]);
-    let session = authenticate(console, user, params).await;
-    let session = session
-        .inspect_err(|error| tracing::warn!("console sign-in of {shown} from {peer} failed: {}", error.message))?;
+    let log = |error: &ApiError| tracing::warn!("console sign-in of {shown} from {peer} failed: {}", error.message);
+    let session = authenticate(console, user, params).await.inspect_err(log)?;
     console.sessions.attempts.borrow_mut().succeeded(peer);
+    // After authentication, so that nobody learns about the ACLs of another user.
+    host_acls::check(console, location, &session).await.inspect_err(log)?;
     // The brokers see only the console's address.
     tracing::info!("console sign-in of {shown} from {peer}");
     let (cookie, token) =
@@ -62,7 +65,7 @@ async fn authenticate(console: &Console, user: Option<&str>, params: &Params) ->
     let config = (console.cluster().config)().doing("reading the console's client configuration")?;
     let (config, identity) = match &console.cluster().access {
         Access::Anonymous => return Err(ApiError::invalid("this cluster has no sign-in")),
-        Access::Key(key) if fingerprint(&[key]) == fingerprint(&[password]) => (config, None),
+        Access::Key(key) if fingerprint(&[key]) == fingerprint(&[password]) => (config, Identity::default()),
         Access::Key(_) => {
             return Err(ApiError::new(
                 StatusCode::UNAUTHORIZED,
@@ -76,21 +79,27 @@ async fn authenticate(console: &Console, user: Option<&str>, params: &Params) ->
             }
             let identity = match (mechanism, user) {
                 // The token names the principal, so a name beside it would be unverified.
-                ("OAUTHBEARER", None) => (None, format!("token {:x?}", fingerprint(&[password]))),
+                ("OAUTHBEARER", None) => Identity {
+                    user: None,
+                    principal: console.options.node.as_ref().and_then(|node| node.token_principal(password)),
+                    owner: Some(format!("token {:x?}", fingerprint(&[password]))),
+                },
                 ("OAUTHBEARER", Some(_)) => {
                     return Err(ApiError::invalid("OAUTHBEARER takes the token as `password`, and no `user`"));
                 }
                 // In PLAIN, NUL separates the fields.
-                (_, Some(user)) if !user.contains('\0') && !password.contains('\0') => {
-                    (Some(user.to_owned()), format!("user {user}"))
-                }
+                (_, Some(user)) if !user.contains('\0') && !password.contains('\0') => Identity {
+                    user: Some(user.to_owned()),
+                    principal: Some(format!("User:{user}")),
+                    owner: Some(format!("user {user}")),
+                },
                 _ => {
                     return Err(ApiError::invalid(format!(
                         "`user` must have 1 to {USER_BYTES_MAX} bytes, and neither it nor `password` may contain NUL"
                     )));
                 }
             };
-            (config.signed_in(mechanism, user.unwrap_or_default(), password).doing("signing in")?, Some(identity))
+            (config.signed_in(mechanism, user.unwrap_or_default(), password).doing("signing in")?, identity)
         }
     };
     let session = Session::new(config, identity, Some(console.options.session_lifetime));

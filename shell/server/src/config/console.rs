@@ -7,8 +7,9 @@ use super::address::parse_listener;
 use super::listeners::normal;
 use super::security::{self, ListenerOverrides, ListenerSettings};
 use broker::config::Settings;
-use broker::sasl::SaslMechanism;
+use broker::sasl::{SaslMechanism, TokenValidator};
 use broker::types::SecurityProtocol;
+use std::sync::Arc;
 use std::time::Duration;
 use vltava_client::stores::Secret;
 
@@ -44,6 +45,15 @@ pub struct ConsoleListener {
     pub options: Vec<(String, Secret)>,
     /// The SASL mechanisms to sign in with. Empty if the listener does not authenticate.
     pub mechanisms: Vec<&'static str>,
+    token_validator: Option<Arc<dyn TokenValidator>>,
+}
+
+impl ConsoleListener {
+    /// The principal that the listener gives to an OAUTHBEARER token, if it accepts the token.
+    #[must_use]
+    pub fn token_principal(&self, token: &str) -> Option<String> {
+        Some(format!("User:{}", self.token_validator.as_ref()?.judge(token).ok()?.name))
+    }
 }
 
 /// `None` if the console is off.
@@ -142,7 +152,8 @@ fn usable(
         options.extend(given.filter_map(|name| Some((name.to_owned(), Secret(values.text(name)?)))));
     }
     let advertised = advertised(settings).find(|(name, _)| *name == listener.name).map(|(_, address)| address);
-    Ok(ConsoleListener { index, advertised, options, mechanisms })
+    let token_validator = listener.door.gate.as_ref().and_then(|gate| gate.judge.clone());
+    Ok(ConsoleListener { index, advertised, options, mechanisms, token_validator })
 }
 
 /// `required`, `requested` or `none`. A SASL listener takes only its own `ssl.client.auth`.

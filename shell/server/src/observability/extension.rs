@@ -1,16 +1,19 @@
 //! Lets the binary add routes to the HTTP port, as it does for the web console, and gives them a view of this node.
 
-use super::http::observe;
+use super::http::{RESPONSE_MAX, observe};
 use super::http_listener::BoundedListener;
 use super::watchdog::Watchdog;
-use crate::runtime::mailbox::Mailbox;
+use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::security::tls;
 use axum::Router;
 use axum::serve::ListenerExt;
+use broker::acl::Rules;
 use broker::{HealthIssue, bucket_bound_us};
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 /// Builds further routes, given the bound address of each listener. Their requests have a `ConnectInfo<SocketAddr>`.
 pub type Extension = Box<dyn FnOnce(&[SocketAddr], NodeView) -> Router + Send>;
@@ -40,6 +43,13 @@ impl NodeView {
         };
         issues.extend(self.watchdog.warnings());
         issues
+    }
+
+    /// The cluster's ACLs. `None` if this node has no current metadata, or its first shard does not respond.
+    pub async fn acls(&self) -> Option<Rules> {
+        let (reply, acls) = oneshot::channel();
+        self.shards.first()?.send(Mail::Acls { reply }).ok()?;
+        timeout(RESPONSE_MAX, acls).await.ok()?.ok()?
     }
 
     /// `None` if a shard does not respond.

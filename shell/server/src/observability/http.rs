@@ -30,7 +30,7 @@ use tokio::time::timeout;
 use vltava_client::stores::Secret;
 
 /// How long a shard may take to answer before the broker is called unhealthy.
-const RESPONSE_MAX: Duration = Duration::from_secs(2);
+pub(super) const RESPONSE_MAX: Duration = Duration::from_secs(2);
 const PROMETHEUS_TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The sources of metrics and health checks.

@@ -1,5 +1,6 @@
 //! Mounts the web console on the HTTP port of `vltava serve`.
 
+use server::acl::{ANY, Authorizer, EVERYBODY};
 use server::config::{Config, ConsoleListener, Listener};
 use server::extension::{Extension, NodeView};
 use std::net::SocketAddr;
@@ -33,7 +34,9 @@ pub fn prepare(config: &Config) -> Option<(Extension, Banner)> {
     let is_open_to_other_hosts = console.allow_insecure || has_sign_in && is_https;
     let banner = Banner { is_https, is_open_to_other_hosts, unavailable: console.listener.as_ref().err().cloned() };
     let (listeners, id) = (config.listeners.clone(), config.settings.node_id().0);
+    let authorizer = Authorizer::of(&config.settings);
     let extension = move |addresses: &[SocketAddr], view| {
+        let node = Node { id, view, authorizer, listener: console.listener.clone().ok() };
         web_console::router(Options {
             cluster: console.listener.map(|chosen| cluster(&listeners[chosen.index], addresses[chosen.index], chosen)),
             is_read_only: console.is_read_only,
@@ -41,7 +44,7 @@ pub fn prepare(config: &Config) -> Option<(Extension, Banner)> {
             allow_insecure: console.allow_insecure,
             hosts: console.hosts,
             session_lifetime: console.session_lifetime,
-            node: Some(Box::new(Node { id, view })),
+            node: Some(Box::new(node)),
         })
     };
     Some((Box::new(extension), banner))
@@ -66,6 +69,8 @@ fn cluster(listener: &Listener, bound: SocketAddr, chosen: ConsoleListener) -> C
 struct Node {
     id: i32,
     view: NodeView,
+    authorizer: Option<Authorizer>,
+    listener: Option<ConsoleListener>,
 }
 
 impl LocalNode for Node {
@@ -88,6 +93,22 @@ impl LocalNode for Node {
                 bytes_out: totals.bytes_out,
                 produce_latency: totals.produce_latency,
             })
+        })
+    }
+
+    fn token_principal(&self, token: &str) -> Option<String> {
+        self.listener.as_ref()?.token_principal(token)
+    }
+
+    fn has_host_acl<'a>(&'a self, principal: Option<&'a str>) -> LocalFuture<'a, Option<bool>> {
+        Box::pin(async move {
+            // These need no metadata, so an administrator can still use the console of a fenced broker.
+            let Some(authorizer) = &self.authorizer else { return Some(false) };
+            if authorizer.super_users.iter().any(|user| Some(user.as_str()) == principal) {
+                return Some(false);
+            }
+            let applies = |named: &str| named == EVERYBODY || principal.is_none_or(|principal| principal == named);
+            Some(self.view.acls().await?.iter().any(|acl| acl.host.as_str() != ANY && applies(&acl.principal)))
         })
     }
 }

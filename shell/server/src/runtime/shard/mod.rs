@@ -221,6 +221,8 @@ impl ShardDriver {
                 let ticket = Ticket(ticket);
                 self.input(if with_metrics { Input::Observe { ticket } } else { Input::ObserveHealth { ticket } });
             }
+            // The requester may have timed out.
+            Mail::Acls { reply } => drop(reply.send(self.shard.borrow().current_acls().cloned())),
             Mail::ZooKeeper(heard) => self.input(Input::ZooKeeper(heard)),
             Mail::Stop => self.input(Input::Stop),
         }

@@ -1,0 +1,98 @@
+//! Refuses remote users to whom a host-specific ACL applies.
+//!
+//! The brokers match an ACL's host against the console's address, not the browser's. A remote user would gain what is
+//! allowed only from the console's machine, and escape what is denied to their own. The hosts are not compared, because
+//! a proxy hides the browser's address, and the console's can differ for each broker. A local user gains nothing: any
+//! Kafka client on this machine connects from the same addresses as the console.
+
+use crate::call::Call;
+use crate::error::{ApiError, Doing};
+use crate::guard::Location;
+use crate::options::LocalNode;
+use crate::sessions::{Connection, Session};
+use crate::worker::Console;
+use axum::http::StatusCode;
+use operations::error::is_denial;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use vltava_client::{AclFilter, ErrorCode};
+
+/// How often a stream or a job is checked, and for how long a listing of the ACLs is relied on.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const REMEDY: &str = "The brokers see the console's address instead of yours, so they could not enforce it: use a Kafka \
+                      client such as the `vltava` command, or a console on your own machine (`vltava console`)";
+
+/// The error names no ACL, host or resource, because the user may not be allowed to describe ACLs.
+pub async fn check(console: &Console, location: Location, session: &Rc<Session>) -> Result<(), ApiError> {
+    match (location, &console.options.node) {
+        (Location::Local, _) => Ok(()),
+        (Location::Remote, Some(node)) => check_on_node(node.as_ref(), session).await,
+        (Location::Remote, None) => check_by_listing(&*session.connection().await?).await,
+    }
+}
+
+/// Decides by the metadata of the broker that serves the console, whatever the user may see.
+async fn check_on_node(node: &dyn LocalNode, session: &Session) -> Result<(), ApiError> {
+    match node.has_host_acl(session.principal.as_deref()).await {
+        Some(false) => Ok(()),
+        Some(true) => Err(refusal("a host-specific ACL applies to you")),
+        None => Err(ApiError::unavailable(
+            "this broker has no current metadata, so the console cannot check for host-specific ACLs: try again, or open \
+             the console of another broker",
+        )),
+    }
+}
+
+/// Without a broker, the ACLs are known only through DescribeAcls. Those of every principal count, because a Kafka cluster
+/// may map a user to any principal, and does not report its super users.
+async fn check_by_listing(connection: &Connection) -> Result<(), ApiError> {
+    let now = Instant::now();
+    if connection.no_host_acls_at.get().is_some_and(|at| now < at + CHECK_INTERVAL) {
+        return Ok(());
+    }
+    let acls = match connection.client.acls(AclFilter::default()).await {
+        Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => Vec::new(),
+        Err(error) if error.code().is_some_and(is_denial) => {
+            return Err(refusal("without DESCRIBE on the cluster it cannot rule out a host-specific ACL"));
+        }
+        listed => listed.doing("checking for host-specific ACLs")?,
+    };
+    if acls.iter().any(|acl| acl.host.as_str() != "*") {
+        return Err(refusal("the cluster has a host-specific ACL"));
+    }
+    connection.no_host_acls_at.set(Some(now));
+    Ok(())
+}
+
+fn refusal(reason: &str) -> ApiError {
+    ApiError::forbidden(format!("the console refuses your requests from another host, because {reason}. {REMEDY}"))
+}
+
+/// Completes when a call that is in progress no longer passes the check.
+pub async fn failure(call: &Call) -> ApiError {
+    if call.location == Location::Local {
+        return std::future::pending().await;
+    }
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let checked = match &call.console.options.node {
+            Some(node) => check_on_node(node.as_ref(), &call.session).await,
+            // A job outlives its session, so it must not authenticate again.
+            None => check_by_listing(&call.connection).await,
+        };
+        if let Err(error) = checked {
+            return error;
+        }
+    }
+}
+
+/// As `failure`, but waits out an unavailable cluster: a drain must survive the election of a controller.
+pub async fn denial(call: &Call) -> ApiError {
+    loop {
+        let error = failure(call).await;
+        if error.status == StatusCode::FORBIDDEN {
+            return error;
+        }
+    }
+}
