@@ -8,7 +8,7 @@
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::guard::Location;
-use crate::options::LocalNode;
+use crate::options::LocalAcls;
 use crate::sessions::{Connection, Session};
 use crate::worker::Console;
 use axum::http::StatusCode;
@@ -25,15 +25,19 @@ const REMEDY: &str = "The brokers see the console's address instead of yours, so
 
 /// The error names no ACL, host or resource, because the user may not be allowed to describe ACLs.
 pub async fn check(console: &Console, location: Location, session: &Rc<Session>) -> Result<(), ApiError> {
-    match (location, &console.options.node) {
+    match (location, local_acls(console)) {
         (Location::Local, _) => Ok(()),
-        (Location::Remote, Some(node)) => check_on_node(node.as_ref(), session).await,
+        (Location::Remote, Some(node)) => check_on_node(node, session).await,
         (Location::Remote, None) => check_by_listing(&*session.connection().await?).await,
     }
 }
 
+pub fn local_acls(console: &Console) -> Option<&dyn LocalAcls> {
+    console.options.node.as_ref()?.acls()
+}
+
 /// Decides by the metadata of the broker that serves the console, whatever the user may see.
-async fn check_on_node(node: &dyn LocalNode, session: &Session) -> Result<(), ApiError> {
+async fn check_on_node(node: &dyn LocalAcls, session: &Session) -> Result<(), ApiError> {
     match node.has_host_acl(session.principal.as_deref()).await {
         Some(false) => Ok(()),
         Some(true) => Err(refusal("a host-specific ACL applies to you")),
@@ -76,8 +80,8 @@ pub async fn failure(call: &Call) -> ApiError {
     }
     loop {
         sleep(CHECK_INTERVAL).await;
-        let checked = match &call.console.options.node {
-            Some(node) => check_on_node(node.as_ref(), &call.session).await,
+        let checked = match local_acls(&call.console) {
+            Some(node) => check_on_node(node, &call.session).await,
             // A job outlives its session, so it must not authenticate again.
             None => check_by_listing(&call.connection).await,
         };

@@ -21,7 +21,7 @@ mod slots;
 mod worker;
 
 pub use front::{router, url};
-pub use options::{Access, Cluster, HealthIssue, LocalFuture, LocalNode, Options, Traffic};
+pub use options::{Access, Cluster, HealthIssue, LocalAcls, LocalFuture, LocalNode, Options, Traffic};
 pub use sessions::random_token;
 
 /// The parsers of untrusted input, for the fuzzer.

@@ -43,6 +43,14 @@ pub trait LocalNode: Send + Sync {
     fn id(&self) -> i32;
     fn health_issues(&self) -> LocalFuture<'_, Vec<HealthIssue>>;
     fn traffic(&self) -> LocalFuture<'_, Option<Traffic>>;
+    /// Without them, the console lists the ACLs as the signed-in user.
+    fn acls(&self) -> Option<&dyn LocalAcls> {
+        None
+    }
+}
+
+/// What the local broker knows about host-specific ACLs, whatever the user may describe.
+pub trait LocalAcls {
     /// The principal that an OAUTHBEARER token authenticates as, if the token is valid.
     fn token_principal(&self, token: &str) -> Option<String>;
     /// Whether an ACL with a host other than `*` applies to the principal, or to any if that is unknown. `None` while the

@@ -81,7 +81,7 @@ async fn authenticate(console: &Console, user: Option<&str>, params: &Params) ->
                 // The token names the principal, so a name beside it would be unverified.
                 ("OAUTHBEARER", None) => Identity {
                     user: None,
-                    principal: console.options.node.as_ref().and_then(|node| node.token_principal(password)),
+                    principal: host_acls::local_acls(console).and_then(|acls| acls.token_principal(password)),
                     owner: Some(format!("token {:x?}", fingerprint(&[password]))),
                 },
                 ("OAUTHBEARER", Some(_)) => {

@@ -5,7 +5,7 @@ use server::config::{Config, ConsoleListener, Listener};
 use server::extension::{Extension, NodeView};
 use std::net::SocketAddr;
 use vltava_client::AdminConfig;
-use web_console::{Access, Cluster, HealthIssue, LocalFuture, LocalNode, Options, Traffic};
+use web_console::{Access, Cluster, HealthIssue, LocalAcls, LocalFuture, LocalNode, Options, Traffic};
 
 /// What `vltava serve` prints about the console.
 pub struct Banner {
@@ -96,6 +96,12 @@ impl LocalNode for Node {
         })
     }
 
+    fn acls(&self) -> Option<&dyn LocalAcls> {
+        Some(self)
+    }
+}
+
+impl LocalAcls for Node {
     fn token_principal(&self, token: &str) -> Option<String> {
         self.listener.as_ref()?.token_principal(token)
     }
