@@ -1,13 +1,12 @@
-//! Runs a broker shard on its own thread and performs its network I/O, from start until stop or kill.
+//! Runs a broker with one shard on its own thread and performs its network I/O, from start until stop or kill.
 
 use crate::clock::Clock;
 use crate::network::Network;
-use broker::log::DiskFile;
+use broker::in_memory::{Driver, Event};
 use broker::log::MemoryDisk;
-use broker::types::ShardId;
-use broker::{ConnId, Frame, Input, Level, LinkId, MetricsSnapshot, Outbox, Output, Shard, Ticket};
+use broker::{ConnId, Input, Level, LinkId, MetricsSnapshot, Ticket};
 use bytes::Bytes;
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::{HashMap, VecDeque};
 use std::net::{SocketAddr, TcpListener};
 use std::rc::Rc;
@@ -46,12 +45,7 @@ pub struct Run {
 }
 
 impl Run {
-    pub fn begin(
-        shard: Shard<MemoryDisk>,
-        listener: TcpListener,
-        clock: Clock,
-        network: Network,
-    ) -> Result<Run, String> {
+    pub fn begin(driver: Driver, listener: TcpListener, clock: Clock, network: Network) -> Result<Run, String> {
         let (orders, ordered) = mpsc::unbounded_channel();
         let named = std::thread::Builder::new().name("test-broker".into());
         let thread = named.spawn(move || {
@@ -60,7 +54,7 @@ impl Run {
             runtime.block_on(async {
                 listener.set_nonblocking(true).expect("a listener can");
                 let listener = tokio::net::TcpListener::from_std(listener).expect("a listener of this system");
-                Rc::new(Host::new(shard, clock, network)).run(listener, ordered).await;
+                Rc::new(Host::new(driver, clock, network)).run(listener, ordered).await;
             });
         });
         Ok(Run { thread: thread.map_err(|error| format!("cannot start a thread: {error}"))?, orders })
@@ -102,9 +96,7 @@ struct Connection {
 }
 
 struct Host {
-    shard: RefCell<Shard<MemoryDisk>>,
-    waiting: RefCell<VecDeque<Input<MemoryDisk>>>,
-    busy: Cell<bool>,
+    driver: RefCell<Driver>,
     connections: RefCell<HashMap<ConnId, Connection>>,
     links: RefCell<HashMap<LinkId, Leaving>>,
     dials: RefCell<Vec<Dial>>,
@@ -118,11 +110,9 @@ struct Host {
 }
 
 impl Host {
-    fn new(shard: Shard<MemoryDisk>, clock: Clock, network: Network) -> Host {
+    fn new(driver: Driver, clock: Clock, network: Network) -> Host {
         Host {
-            shard: RefCell::new(shard),
-            waiting: RefCell::default(),
-            busy: Cell::new(false),
+            driver: RefCell::new(driver),
             connections: RefCell::default(),
             links: RefCell::default(),
             dials: RefCell::default(),
@@ -142,8 +132,8 @@ impl Host {
             for dial in self.dials.take() {
                 tokio::task::spawn_local(self.clone().link(dial));
             }
-            let wake = self.shard.borrow().next_wake();
-            let wait = wake.and_then(|at| self.clock.until(at)).unwrap_or(FAR);
+            let wake = self.driver.borrow().next_wake();
+            let wait = wake.and_then(|(at, _)| self.clock.until(at)).unwrap_or(FAR);
             tokio::select! {
                 order = orders.recv() => match order {
                     Some(Command::End(End::Stop)) => self.input(Input::Stop),
@@ -161,88 +151,62 @@ impl Host {
         }
     }
 
-    /// Hands an input to the shard and carries out what it says; what comes of that is handed in next.
+    /// Handles an input and all the inputs that it causes.
     fn input(&self, input: Input<MemoryDisk>) {
-        self.waiting.borrow_mut().push_back(input);
-        if self.busy.replace(true) {
-            return;
+        let mut driver = self.driver.borrow_mut();
+        driver.push(0, input);
+        while let Some((_, events)) = driver.step(self.clock.now()) {
+            events.into_iter().for_each(|event| self.on_event(event));
         }
-        let mut outbox = Outbox::default();
-        loop {
-            let Some(input) = self.waiting.borrow_mut().pop_front() else { break };
-            self.shard.borrow_mut().handle(self.clock.now(), input, &mut outbox);
-            for output in outbox.outputs.drain(..) {
-                self.carry_out(output);
-            }
-        }
-        self.busy.set(false);
         self.turned.notify_one();
     }
 
-    fn carry_out(&self, output: Output<MemoryDisk>) {
-        match output {
-            Output::Send { connection, frame } => self.send(connection, &frame),
+    fn on_event(&self, event: Event) {
+        match event {
+            Event::Response { connection, frame: Ok(frame) } => {
+                if let Some(connection) = self.connections.borrow().get(&connection) {
+                    // Fails only if the connection has ended, which its task reports.
+                    let _ = connection.leaving.send(frame);
+                }
+            }
+            // As when sendfile fails in the server: a partial response is useless.
+            Event::Response { connection, frame: Err(error) } => {
+                tracing::warn!("failed to read response data from disk: {error}");
+                self.connections.borrow_mut().remove(&connection);
+            }
             // What was sent before has its place in the queue: the writer ends with the queue, and the reader with it.
-            Output::Close { connection, reason } => {
+            Event::Close { connection, reason } => {
                 if let Some(reason) = reason {
                     tracing::info!("closing connection: {reason}");
                 }
                 self.connections.borrow_mut().remove(&connection);
             }
-            Output::Pause { connection } => self.pause(connection, true),
-            Output::Resume { connection } => self.pause(connection, false),
-            Output::Dial { link, host, port, .. } => {
+            Event::SetPaused { connection, is_paused } => {
+                if let Some(connection) = self.connections.borrow().get(&connection) {
+                    connection.paused.send_replace(is_paused);
+                }
+            }
+            Event::Dial { link, host, port } => {
                 let (leaving, left) = mpsc::unbounded_channel();
                 self.links.borrow_mut().insert(link, leaving);
                 self.dials.borrow_mut().push(Dial { link, host: host.to_string(), port, left });
             }
-            Output::SendLink { link, frame } => {
+            Event::Request { link, frame } => {
                 if let Some(leaving) = self.links.borrow().get(&link) {
                     // Refused only where the link is over; that is being told.
                     let _ = leaving.send(frame);
                 }
             }
-            Output::Hangup { link } => drop(self.links.borrow_mut().remove(&link)),
-            Output::Job { ticket, job } => {
-                self.waiting.borrow_mut().push_back(Input::JobDone { ticket, done: job.run() });
-            }
-            Output::ToShard { message, .. } => {
-                self.waiting.borrow_mut().push_back(Input::FromShard { from: ShardId(0), message });
-            }
-            Output::Log { level, text, .. } => log(level, &text),
-            Output::Observed { observation, .. } => {
+            Event::Hangup { link } => drop(self.links.borrow_mut().remove(&link)),
+            Event::Log { level, text } => log(level, &text),
+            Event::Metrics(metrics) => {
                 if let Some(tell) = self.observers.borrow_mut().pop_front() {
                     // Who asked may have gone away.
-                    let _ = tell.send(observation);
+                    let _ = tell.send(metrics);
                 }
             }
-            // Nobody connects from elsewhere, so there is nothing to limit.
-            Output::Configured { .. } | Output::Audit(_) => {}
-            Output::ZooKeeperSession { .. } | Output::ZooKeeper { .. } => unreachable!("the metadata is here"),
-            Output::Fatal { reason } => panic!("fatal broker error: {reason}"),
-            Output::Stopped => self.stopped.notify_one(),
-        }
-    }
-
-    fn send<F: DiskFile>(&self, connection: ConnId, frame: &Frame<F>) {
-        match frame.read_whole() {
-            Ok(bytes) => {
-                if let Some(connection) = self.connections.borrow().get(&connection) {
-                    // Refused only where the connection is over; that is being told.
-                    let _ = connection.leaving.send(bytes);
-                }
-            }
-            // As where a disk fails below sendfile: half an answer helps nobody.
-            Err(error) => {
-                tracing::warn!("failed to read response data from disk: {error}");
-                self.connections.borrow_mut().remove(&connection);
-            }
-        }
-    }
-
-    fn pause(&self, connection: ConnId, pause: bool) {
-        if let Some(connection) = self.connections.borrow().get(&connection) {
-            connection.paused.send_replace(pause);
+            Event::Audit(_) => {}
+            Event::Stopped => self.stopped.notify_one(),
         }
     }
 

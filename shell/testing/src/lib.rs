@@ -24,11 +24,11 @@ pub use cluster::TestCluster;
 pub use network::Network;
 
 use broker::config::Settings;
+use broker::in_memory::{self, Driver};
 use broker::types::{NodeId, Text};
 use host::{End, Run};
 use std::hash::{BuildHasher, RandomState};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long a broker that starts again waits for its port.
@@ -192,35 +192,17 @@ impl TestBroker {
         let node = self.node.0.to_string();
         let given = self.settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let ours = [("group.initial.rebalance.delay.ms", "0")].into_iter();
-        let here = || Text::from(self.address.ip().to_string());
-        let booted = broker::boot(broker::Start {
-            disks: vec![Ok(self.disk.clone())],
-            settings: Settings::read(ours.chain(given).chain([("node.id", node.as_str())]))
-                .map_err(|errors| errors.join("; "))?,
-            shards: 1,
-            has_control_shard: false,
+        let settings = Settings::read(ours.chain(given).chain([("node.id", node.as_str())]));
+        let settings = settings.map_err(|errors| errors.join("; "))?;
+        let host = self.address.ip().to_string();
+        let listeners = vec![in_memory::listener(&host, self.address.port())];
+        let start = broker::Start {
             seed: RandomState::new().hash_one(Instant::now()),
-            now: self.clock.now(),
-            listeners: vec![broker::Listener {
-                name: "PLAINTEXT".into(),
-                host: here(),
-                port: self.address.port(),
-                socket: None,
-                protocol: Default::default(),
-            }],
-            peer: None,
-            voters: self.voters.iter().map(|(id, port)| (*id, here(), *port)).collect(),
-            join: Vec::new(),
-            join_cluster_id: None,
-            loggers: Arc::default(),
-            metadata_apart: false,
-            is_controller_alone: false,
-            in_zookeeper: None,
-            security: Default::default(),
-        })
-        .map_err(|error| error.to_string())?;
-        let shard = booted.shards.into_iter().next().expect("one was asked for");
-        Run::begin(shard, listener, self.clock.clone(), self.network.clone())
+            voters: self.voters.iter().map(|(id, port)| (*id, Text::from(host.as_str()), *port)).collect(),
+            ..in_memory::standalone(vec![Ok(self.disk.clone())], settings, listeners, self.clock.now())
+        };
+        let driver = Driver::boot(start, None).map_err(|error| error.to_string())?;
+        Run::begin(driver, listener, self.clock.clone(), self.network.clone())
     }
 }
 

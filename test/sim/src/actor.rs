@@ -4,9 +4,8 @@ use bytes::Bytes;
 use std::net::Ipv4Addr;
 use types::{Instant, Now};
 
-/// A connection as the one numbers it who opened it: a client, or a shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LinkId(pub u64);
+/// A connection, numbered by the client or shard that opened it.
+pub use broker::LinkId;
 
 #[derive(Debug)]
 pub enum ActorInput {

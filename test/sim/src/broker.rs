@@ -1,12 +1,12 @@
-//! The real broker as a process of the simulation: its shards, started from settings and a disk in memory.
+//! The real broker as a simulated process. Translates its inputs and outputs one to one, so that the simulator can
+//! schedule every shard, job and message.
 
-use crate::actor::LinkId;
 use crate::actors::CLIENT;
 use crate::kerberos::{self, FakeKerberos};
-use crate::node::{self, ConnId, Crash, InputOf, Node, OutputOf, Program};
+use crate::node::{self, Crash, InputOf, Node, OutputOf, Program};
 use crate::tiered::FaultyBucket;
 use broker::remote::{Layout, Storage};
-use broker::{ConnectionSecurity, Job, JobDone, Listener, Message, Missing, Outbox, Settings, Shard, Start};
+use broker::{ConnectionSecurity, Job, JobDone, Message, Missing, Outbox, Settings, Shard, Start, in_memory};
 use bytes::Bytes;
 use log::{Disk, MemoryDisk, MemoryFile};
 use record::Batches;
@@ -51,7 +51,8 @@ impl Node for BrokerShard {
 
     fn handle(&mut self, now: Now, input: InputOf<Self>, out: &mut Vec<OutputOf<Self>>) {
         let mut outbox = Outbox::default();
-        self.shard.handle(now, self.input(input), &mut outbox);
+        let input = self.input(input);
+        in_memory::handle(&mut self.shard, now, input, &mut outbox);
         for output in &outbox.outputs {
             if let (Some(bucket), broker::Output::Log { text, .. }) = (&self.bucket, output) {
                 bucket.note_message(self.local, text);
@@ -61,11 +62,11 @@ impl Node for BrokerShard {
     }
 
     fn next_wake(&self) -> Option<Instant> {
-        self.shard.next_wake()
+        in_memory::next_wake(&self.shard)
     }
 
     fn run(job: Work) -> Done {
-        Done(job.0.run())
+        Done(in_memory::run(job.0))
     }
 
     fn is_remote(job: &Work) -> bool {
@@ -77,8 +78,7 @@ impl Node for BrokerShard {
     }
 
     fn read(frame: &Answer) -> Option<Bytes> {
-        let bytes = frame.0.read_whole().ok()?;
-        (bytes.len() as u64 == frame.0.length()).then_some(bytes)
+        in_memory::read_frame(&frame.0).ok()
     }
 }
 
@@ -97,20 +97,18 @@ impl BrokerShard {
                     _ => ConnectionSecurity { certified, ..ConnectionSecurity::default() },
                 };
                 let peer = SocketAddr::from((peer, CALLER_PORT));
-                To::Opened { connection: conn(connection), peer, local: self.local, entrance }
+                To::Opened { connection, peer, local: self.local, entrance }
             }
             From::LinkOpened { link } => {
                 let local = SocketAddr::new(self.local.ip(), CALLER_PORT);
-                To::LinkOpened { link: broker::LinkId(link.0), local, is_open: false }
+                To::LinkOpened { link, local, is_open: false }
             }
-            From::LinkReceived { link, frame } => To::LinkReceived { link: broker::LinkId(link.0), frame },
-            From::LinkClosed { link, reason } => {
-                To::LinkClosed { link: broker::LinkId(link.0), reason: reason.to_owned() }
-            }
-            From::Received { connection, frame } => To::Received { connection: conn(connection), frame },
-            From::Closed { connection } => To::Closed { connection: conn(connection) },
+            From::LinkReceived { link, frame } => To::LinkReceived { link, frame },
+            From::LinkClosed { link, reason } => To::LinkClosed { link, reason: reason.to_owned() },
+            From::Received { connection, frame } => To::Received { connection, frame },
+            From::Closed { connection } => To::Closed { connection },
             From::Wake => To::Wake,
-            From::JobDone { ticket, done } => To::JobDone { ticket: broker::Ticket(ticket.0), done: done.0 },
+            From::JobDone { ticket, done } => To::JobDone { ticket, done: done.0 },
             From::FromShard { from, message } => To::FromShard { from, message: message.0 },
             From::ZooKeeper(heard) => To::ZooKeeper(heard),
             From::Stop => To::Stop,
@@ -142,31 +140,24 @@ fn request(frame: &Bytes) -> Option<String> {
     Some(text)
 }
 
-fn conn(connection: ConnId) -> broker::ConnId {
-    broker::ConnId(connection.0)
-}
-
 fn output(output: broker::Output<MemoryDisk>) -> Option<OutputOf<BrokerShard>> {
     use broker::Output as From;
     use node::Output as To;
-    let id = |connection: broker::ConnId| ConnId(connection.0);
     Some(match output {
-        From::Send { connection, frame } => To::Send { connection: id(connection), frame: Answer(frame) },
-        From::Close { connection, reason } => {
-            To::Close { connection: id(connection), reason: reason.unwrap_or_default() }
-        }
-        From::Pause { connection } => To::Pause { connection: id(connection) },
-        From::Resume { connection } => To::Resume { connection: id(connection) },
-        From::Job { ticket, job } => To::Job { ticket: node::Ticket(ticket.0), job: Work(job) },
+        From::Send { connection, frame } => To::Send { connection, frame: Answer(frame) },
+        From::Close { connection, reason } => To::Close { connection, reason: reason.unwrap_or_default() },
+        From::Pause { connection } => To::Pause { connection },
+        From::Resume { connection } => To::Resume { connection },
+        From::Job { ticket, job } => To::Job { ticket, job: Work(job) },
         From::ToShard { to, message } => To::ToShard { to, message: Note(message) },
         From::Log { level, text, .. } => To::Log { text: format!("{level:?}: {text}") },
         From::ZooKeeper { token, operation } => To::ZooKeeper { token, operation },
         From::ZooKeeperSession { is_wanted } => To::ZooKeeperSession { is_wanted },
         From::Fatal { reason } => To::Fatal { reason },
         From::Stopped => To::Stopped,
-        From::Dial { link, host, .. } => To::Dial { link: LinkId(link.0), host: host.to_string() },
-        From::SendLink { link, frame } => To::SendLink { link: LinkId(link.0), frame },
-        From::Hangup { link } => To::Hangup { link: LinkId(link.0) },
+        From::Dial { link, host, .. } => To::Dial { link, host: host.to_string() },
+        From::SendLink { link, frame } => To::SendLink { link, frame },
+        From::Hangup { link } => To::Hangup { link },
         From::Observed { .. } | From::Configured { .. } | From::Audit(_) => return None,
     })
 }
@@ -212,35 +203,21 @@ impl Program for BrokerProgram {
     type Shard = BrokerShard;
 
     fn boot(&mut self, now: Now, seed: u64) -> Result<Vec<BrokerShard>, String> {
-        let listener = Listener {
-            name: Text::from_static("PLAINTEXT"),
-            host: Text::from(self.host.as_str()),
-            port: PORT,
-            socket: None,
-            protocol: Default::default(),
-        };
+        let disks = (0..self.disks.len()).map(|number| self.mounted(number)).collect();
+        let listeners = vec![in_memory::listener(&self.host, PORT)];
         let start = Start {
-            disks: (0..self.disks.len()).map(|number| self.mounted(number)).collect(),
-            settings: self.settings.clone(),
             shards: self.shards,
             // As in the server, except for some runs in the embedded broker's layout.
             has_control_shard: !seed.is_multiple_of(4),
             seed,
-            now,
-            listeners: vec![listener],
-            peer: None,
             voters: self.voters.clone(),
-            join: Vec::new(),
             join_cluster_id: self.in_zookeeper.map(|_| Text::from_static("simulated-cluster-0000")),
-            loggers: Default::default(),
-            metadata_apart: false,
-            is_controller_alone: false,
             in_zookeeper: self.in_zookeeper,
-            security: Default::default(),
+            ..in_memory::standalone(disks, self.settings.clone(), listeners, now)
         };
         let storage = self.bucket.clone().map(|(bucket, layout)| Storage::new(bucket, layout));
         let bucket = self.bucket.as_ref().map(|(bucket, _)| bucket);
-        let booted = broker::boot_with_bucket(start, storage).map_err(|error| error.to_string())?;
+        let booted = in_memory::boot_with_bucket(start, storage).map_err(|error| error.to_string())?;
         let local = SocketAddr::new(self.host.parse().expect("hosts are addresses here"), PORT);
         Ok(booted
             .shards

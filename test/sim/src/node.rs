@@ -8,12 +8,7 @@ use std::fmt::Debug;
 use std::net::Ipv4Addr;
 use types::{Instant, Now, Rng, ShardId};
 
-/// A connection, unique in one simulation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ConnId(pub u64);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Ticket(pub u64);
+pub use broker::{ConnId, Ticket};
 
 #[derive(Debug)]
 pub enum Input<Done, Message> {

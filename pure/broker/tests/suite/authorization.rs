@@ -5,8 +5,8 @@
 //! The ignored test `kafka_says` regenerates it. It connects as an administrator to `$ADMIN` and as the tested user to
 //! `$GUEST`, which must reach the same broker from 127.0.0.2.
 
+use crate::brokers::Brokers;
 use crate::requests::produce;
-use crate::world::World;
 use broker::ConnId;
 use bytes::Bytes;
 use log::MemoryDisk;
@@ -33,7 +33,7 @@ pub trait Peer {
     fn settle(&mut self);
 }
 
-pub struct Ours(pub World, pub [ConnId; 2]);
+pub struct Ours(pub Brokers, pub [ConnId; 2]);
 
 impl Peer for Ours {
     fn ask<C: Call>(&mut self, is_guest: bool, version: i16, request: &C) -> C::Response {
@@ -692,7 +692,7 @@ fn tell(peer: &mut impl Peer) -> String {
 
 #[test]
 fn everybody_is_told_what_kafka_would_tell_them() {
-    let mut world = World::start(MemoryDisk::new(1), 2, SETTINGS);
+    let mut world = Brokers::single(MemoryDisk::new(1), 2, SETTINGS);
     let connections = [world.connect(1), world.connect_from(2, "127.0.0.2:1000")];
     let story = tell(&mut Ours(world, connections));
     let kafka = std::fs::read_to_string(KAFKA).expect("it is beside this file");
@@ -708,7 +708,7 @@ fn everybody_is_told_what_kafka_would_tell_them() {
 
 /// A broker on which 127.0.0.1 may do everything, and nobody else anything.
 fn closed() -> Ours {
-    let mut world = World::start(MemoryDisk::new(1), 2, SETTINGS);
+    let mut world = Brokers::single(MemoryDisk::new(1), 2, SETTINGS);
     let connections = [world.connect(1), world.connect_from(2, "127.0.0.2:1000")];
     let mut ours = Ours(world, connections);
     let creations = RULES.iter().map(|rule| allow(rule, 2, "127.0.0.1")).collect();
@@ -718,7 +718,7 @@ fn closed() -> Ours {
 
 #[test]
 fn without_an_authorizer_there_are_no_rules() {
-    let mut world = World::start(MemoryDisk::new(1), 1, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     let connection = world.connect(1);
     let asked = DescribeAclsRequest { resource_type_filter: 1, operation: 1, permission_type: 1, ..Default::default() };
     assert_eq!(world.ask(connection, 2, &asked).error_code, ErrorCode::SECURITY_DISABLED);

@@ -1,14 +1,14 @@
 //! Validation of produced batches, and handling of corrupt batches on disk.
 
+use crate::brokers::Brokers;
 use crate::requests::{create, fetch, produce};
-use crate::world::World;
 use bytes::Bytes;
 use log::{Disk, DiskFile, MemoryDisk, Open};
 use record::{Batches, Builder, Codec, HEADER_BYTES, Template, crc32c};
 use types::{ErrorCode, Text, Timestamp};
 use wire::*;
 
-/// What `World` begins at.
+/// What `Brokers` begins at.
 const NOW: i64 = 1_700_000_000_000;
 
 fn keyed(codec: Codec, records: &[(&str, &str)]) -> Vec<u8> {
@@ -40,7 +40,7 @@ pub fn spoil(disk: &MemoryDisk, path: &str) {
     file.write_at(0, &[batch]).expect("it can be written");
 }
 
-fn offset_at(world: &mut World, timestamp: i64) -> (ErrorCode, i64) {
+fn offset_at(world: &mut Brokers, timestamp: i64) -> (ErrorCode, i64) {
     let part = list_offsets_request::ListOffsetsPartition { timestamp, current_leader_epoch: -1, ..Default::default() };
     let topic =
         list_offsets_request::ListOffsetsTopic { name: Text::from("t"), partitions: vec![part], ..Default::default() };
@@ -51,7 +51,7 @@ fn offset_at(world: &mut World, timestamp: i64) -> (ErrorCode, i64) {
     (part.error_code, part.offset)
 }
 
-fn send(world: &mut World, batch: Vec<u8>) -> (ErrorCode, i64) {
+fn send(world: &mut Brokers, batch: Vec<u8>) -> (ErrorCode, i64) {
     let connection = world.connect(4);
     let response = world.ask(connection, 9, &produce("t", 0, -1, Bytes::from(batch)));
     let part = &response.responses[0].partition_responses[0];
@@ -60,12 +60,12 @@ fn send(world: &mut World, batch: Vec<u8>) -> (ErrorCode, i64) {
 
 #[test]
 fn a_batch_that_cannot_be_read_fails_its_lookup_alone() {
-    let mut world = World::start(MemoryDisk::new(1), 1, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     create(&mut world, "t", 1);
     assert_eq!(send(&mut world, keyed(Codec::Gzip, &[("k", "one")])), (ErrorCode::NONE, 0));
-    let disk = world.stop();
+    let disk = world.shut_down();
     spoil(&disk, "t-0/00000000000000000000.log");
-    let mut world = World::start(disk, 1, &[]);
+    let mut world = Brokers::single(disk, 1, &[]);
     for _ in 0..3 {
         assert_eq!(offset_at(&mut world, NOW), (ErrorCode::UNKNOWN_SERVER_ERROR, -1));
     }
@@ -78,13 +78,13 @@ fn a_batch_that_cannot_be_read_fails_its_lookup_alone() {
 
 #[test]
 fn compaction_leaves_a_batch_that_cannot_be_read_as_it_is() {
-    let mut world = World::start(MemoryDisk::new(1), 1, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     let configs = [("cleanup.policy", Some("compact")), ("segment.ms", Some("1000"))];
     assert_eq!(crate::errors::create(&mut world, "t", &configs).error_code, ErrorCode::NONE);
     send(&mut world, keyed(Codec::Gzip, &[("a", "spoilt"), ("b", "spoilt")]));
-    let disk = world.stop();
+    let disk = world.shut_down();
     spoil(&disk, "t-0/00000000000000000000.log");
-    let mut world = World::start(disk, 1, &[]);
+    let mut world = Brokers::single(disk, 1, &[]);
     for (value, age) in [("old", 2000), ("new", 4000), ("newer", 6000), ("newest", 8000)] {
         assert_eq!(send(&mut world, keyed_at(NOW + age, Codec::Gzip, &[("a", value)])).0, ErrorCode::NONE);
     }
@@ -120,7 +120,7 @@ fn with_body(batch: &[u8], codec: Codec, body: &[u8]) -> Vec<u8> {
 
 #[test]
 fn what_nobody_could_read_is_not_taken() {
-    let mut world = World::start(MemoryDisk::new(1), 1, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     create(&mut world, "t", 1);
     let plain = keyed(Codec::None, &[("a", "1"), ("b", "2"), ("c", "3")]);
     let body = &plain[HEADER_BYTES..];
@@ -153,7 +153,7 @@ fn what_nobody_could_read_is_not_taken() {
 #[test]
 fn records_are_found_and_kept_by_their_time_whatever_the_header_says() {
     for claimed in [-1_i64, 0, NOW * 2] {
-        let mut world = World::start(MemoryDisk::new(1), 1, &[]);
+        let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
         let configs = [("retention.ms", Some("3600000")), ("segment.ms", Some("1000"))];
         assert_eq!(crate::errors::create(&mut world, "t", &configs).error_code, ErrorCode::NONE);
         for _ in 0..2 {
@@ -173,7 +173,7 @@ fn records_are_found_and_kept_by_their_time_whatever_the_header_says() {
 
 #[test]
 fn a_batch_may_open_to_more_than_is_held_at_once() {
-    let mut world = World::start(MemoryDisk::new(1), 1, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     create(&mut world, "t", 1);
     let mut builder = Builder::new(Template { codec: Codec::Zstd, level: 1, ..Template::default() });
     builder.append(Timestamp(NOW), Some(b"k"), Some(&vec![0; 257 << 20]), &[]);

@@ -32,7 +32,7 @@ fn send(brokers: &mut Brokers, node: i32, partition: i32, value: &str) -> ConnId
 
 fn send_request(brokers: &mut Brokers, node: i32, request: &ProduceRequest) -> ConnId {
     let connection = brokers.connect_to_shard(node, 0);
-    brokers.send_on(connection, 9, request);
+    brokers.enqueue(connection, 9, request);
     brokers.sleep_ms(10);
     connection
 }

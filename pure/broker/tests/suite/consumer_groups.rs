@@ -1,7 +1,6 @@
 //! Consumer groups (KIP-848) through the wire protocol. The coordinator's own tests cover the state machine.
 
 use crate::brokers::Brokers;
-use crate::world::World;
 use log::MemoryDisk;
 use types::{ErrorCode, Text};
 use wire::consumer_group_heartbeat_request::TopicPartitions;
@@ -151,7 +150,7 @@ fn a_target_assignment_may_exceed_one_batch() {
 fn topics_need_describe_permission_by_name_and_by_pattern() {
     let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     let settings = [ONE_PARTITION, authorizer, ("allow.everyone.if.no.acl.found", "true")];
-    let mut world = World::start(MemoryDisk::new(1), 2, &settings);
+    let mut world = Brokers::single(MemoryDisk::new(1), 2, &settings);
     let (admin, user) = (world.connect(1), world.connect_from(2, "127.0.0.2:1000"));
     world.ask(admin, 7, &create("t", 1));
     world.ask(admin, 7, &create("u", 2));
@@ -185,12 +184,12 @@ fn topics_need_describe_permission_by_name_and_by_pattern() {
 
 #[test]
 fn an_existing_group_is_described_while_the_protocol_is_disabled() {
-    let mut world = World::start(MemoryDisk::new(1), 2, &[ONE_PARTITION]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 2, &[ONE_PARTITION]);
     let connection = world.connect(1);
     world.ask(connection, 3, &find());
     world.sleep_ms(1000);
     assert_eq!(world.ask(connection, 1, &join("a")).error_code, ErrorCode::NONE);
-    let world = &mut World::start(world.stop(), 2, &[("group.coordinator.rebalance.protocols", "classic")]);
+    let world = &mut Brokers::single(world.shut_down(), 2, &[("group.coordinator.rebalance.protocols", "classic")]);
     let connection = world.connect(1);
     world.sleep_ms(1000);
     let request = ConsumerGroupDescribeRequest { group_ids: vec!["g".into(), "unknown".into()], ..describe() };

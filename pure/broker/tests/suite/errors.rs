@@ -1,6 +1,6 @@
 //! Error codes for unknown resources and invalid requests, which must match Kafka's.
 
-use crate::world::World;
+use crate::brokers::Brokers;
 use bytes::Bytes;
 use log::MemoryDisk;
 use record::{Builder, Template};
@@ -14,7 +14,7 @@ fn one_record(template: Template) -> Bytes {
 }
 
 pub fn create(
-    world: &mut World,
+    world: &mut Brokers,
     topic: &str,
     configs: &[(&str, Option<&str>)],
 ) -> create_topics_response::CreatableTopicResult {
@@ -35,8 +35,8 @@ pub fn create(
     world.ask(connection, 7, &request).topics.remove(0)
 }
 
-fn start(topics: &[&str]) -> World {
-    let mut world = World::start(MemoryDisk::new(1), 2, &[]);
+fn start(topics: &[&str]) -> Brokers {
+    let mut world = Brokers::single(MemoryDisk::new(1), 2, &[]);
     for topic in topics {
         assert_eq!(create(&mut world, topic, &[]).error_code, ErrorCode::NONE);
     }
@@ -44,7 +44,7 @@ fn start(topics: &[&str]) -> World {
     world
 }
 
-fn produce(world: &mut World, version: i16, topic: &str, id: TopicId, records: Bytes) -> ErrorCode {
+fn produce(world: &mut Brokers, version: i16, topic: &str, id: TopicId, records: Bytes) -> ErrorCode {
     let connection = world.connect(1);
     let data = produce_request::PartitionProduceData { records: Some(Records::Bytes(records)), ..Default::default() };
     let topic_data = vec![produce_request::TopicProduceData {
@@ -60,7 +60,7 @@ fn produce(world: &mut World, version: i16, topic: &str, id: TopicId, records: B
 
 #[test]
 fn a_created_topic_has_no_error_message() {
-    let mut world = World::start(MemoryDisk::new(1), 1, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     let created = create(&mut world, "t", &[]);
     assert_eq!((created.error_code, created.error_message), (ErrorCode::NONE, None));
 }

@@ -1,6 +1,6 @@
 //! Fetch size limits, partition order and delays.
 
-use crate::world::World;
+use crate::brokers::Brokers;
 use broker::ConnId;
 use bytes::Bytes;
 use log::MemoryDisk;
@@ -14,7 +14,7 @@ const WAIT_MS: i32 = 500;
 
 /// A topic that has a connection to read it by, and its id.
 struct Reader {
-    world: World,
+    world: Brokers,
     connection: ConnId,
     topic: Uuid,
 }
@@ -50,7 +50,7 @@ fn lengths(response: &FetchResponse) -> Vec<(i32, usize)> {
 
 impl Reader {
     fn start(shards: u16, partitions: i32, configs: &[(&str, &str)]) -> Reader {
-        let mut world = World::start(MemoryDisk::new(1), shards, &[]);
+        let mut world = Brokers::single(MemoryDisk::new(1), shards, &[]);
         let connection = world.connect(1);
         let config = |(name, value): &(&str, &str)| create_topics_request::CreatableTopicConfig {
             name: Text::from(*name),

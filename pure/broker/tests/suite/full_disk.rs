@@ -1,6 +1,6 @@
 //! A broker starts on a full disk, serves its data and lets an operator free space.
 
-use crate::world::World;
+use crate::brokers::Brokers;
 use broker::ConnId;
 use log::MemoryDisk;
 use record::{Builder, Template};
@@ -9,7 +9,7 @@ use wire::fetch_request::{FetchPartition, FetchTopic};
 use wire::produce_request::{PartitionProduceData, TopicProduceData};
 use wire::*;
 
-fn create(world: &mut World, connection: ConnId, name: &str) {
+fn create(world: &mut Brokers, connection: ConnId, name: &str) {
     let wanted = create_topics_request::CreatableTopic {
         name: Text::from(name),
         num_partitions: 1,
@@ -20,7 +20,7 @@ fn create(world: &mut World, connection: ConnId, name: &str) {
     assert_eq!(world.ask(connection, 7, &request).topics[0].error_code, ErrorCode::NONE);
 }
 
-fn produce(world: &mut World, connection: ConnId, topic: &str, bytes: usize) -> ErrorCode {
+fn produce(world: &mut Brokers, connection: ConnId, topic: &str, bytes: usize) -> ErrorCode {
     let mut builder = Builder::new(Template::default());
     builder.append(Timestamp(1_700_000_000_000), None, Some(&vec![7; bytes]), &[]);
     let data = PartitionProduceData { records: Some(Records::Bytes(builder.finish())), ..Default::default() };
@@ -30,7 +30,7 @@ fn produce(world: &mut World, connection: ConnId, topic: &str, bytes: usize) -> 
 }
 
 /// How many bytes a consumer gets from the beginning.
-fn fetch(world: &mut World, connection: ConnId, topic: &str) -> Result<usize, ErrorCode> {
+fn fetch(world: &mut Brokers, connection: ConnId, topic: &str) -> Result<usize, ErrorCode> {
     let part = FetchPartition { partition_max_bytes: 1 << 20, current_leader_epoch: -1, ..Default::default() };
     let topics = vec![FetchTopic { topic: Text::from(topic), partitions: vec![part], ..Default::default() }];
     let request = FetchRequest { max_bytes: 1 << 20, session_epoch: -1, topics, ..Default::default() };
@@ -44,7 +44,7 @@ fn fetch(world: &mut World, connection: ConnId, topic: &str) -> Result<usize, Er
 fn starts_and_makes_room(is_clean: bool) {
     let disk = MemoryDisk::new(3);
     disk.set_capacity_bytes(24 << 20);
-    let mut world = World::start(disk, 2, &[]);
+    let mut world = Brokers::single(disk, 2, &[]);
     let connection = world.connect(1);
     create(&mut world, connection, "kept");
     create(&mut world, connection, "large");
@@ -54,8 +54,8 @@ fn starts_and_makes_room(is_clean: bool) {
     }
     // Nothing that runs beside a full disk must keep it from starting again, however often.
     for _ in 0..5 {
-        let disk = if is_clean { world.stop() } else { world.disk.clone() };
-        world = World::start(disk, 2, &[]);
+        let disk = if is_clean { world.shut_down() } else { world.disks[0][0].clone() };
+        world = Brokers::single(disk, 2, &[]);
         world.sleep_ms(10_000);
     }
     let connection = world.connect(1);
@@ -81,18 +81,18 @@ fn a_broker_that_was_killed_on_a_full_disk_starts_and_lets_people_make_room() {
 
 #[test]
 fn a_broker_that_runs_short_of_files_closes_those_of_idle_partitions_and_serves_on() {
-    let mut world = World::start(MemoryDisk::new(4), 2, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(4), 2, &[]);
     let connection = world.connect(1);
     let names: Vec<String> = (0..12).map(|number| format!("t{number}")).collect();
     for name in &names {
         create(&mut world, connection, name);
         assert_eq!(produce(&mut world, connection, name, 100), ErrorCode::NONE);
     }
-    let before = world.disk.open_files();
+    let before = world.disks[0][0].open_files();
     assert!(before > names.len(), "each partition has a file open: {before}");
-    world.disk.set_open_files_max(6);
+    world.disks[0][0].set_open_files_max(6);
     world.sleep_ms(60_000);
-    assert!(world.disk.open_files() <= 6, "{} of {before} files are open", world.disk.open_files());
+    assert!(world.disks[0][0].open_files() <= 6, "{} of {before} files are open", world.disks[0][0].open_files());
     for name in &names {
         assert_eq!(produce(&mut world, connection, name, 100), ErrorCode::NONE);
         assert!(fetch(&mut world, connection, name).is_ok_and(|bytes| bytes > 200), "{name}");

@@ -2,7 +2,6 @@
 
 use crate::batches::spoil;
 use crate::brokers::Brokers;
-use crate::world::World;
 use log::{Disk, DiskFile, MemoryDisk, Open};
 use types::{ErrorCode, Text};
 use wire::*;
@@ -44,19 +43,19 @@ fn topic(replicas: i16) -> CreateTopicsRequest {
 fn a_coordinator_that_loads_says_so_and_does_not_deny_its_groups() {
     const LOADS: ErrorCode = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
     for shards in [1, 3] {
-        let mut world = World::start(MemoryDisk::new(1), shards, &[]);
+        let mut world = Brokers::single(MemoryDisk::new(1), shards, &[]);
         let connection = world.connect(1);
         world.ask(connection, 7, &topic(1));
         world.ask(connection, 4, &find("g"));
         assert_eq!(world.ask(connection, 8, &commit("g")).topics[0].partitions[0].error_code, ErrorCode::NONE);
-        let mut world = World::begin(world.stop(), shards, &[]);
+        let mut world = Brokers::begin_single(world.shut_down(), shards, &[]);
         let connections: Vec<_> = (1..=5).map(|number| world.dial(number)).collect();
         let group = || vec![Text::from("g")];
-        world.hand_in(connections[0], 4, &ListGroupsRequest::default());
-        world.hand_in(connections[1], 5, &DescribeGroupsRequest { groups: group(), ..Default::default() });
-        world.hand_in(connections[2], 2, &DeleteGroupsRequest { groups_names: group(), ..Default::default() });
-        world.hand_in(connections[3], 1, &fetch_one("g"));
-        world.hand_in(connections[4], 5, &fetch_one("g"));
+        world.enqueue(connections[0], 4, &ListGroupsRequest::default());
+        world.enqueue(connections[1], 5, &DescribeGroupsRequest { groups: group(), ..Default::default() });
+        world.enqueue(connections[2], 2, &DeleteGroupsRequest { groups_names: group(), ..Default::default() });
+        world.enqueue(connections[3], 1, &fetch_one("g"));
+        world.enqueue(connections[4], 5, &fetch_one("g"));
         world.settle();
         let listed = world.take::<ListGroupsRequest>(connections[0], 4);
         assert_eq!((listed.error_code, listed.groups.len()), (LOADS, 0), "{shards} shards");
@@ -160,7 +159,7 @@ fn what_a_group_cannot_store_in_time_is_refused() {
 
 #[test]
 fn disabled_protocols_and_unknown_apis_are_rejected() {
-    let mut world = World::start(
+    let mut world = Brokers::single(
         MemoryDisk::new(1),
         1,
         &[("vltava.initial.features", "group.version=0,share.version=0,streams.version=0")],

@@ -1,7 +1,6 @@
 //! Health issues, as reported by `/health` and the log.
 
 use crate::brokers::Brokers;
-use crate::world::World;
 use broker::{HealthIssue, Input};
 use log::MemoryDisk;
 use types::{ErrorCode, Text};
@@ -18,7 +17,7 @@ fn of(ailments: &[HealthIssue], kind: &str) -> (String, bool) {
 #[test]
 fn groups_whose_offsets_expire_are_named() {
     let settings = [("offsets.retention.minutes", "1"), ("offsets.retention.check.interval.ms", "1000")];
-    let mut world = World::start(MemoryDisk::new(3), 2, &settings);
+    let mut world = Brokers::single(MemoryDisk::new(3), 2, &settings);
     let connection = world.connect(1);
     let wanted =
         CreatableTopic { name: "rivers".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
@@ -43,26 +42,26 @@ fn groups_whose_offsets_expire_are_named() {
     while !world.ask(connection, 8, &commit).topics[0].partitions[0].error_code.is_ok() {
         world.sleep_ms(100);
     }
-    assert_eq!(world.ailments(), []);
+    assert_eq!(world.ailments(1), []);
     world.sleep_ms(90_000);
-    let (text, hinders) = of(&world.ailments(), "expired_offsets");
+    let (text, hinders) = of(&world.ailments(1), "expired_offsets");
     assert!(text.ends_with(": billing") && !hinders, "{text}");
     assert!(world.lines.iter().any(|line| line.contains("group billing: deleted the expired offsets of 1 partitions")));
     world.now.wall.0 += 25 * 60 * 60 * 1000;
-    assert_eq!(world.ailments(), []);
+    assert_eq!(world.ailments(1), []);
 }
 
 #[test]
 fn clients_that_are_sent_to_their_own_machine_are_noticed() {
-    let mut world = World::start(MemoryDisk::new(4), 1, &[("advertised.listeners", "PLAINTEXT://localhost:9092")]);
+    let mut world = Brokers::single(MemoryDisk::new(4), 1, &[("advertised.listeners", "PLAINTEXT://localhost:9092")]);
     let near = world.connect(1);
     world.ask(near, 9, &MetadataRequest::default());
-    assert_eq!(world.ailments(), []);
+    assert_eq!(world.ailments(1), []);
     let far = broker::ConnId(2);
     let (peer, local) = ("10.0.0.9:1000".parse().expect("an address"), "10.0.0.1:9092".parse().expect("an address"));
     world.push(0, Input::Opened { connection: far, peer, local, entrance: Default::default() });
     world.ask(far, 9, &MetadataRequest::default());
-    let (text, hinders) = of(&world.ailments(), "advertised_address");
+    let (text, hinders) = of(&world.ailments(1), "advertised_address");
     assert!(
         text.contains("told to connect to the loopback address localhost:9092")
             && text.contains("10.0.0.9")

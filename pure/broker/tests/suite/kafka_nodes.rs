@@ -1,7 +1,7 @@
 //! The requests of Kafka's brokers, controllers and tools against a Vltava controller, node 1.
 
+use crate::brokers::Brokers;
 use crate::requests::{fetch, values};
-use crate::world::World;
 use broker::ConnId;
 use bytes::Bytes;
 use log::MemoryDisk;
@@ -20,7 +20,7 @@ const CONNECTION: ConnId = ConnId(1);
 const CONTROLLER_LISTENER: (&str, &str) = ("controller.listener.names", "PLAINTEXT");
 
 struct Cluster {
-    world: World,
+    world: Brokers,
     cluster_id: Text,
     runs: u8,
 }
@@ -29,7 +29,7 @@ impl Cluster {
     /// Has the feature levels of Kafka 3.9.
     fn start(settings: &[(&str, &str)]) -> Cluster {
         let features = [("vltava.initial.features", "metadata.version=21,transaction.version=0")];
-        let mut world = World::start(MemoryDisk::new(1), 1, &[&features, settings].concat());
+        let mut world = Brokers::single(MemoryDisk::new(1), 1, &[&features, settings].concat());
         world.connect(CONNECTION.0);
         let cluster_id = world.ask(CONNECTION, 0, &DescribeClusterRequest::default()).cluster_id;
         Cluster { world, cluster_id, runs: 0 }

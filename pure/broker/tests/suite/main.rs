@@ -36,4 +36,3 @@ mod tokens;
 mod transactions;
 mod unusual_requests;
 mod upgrades;
-mod world;

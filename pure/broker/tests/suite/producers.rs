@@ -1,13 +1,13 @@
 //! The state of idempotent producers in a partition.
 
+use crate::brokers::Brokers;
 use crate::requests::{create, produce};
-use crate::world::World;
 use log::MemoryDisk;
 use record::{Builder, Template};
 use types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, Text, Timestamp};
 use wire::*;
 
-fn send(world: &mut World, producer_id: ProducerId, sequence: i32) {
+fn send(world: &mut Brokers, producer_id: ProducerId, sequence: i32) {
     let (producer_epoch, base_sequence) = (ProducerEpoch(0), Sequence(sequence));
     let mut builder = Builder::new(Template { producer_id, producer_epoch, base_sequence, ..Template::default() });
     builder.append(Timestamp(1_700_000_000_000), None, Some(b"v"), &[]);
@@ -19,7 +19,7 @@ fn send(world: &mut World, producer_id: ProducerId, sequence: i32) {
 #[test]
 fn producers_that_are_silent_are_forgotten() {
     let settings = [("producer.id.expiration.ms", "5000"), ("producer.id.expiration.check.interval.ms", "1000")];
-    let mut world = World::start(MemoryDisk::new(1), 1, &settings);
+    let mut world = Brokers::single(MemoryDisk::new(1), 1, &settings);
     create(&mut world, "t", 1);
     send(&mut world, ProducerId(7), 0);
     let mut known = || {

@@ -1,6 +1,6 @@
 //! Clients over their quotas, against a whole broker in simulated time.
 
-use crate::world::World;
+use crate::brokers::Brokers;
 use broker::{ConnId, Input};
 use log::MemoryDisk;
 use record::{Builder, Template};
@@ -10,18 +10,18 @@ use wire::fetch_request::{FetchPartition, FetchTopic};
 use wire::produce_request::{PartitionProduceData, TopicProduceData};
 use wire::*;
 
-fn start(shards: u16) -> World {
+fn start(shards: u16) -> Brokers {
     start_with(MemoryDisk::new(1), shards, &[])
 }
 
-fn start_with(disk: MemoryDisk, shards: u16, settings: &[(&str, &str)]) -> World {
-    let mut world = World::start(disk, shards, settings);
+fn start_with(disk: MemoryDisk, shards: u16, settings: &[(&str, &str)]) -> Brokers {
+    let mut world = Brokers::single(disk, shards, settings);
     assert_eq!(create(&mut world, ConnId(90), 7, &[("t", 1)]), (vec![ErrorCode::NONE], 0));
     world
 }
 
 /// Connects where that has not been done, so that a number names a client.
-fn limit(world: &mut World, kind: &str, name: Option<&str>, key: &str, value: f64) {
+fn limit(world: &mut Brokers, kind: &str, name: Option<&str>, key: &str, value: f64) {
     let admin = world.connect(99);
     let entity =
         vec![EntityData { entity_type: Text::from(kind), entity_name: name.map(Text::from), ..Default::default() }];
@@ -31,7 +31,7 @@ fn limit(world: &mut World, kind: &str, name: Option<&str>, key: &str, value: f6
     assert_eq!(world.ask(admin, 1, &asked).entries[0].error_code, ErrorCode::NONE);
 }
 
-fn create(world: &mut World, connection: ConnId, version: i16, topics: &[(&str, i32)]) -> (Vec<ErrorCode>, i32) {
+fn create(world: &mut Brokers, connection: ConnId, version: i16, topics: &[(&str, i32)]) -> (Vec<ErrorCode>, i32) {
     if !matches!(connection, ConnId(7)) {
         world.connect(connection.0);
     }
@@ -159,7 +159,7 @@ fn producers_leave_the_room_that_others_need() {
     disk.set_capacity_bytes(64 << 20);
     let mut world = start_with(disk, 2, &[("vltava.log.free.bytes.min", "20000000")]);
     let connection = world.connect(1);
-    let send = |world: &mut World| {
+    let send = |world: &mut Brokers| {
         world.sleep_ms(1_000);
         let mut answer = world.ask(connection, 9, &produce(500_000));
         let part = answer.responses.remove(0).partition_responses.remove(0);

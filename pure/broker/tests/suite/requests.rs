@@ -1,6 +1,6 @@
 //! Requests against a whole broker, on one shard and on three.
 
-use crate::world::World;
+use crate::brokers::Brokers;
 use bytes::Bytes;
 use log::MemoryDisk;
 use record::{Batches, Builder, Template};
@@ -48,7 +48,7 @@ fn wanted(topic: &str, partitions: i32) -> CreateTopicsRequest {
     CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() }
 }
 
-pub fn create(world: &mut World, topic: &str, partitions: i32) {
+pub fn create(world: &mut Brokers, topic: &str, partitions: i32) {
     let connection = world.connect(900);
     let response = world.ask(connection, 7, &wanted(topic, partitions));
     assert_eq!(response.topics[0].error_code, ErrorCode::NONE, "{:?}", response.topics[0].error_message);
@@ -76,20 +76,20 @@ pub fn values(response: &FetchResponse) -> Vec<String> {
 #[test]
 fn a_node_says_that_its_own_minimum_does_not_count() {
     let minimum = |count| [("min.insync.replicas", count)];
-    let world = World::start(MemoryDisk::new(1), 2, &minimum("2"));
+    let world = Brokers::single(MemoryDisk::new(1), 2, &minimum("2"));
     assert!(world.lines.iter().all(|line| !line.contains("ignoring min.insync.replicas")), "{:?}", world.lines);
-    let world = World::start(world.stop(), 2, &minimum("1"));
+    let world = Brokers::single(world.shut_down(), 2, &minimum("1"));
     let told = world.lines.iter().filter(|line| line.contains("ignoring min.insync.replicas=1 in this node"));
     assert_eq!(told.count(), 1, "{:?}", world.lines);
 }
 
 #[test]
 fn who_is_told_of_a_new_topic_finds_it_on_every_shard() {
-    let mut world = World::start(MemoryDisk::new(1), 3, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 3, &[]);
     let connections: Vec<_> = (0..3).map(|number| world.connect(number)).collect();
     for (number, asks) in connections.iter().enumerate() {
         let name = format!("t{number}");
-        world.hand_in(*asks, 7, &wanted(&name, 1));
+        world.enqueue(*asks, 7, &wanted(&name, 1));
         world.settle_until_answered(*asks);
         assert_eq!(world.take::<CreateTopicsRequest>(*asks, 7).topics[0].error_code, ErrorCode::NONE);
         for other in &connections {
@@ -105,7 +105,7 @@ fn who_is_told_of_a_new_topic_finds_it_on_every_shard() {
 #[test]
 fn what_is_produced_is_fetched_on_any_number_of_shards() {
     for shards in [1, 3] {
-        let mut world = World::start(MemoryDisk::new(1), shards, &[]);
+        let mut world = Brokers::single(MemoryDisk::new(1), shards, &[]);
         create(&mut world, "t", 4);
         let connection = world.connect(1);
         for partition in 0..4 {
@@ -121,7 +121,7 @@ fn what_is_produced_is_fetched_on_any_number_of_shards() {
 #[test]
 fn a_fetch_waits_for_records_and_for_no_longer_than_asked() {
     for shards in [1, 3] {
-        let mut world = World::start(MemoryDisk::new(1), shards, &[]);
+        let mut world = Brokers::single(MemoryDisk::new(1), shards, &[]);
         create(&mut world, "t", 2);
         let (reader, writer) = (world.connect(1), world.connect(2));
         world.send(reader, 12, &fetch("t", 2, 0, 500));
@@ -139,7 +139,7 @@ fn a_fetch_waits_for_records_and_for_no_longer_than_asked() {
 
 #[test]
 fn topics_are_created_by_being_asked_for() {
-    let mut world = World::start(MemoryDisk::new(1), 2, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 2, &[]);
     let connection = world.connect(1);
     let topic = MetadataRequestTopic { name: Some(Text::from("new")), ..Default::default() };
     let request = MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: true, ..Default::default() };
@@ -151,18 +151,18 @@ fn topics_are_created_by_being_asked_for() {
 
 #[test]
 fn records_survive_a_clean_stop_and_a_kill() {
-    let mut world = World::start(MemoryDisk::new(1), 2, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 2, &[]);
     create(&mut world, "t", 2);
     let connection = world.connect(1);
     world.ask(connection, 9, &produce("t", 0, -1, batch(&["one"])));
-    let disk = world.stop();
-    let mut world = World::start(disk, 2, &[]);
+    let disk = world.shut_down();
+    let mut world = Brokers::single(disk, 2, &[]);
     let connection = world.connect(1);
     let response = world.ask(connection, 12, &fetch("t", 2, 0, 0));
     assert_eq!(values(&response), ["one"]);
     let response = world.ask(connection, 9, &produce("t", 0, -1, batch(&["two"])));
     assert_eq!(response.responses[0].partition_responses[0].base_offset, 1);
-    let mut world = World::start(world.disk, 3, &[]);
+    let mut world = Brokers::single(world.disks[0][0].clone(), 3, &[]);
     let connection = world.connect(1);
     let response = world.ask(connection, 12, &fetch("t", 2, 0, 0));
     assert_eq!(values(&response), ["one", "two"]);
@@ -170,7 +170,7 @@ fn records_survive_a_clean_stop_and_a_kill() {
 
 #[test]
 fn a_version_that_is_not_known_is_answered_or_closed() {
-    let mut world = World::start(MemoryDisk::new(1), 1, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     let connection = world.connect(1);
     world.send_raw(connection, &[0, 18, 0, 99, 0, 0, 0, 5, 0xff, 0xff]);
     let response: ApiVersionsResponse = world.take::<ApiVersionsRequest>(connection, 0);
@@ -182,7 +182,7 @@ fn a_version_that_is_not_known_is_answered_or_closed() {
 
 #[test]
 fn a_group_forms_commits_and_is_there_after_a_restart() {
-    let mut world = World::start(MemoryDisk::new(1), 2, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 2, &[]);
     create(&mut world, "t", 1);
     let connection = world.connect(1);
     let find = FindCoordinatorRequest { coordinator_keys: vec![Text::from("g")], ..Default::default() };
@@ -203,8 +203,8 @@ fn a_group_forms_commits_and_is_there_after_a_restart() {
     };
     let committed = world.ask(connection, 8, &commit);
     assert_eq!(committed.topics[0].partitions[0].error_code, ErrorCode::NONE);
-    let disk = world.stop();
-    let mut world = World::start(disk, 3, &[]);
+    let disk = world.shut_down();
+    let mut world = Brokers::single(disk, 3, &[]);
     let connection = world.connect(1);
     let group =
         offset_fetch_request::OffsetFetchRequestGroup { group_id: Text::from("g"), topics: None, ..Default::default() };
@@ -216,7 +216,7 @@ fn a_group_forms_commits_and_is_there_after_a_restart() {
 #[test]
 fn a_full_disk_refuses_produce_keeps_reading_and_goes_on_by_itself() {
     let disk = MemoryDisk::new(1);
-    let mut world = World::start(disk.clone(), 1, &[]);
+    let mut world = Brokers::single(disk.clone(), 1, &[]);
     create(&mut world, "t", 1);
     let connection = world.connect(1);
     world.ask(connection, 9, &produce("t", 0, 1, batch(&["kept"])));

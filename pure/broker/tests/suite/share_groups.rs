@@ -2,7 +2,6 @@
 
 use crate::brokers::Brokers;
 use crate::directories::{create, partitions, produce};
-use crate::world::World;
 use log::MemoryDisk;
 use types::{ErrorCode, Text, Uuid};
 use wire::*;
@@ -397,7 +396,7 @@ fn every_change_of_offsets_is_audited() {
         ("offsets.topic.num.partitions", "1"),
         ("share.coordinator.state.topic.num.partitions", "1"),
     ];
-    let mut world = World::start(MemoryDisk::new(1), 1, &settings);
+    let mut world = Brokers::single(MemoryDisk::new(1), 1, &settings);
     let connection = world.connect(1);
     let topic = |name: &str| {
         message!(create_topics_request::CreatableTopic {

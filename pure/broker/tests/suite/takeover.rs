@@ -1,6 +1,6 @@
 //! Checks on directories that Apache Kafka wrote, before they are changed.
 
-use crate::world::World;
+use crate::brokers::Brokers;
 use log::{Disk, MemoryDisk};
 use metadata::{ConfigRecord, Record, TopicRecord, wire_version};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -30,7 +30,7 @@ fn tiered_topics_are_refused_before_anything_is_written() {
     let disk = node(&["TRUE"]);
     let before = disk.files();
     let failure =
-        catch_unwind(AssertUnwindSafe(|| drop(World::start(disk.clone(), 1, &[])))).expect_err("it must not start");
+        catch_unwind(AssertUnwindSafe(|| drop(Brokers::single(disk.clone(), 1, &[])))).expect_err("it must not start");
     assert!(failure.downcast_ref::<String>().is_some_and(|text| text.contains("remote.storage.enable=true: rivers.")));
     assert_eq!(disk.files(), before);
     assert!(broker::inspect(&[disk]).is_ok_and(|found| found.refuse_tiered().is_err()));
@@ -38,5 +38,5 @@ fn tiered_topics_are_refused_before_anything_is_written() {
 
 #[test]
 fn a_topic_that_is_no_longer_tiered_is_accepted() {
-    World::start(node(&["true", "false"]), 1, &[]);
+    Brokers::single(node(&["true", "false"]), 1, &[]);
 }

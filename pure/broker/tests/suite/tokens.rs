@@ -7,7 +7,7 @@
 use crate::authentication::{connect, credentials, log_in};
 use crate::authorization::recorder::{self, Kafka};
 use crate::authorization::{Ours, Peer};
-use crate::world::World;
+use crate::brokers::Brokers;
 use broker::ListenerSecurity;
 use broker::sasl::SaslMechanism;
 use bytes::Bytes;
@@ -170,7 +170,7 @@ fn tell(peer: &mut impl Peer) -> String {
 
 #[test]
 fn tokens_are_for_whom_kafka_has_them() {
-    let mut world = World::start(MemoryDisk::new(1), 1, SETTINGS);
+    let mut world = Brokers::single(MemoryDisk::new(1), 1, SETTINGS);
     let gate = Arc::new(ListenerSecurity {
         mechanisms: vec![(SaslMechanism::Plain, None)],
         passwords: ["alice", "bob"].map(|user| (user.to_owned(), "secret".to_owned())).into(),

@@ -1,6 +1,6 @@
 //! Pipelined transactional requests against one broker.
 
-use crate::world::World;
+use crate::brokers::Brokers;
 use bytes::Bytes;
 use log::MemoryDisk;
 use record::{Builder, Template};
@@ -10,7 +10,7 @@ use wire::*;
 
 const TOPIC: Text = Text::from_static("t");
 
-fn create(world: &mut World, connection: broker::ConnId) -> types::Uuid {
+fn create(world: &mut Brokers, connection: broker::ConnId) -> types::Uuid {
     let topic = create_topics_request::CreatableTopic {
         name: TOPIC,
         num_partitions: 1,
@@ -39,7 +39,7 @@ fn batch(producer: (i64, i16), sequence: i32, count: i32) -> Bytes {
 #[test]
 fn what_comes_while_the_coordinator_is_asked_keeps_its_order() {
     for shards in [1, 2, 3] {
-        let mut world = World::start(MemoryDisk::new(1), shards, &[("transaction.state.log.num.partitions", "1")]);
+        let mut world = Brokers::single(MemoryDisk::new(1), shards, &[("transaction.state.log.num.partitions", "1")]);
         let connection = world.connect(1);
         let topic_id = create(&mut world, connection);
         let find =
@@ -71,7 +71,7 @@ fn what_comes_while_the_coordinator_is_asked_keeps_its_order() {
                     ..Default::default()
                 }
             };
-            (0..5).for_each(|number| world.hand_in(connection, 13, &produce(10 * number)));
+            (0..5).for_each(|number| world.enqueue(connection, 13, &produce(10 * number)));
             world.settle();
             for number in 0..5 {
                 let answer = world.take::<ProduceRequest>(connection, 13);

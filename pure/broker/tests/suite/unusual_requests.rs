@@ -1,6 +1,6 @@
 //! Requests with duplicate, missing or ambiguous identifiers get the same responses as from Apache Kafka 4.3.1.
 
-use crate::world::World;
+use crate::brokers::Brokers;
 use log::MemoryDisk;
 use record::{Builder, Template};
 use types::{ErrorCode, Text, Timestamp, Uuid};
@@ -8,8 +8,8 @@ use wire::*;
 
 const TOPIC_OPERATIONS: i32 = 3576;
 
-fn start() -> World {
-    let mut world = World::start(MemoryDisk::new(1), 2, &[]);
+fn start() -> Brokers {
+    let mut world = Brokers::single(MemoryDisk::new(1), 2, &[]);
     let topic = create_topics_request::CreatableTopic {
         name: Text::from("t"),
         num_partitions: 2,
@@ -79,7 +79,7 @@ fn a_topic_that_is_to_be_deleted_twice_stays() {
         topic_id: Uuid([id; 16]),
         ..Default::default()
     };
-    let codes = |world: &mut World, topics| {
+    let codes = |world: &mut Brokers, topics| {
         let request = DeleteTopicsRequest { topics, timeout_ms: 1000, ..Default::default() };
         let answer = world.ask(connection, 6, &request);
         answer.responses.iter().map(|one| one.error_code).collect::<Vec<_>>()

@@ -1,7 +1,7 @@
 //! Clusters with nodes of different releases, and internal topics.
 
+use crate::brokers::Brokers;
 use crate::requests::{create, produce};
-use crate::world::World;
 use log::MemoryDisk;
 use record::{Builder, Template};
 use types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, Text, Timestamp};
@@ -13,7 +13,7 @@ use wire::*;
 const NAME: Text = Text::from_static("t");
 
 /// Sends every request that can put transactional data in a log, including those that need no coordinator.
-fn transactional_writes(world: &mut World, connection: broker::ConnId) -> [ErrorCode; 5] {
+fn transactional_writes(world: &mut Brokers, connection: broker::ConnId) -> [ErrorCode; 5] {
     let find = FindCoordinatorRequest { key_type: 1, key: NAME, ..Default::default() };
     let init =
         InitProducerIdRequest { transactional_id: Some(NAME), transaction_timeout_ms: 1000, ..Default::default() };
@@ -43,10 +43,10 @@ fn transactional_writes(world: &mut World, connection: broker::ConnId) -> [Error
 
 #[test]
 fn no_transactional_data_is_written_before_finalizing() {
-    let disk = World::start(MemoryDisk::new(1), 2, &[("vltava.version.max", "1")]).stop();
+    let disk = Brokers::single(MemoryDisk::new(1), 2, &[("vltava.version.max", "1")]).shut_down();
     let settings =
         [("transaction.partition.verification.enable", "false"), ("transaction.state.log.num.partitions", "1")];
-    let mut world = World::start(disk, 2, &settings);
+    let mut world = Brokers::single(disk, 2, &settings);
     create(&mut world, "t", 1);
     let connection = world.connect(1);
     assert_eq!(transactional_writes(&mut world, connection), [ErrorCode::UNSUPPORTED_VERSION; 5]);
@@ -58,7 +58,7 @@ fn no_transactional_data_is_written_before_finalizing() {
 }
 
 /// Whether each of the consumer, share and streams protocols is enabled.
-fn group_protocols(world: &mut World, connection: broker::ConnId) -> [bool; 3] {
+fn group_protocols(world: &mut Brokers, connection: broker::ConnId) -> [bool; 3] {
     let consumer = ConsumerGroupHeartbeatRequest { group_id: NAME, ..Default::default() };
     let share = ShareGroupHeartbeatRequest { group_id: NAME, ..Default::default() };
     let streams = StreamsGroupHeartbeatRequest { group_id: NAME, ..Default::default() };
@@ -70,7 +70,7 @@ fn group_protocols(world: &mut World, connection: broker::ConnId) -> [bool; 3] {
     errors.map(|error| error != ErrorCode::UNSUPPORTED_VERSION)
 }
 
-fn set_feature(world: &mut World, connection: broker::ConnId, feature: &str, level: i16) -> ErrorCode {
+fn set_feature(world: &mut Brokers, connection: broker::ConnId, feature: &str, level: i16) -> ErrorCode {
     let upgrade_type = if level == 0 { 2 } else { 1 };
     let update =
         FeatureUpdateKey { feature: Text::from(feature), max_version_level: level, upgrade_type, ..Default::default() };
@@ -79,8 +79,8 @@ fn set_feature(world: &mut World, connection: broker::ConnId, feature: &str, lev
 
 #[test]
 fn the_new_group_protocols_wait_for_finalization_and_can_be_disabled() {
-    let disk = World::start(MemoryDisk::new(1), 2, &[("vltava.version.max", "2")]).stop();
-    let mut world = World::start(disk, 2, &[]);
+    let disk = Brokers::single(MemoryDisk::new(1), 2, &[("vltava.version.max", "2")]).shut_down();
+    let mut world = Brokers::single(disk, 2, &[]);
     let connection = world.connect(1);
     assert_eq!(group_protocols(&mut world, connection), [false; 3]);
     for (feature, level) in
@@ -98,14 +98,14 @@ fn the_new_group_protocols_wait_for_finalization_and_can_be_disabled() {
 #[test]
 #[should_panic(expected = "supports vltava.version 2 at most, but the cluster is finalized at")]
 fn a_node_below_the_finalized_level_does_not_start() {
-    let disk = World::start(MemoryDisk::new(1), 1, &[]).stop();
-    World::start(disk, 1, &[("vltava.version.max", "2")]);
+    let disk = Brokers::single(MemoryDisk::new(1), 1, &[]).shut_down();
+    Brokers::single(disk, 1, &[("vltava.version.max", "2")]);
 }
 
 /// Java clients keep the features of the highest epoch, and Kafka's nodes report their metadata offset.
 #[test]
 fn the_features_epoch_is_the_metadata_offset() {
-    let mut world = World::start(MemoryDisk::new(1), 2, &[]);
+    let mut world = Brokers::single(MemoryDisk::new(1), 2, &[]);
     let connection = world.connect(1);
     let request = ApiVersionsRequest {
         client_software_name: "test".into(),

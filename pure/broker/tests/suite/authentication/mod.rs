@@ -2,7 +2,7 @@
 
 mod gssapi;
 
-use crate::world::World;
+use crate::brokers::Brokers;
 use broker::sasl::{Credentials, Exchange, SaslMechanism};
 use broker::{ConnId, ConnectionSecurity, Input, ListenerPolicy, ListenerSecurity};
 use bytes::Bytes;
@@ -29,11 +29,11 @@ fn gate(session_ms: Option<u64>) -> Arc<ListenerSecurity> {
     })
 }
 
-pub fn connect(world: &mut World, number: u64, gate: Arc<ListenerSecurity>) -> ConnId {
+pub fn connect(world: &mut Brokers, number: u64, gate: Arc<ListenerSecurity>) -> ConnId {
     open(world, number, ConnectionSecurity { gate: Some(gate), ..ConnectionSecurity::default() })
 }
 
-fn open(world: &mut World, number: u64, entrance: ConnectionSecurity) -> ConnId {
+fn open(world: &mut Brokers, number: u64, entrance: ConnectionSecurity) -> ConnId {
     let (connection, peer) = (ConnId(number), "127.0.0.1:1000".parse().expect("an address"));
     let local = "127.0.0.1:9092".parse().expect("an address");
     world.push(0, Input::Opened { connection, peer, local, entrance });
@@ -41,7 +41,7 @@ fn open(world: &mut World, number: u64, entrance: ConnectionSecurity) -> ConnId 
     connection
 }
 
-fn handshake(world: &mut World, connection: ConnId, mechanism: &str) -> SaslHandshakeResponse {
+fn handshake(world: &mut Brokers, connection: ConnId, mechanism: &str) -> SaslHandshakeResponse {
     world.ask(connection, 1, &SaslHandshakeRequest { mechanism: Text::from(mechanism) })
 }
 
@@ -52,7 +52,7 @@ pub fn credentials(user: &str, password: &str, is_delegation_token: bool) -> Cre
 
 /// The broker's last answer of a login.
 pub fn log_in(
-    world: &mut World,
+    world: &mut Brokers,
     connection: ConnId,
     mechanism: SaslMechanism,
     with: Credentials,
@@ -74,8 +74,8 @@ pub fn log_in(
 }
 
 /// A broker that knows bob by SCRAM.
-fn world() -> (World, ConnId) {
-    let mut world = World::start(MemoryDisk::new(1), 1, SETTINGS);
+fn world() -> (Brokers, ConnId) {
+    let mut world = Brokers::single(MemoryDisk::new(1), 1, SETTINGS);
     let admin = world.connect(1);
     let salted = broker::sasl::Digest::Sha256.salted("secret", b"salt", 4096);
     let bob = ScramCredentialUpsertion {
@@ -248,7 +248,7 @@ fn users_are_described_and_forgotten() {
 fn an_audit_is_told_who_did_what() {
     let settings =
         [SETTINGS, &[("vltava.audit.log", "log"), ("vltava.audit.events", "changes,logins,access")]].concat();
-    let mut world = World::start(MemoryDisk::new(1), 1, &settings);
+    let mut world = Brokers::single(MemoryDisk::new(1), 1, &settings);
     let (right, wrong) = (connect(&mut world, 2, gate(None)), connect(&mut world, 3, gate(None)));
     log_in(&mut world, right, SaslMechanism::Plain, credentials("alice", "pencil", false));
     log_in(&mut world, wrong, SaslMechanism::Plain, credentials("alice", "crayon", false));

@@ -3,7 +3,6 @@
 use super::fixture::*;
 use crate::brokers::Brokers;
 use crate::share_partitions::queue::{Queue, alter_configs, cluster, create_topic, message};
-use crate::world::World;
 use metadata::config::ResourceKind::{Broker, Topic};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use types::ErrorCode;
@@ -154,7 +153,8 @@ fn own_tiered_topics_need_the_bucket_and_block_a_rollback_until_they_are_recalle
     let found = broker::inspect(&brokers.disks[0]).unwrap();
     assert_eq!(found.refuse_tiered(), Ok(()));
     assert!(found.refuse_remote().is_err_and(|error| error.contains("which Kafka cannot read: t.")));
-    let failure = catch_unwind(AssertUnwindSafe(|| drop(World::start(disk, 1, &[])))).expect_err("it must not start");
+    let failure =
+        catch_unwind(AssertUnwindSafe(|| drop(Brokers::single(disk, 1, &[])))).expect_err("it must not start");
     let failure = failure.downcast_ref::<String>().unwrap();
     assert!(failure.contains("vltava.remote.storage.url is not set, but these topics are tiered: t."), "{failure}");
 

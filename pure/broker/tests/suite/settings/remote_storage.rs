@@ -91,7 +91,7 @@ fn downloads() -> Vec<Case> {
         case("remote.list.offsets.request.timeout.ms=2000", 2000..=2200, |f| {
             f.offload(7).bucket.set_down(true);
             let connection = f.connect_to_shard(1, 0);
-            f.send_on(connection, 9, &list_request(0));
+            f.enqueue(connection, 9, &list_request(0));
             f.ms_until(|f| f.response_on::<ListOffsetsRequest>(connection, 9).is_some())
         }),
     ];

@@ -116,14 +116,14 @@ fn a_fetch_waits_for_its_minimum_of_bytes() {
     let batch = queue.batch(Template::default(), 1);
     let min_bytes = i32::try_from(batch.len() * 2).unwrap();
     let request = ShareFetchRequest { min_bytes, ..queue.fetch_request(&mut a, 10, 1000) };
-    queue.send_on(a.connection, 2, &request);
+    queue.enqueue(a.connection, 2, &request);
     queue.append(0, None, batch.clone());
     assert_eq!(queue.polled(&a, 500), None);
     queue.append(1, None, batch.clone());
     assert_eq!(queue.polled(&a, 20).unwrap(), "0-0x1 0-0x1");
     queue.append(0, None, batch);
     let request = ShareFetchRequest { min_bytes, ..queue.fetch_request(&mut a, 10, 1000) };
-    queue.send_on(a.connection, 2, &request);
+    queue.enqueue(a.connection, 2, &request);
     assert_eq!(queue.polled(&a, 990), None);
     assert_eq!(queue.polled(&a, 20).unwrap(), "1-1x1");
 }
@@ -241,7 +241,7 @@ fn an_acknowledgement_is_confirmed_only_when_it_is_stored() {
     assert_eq!(queue.fetch(&mut a, 10), "0-9x1");
     queue.kill(coordinator);
     let request = queue.acknowledge_request(&mut a, &[(0, 9, ACCEPT)]);
-    queue.send_on(a.connection, 2, &request);
+    queue.enqueue(a.connection, 2, &request);
     let response = queue.receive::<ShareAcknowledgeRequest>(&a, 120_000).unwrap();
     assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
     queue.sleep_ms(11_000);

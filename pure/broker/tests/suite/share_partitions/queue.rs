@@ -267,7 +267,7 @@ impl<'a> Queue<'a> {
     }
 
     pub fn call<C: Call>(&mut self, consumer: &Consumer, request: &C) -> C::Response {
-        self.send_on(consumer.connection, 2, request);
+        self.enqueue(consumer.connection, 2, request);
         self.receive::<C>(consumer, 120_000).expect("a response")
     }
 
@@ -286,7 +286,7 @@ impl<'a> Queue<'a> {
     /// Sends a fetch that waits for up to a minute.
     pub fn poll(&mut self, consumer: &mut Consumer, max_records: i32) {
         let request = self.fetch_request(consumer, max_records, 60_000);
-        self.send_on(consumer.connection, 2, &request);
+        self.enqueue(consumer.connection, 2, &request);
         self.sleep_ms(1);
     }
 
