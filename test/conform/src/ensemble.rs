@@ -1,20 +1,20 @@
 //! Takes over a Kafka cluster with its ZooKeeper ensemble. Under load, kills the controller, the ZooKeeper leader and
 //! the whole ensemble, then migrates the metadata to a quorum.
 
-use crate::broker::{free_port, vltava};
 use crate::chaos::load::Load;
 use crate::chaos::timing::{Timing, Window};
 use crate::chaos::{DEFAULT_RATE, judge, now, report};
 use crate::foreign;
-use crate::kafka::{java, stop};
-use crate::takeover::{START_MAX, ask, open, same};
-use std::fs::{self, File};
+use crate::kafka::java;
+use crate::takeover::{START_MAX, ask, same};
+use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
+use vltava_process::{Process, free_port, stop_all, vltava};
 
 const COUNT: usize = 3;
 const PATH: &str = "/kafka";
@@ -40,22 +40,26 @@ struct Group {
     /// Where each takes clients.
     ports: Vec<u16>,
     start: Box<Start>,
-    children: Vec<Option<Child>>,
+    processes: Vec<Option<Process>>,
 }
 
 impl Group {
     fn start(folder: PathBuf, ports: Vec<u16>, start: impl Fn(usize, &Path) -> Command + 'static) -> Group {
-        let mut group = Group { folder, ports, start: Box::new(start), children: (0..COUNT).map(|_| None).collect() };
+        let mut group = Group { folder, ports, start: Box::new(start), processes: (0..COUNT).map(|_| None).collect() };
         (0..COUNT).for_each(|at| group.launch(at));
         group
     }
 
     fn launch(&mut self, at: usize) {
         let home = self.folder.join(at.to_string());
-        let log = File::options().create(true).append(true).open(home.join("log")).expect("our folder takes a file");
-        let mut command = (self.start)(at, &home);
-        command.stdin(Stdio::null()).stdout(log.try_clone().expect("a file can be shared")).stderr(log);
-        self.children[at] = Some(command.spawn().unwrap_or_else(|error| panic!("cannot start {command:?}: {error}")));
+        let process = Process::spawn(&mut (self.start)(at, &home), home.join("log"));
+        self.processes[at] = Some(process.expect("the program starts"));
+    }
+
+    fn wait_listening(&mut self) {
+        for (process, port) in self.processes.iter_mut().flatten().zip(&self.ports) {
+            process.wait_listening(&format!("127.0.0.1:{port}"), START_MAX).expect("the node starts");
+        }
     }
 
     fn addresses(&self) -> String {
@@ -63,19 +67,11 @@ impl Group {
     }
 
     fn kill(&mut self, at: usize) {
-        if let Some(mut child) = self.children[at].take() {
-            child.kill().and_then(|()| child.wait()).expect("it is our own child");
-        }
+        self.processes[at] = None;
     }
 
     fn stop(&mut self) {
-        stop(self.children.iter_mut().filter_map(Option::take).collect());
-    }
-}
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        (0..COUNT).for_each(|at| self.kill(at));
+        stop_all(self.processes.iter_mut().filter_map(Option::take).collect()).expect("the processes stop");
     }
 }
 
@@ -192,7 +188,7 @@ fn fill(options: &Options, folder: &Path, zookeeper: &Group) -> (Vec<u16>, Strin
         broker
     });
     let bootstrap = kafka.addresses();
-    open(&bootstrap);
+    kafka.wait_listening();
     ask(&bootstrap, "java/Fill.java", &["old", &options.records.to_string(), "3", "security"]);
     let old = ask(&bootstrap, "java/Digest.java", &[]);
     kafka.stop();
@@ -217,7 +213,7 @@ fn go(options: &Options, folder: &Path) -> Result<(), String> {
         serve
     });
     let bootstrap = nodes.addresses();
-    open(&bootstrap);
+    nodes.wait_listening();
     same(&old, &ask(&bootstrap, "java/Digest.java", &[]), "the contents changed in the takeover");
     step("taken over with ZooKeeper: the contents are unchanged");
 

@@ -15,8 +15,7 @@ const SLF4J_VERSION: &str = "1.7.36";
 
 /// The folder of all that is installed.
 fn cache() -> PathBuf {
-    let target = crate::build_folder().parent().expect("a build folder lies in the target folder").to_path_buf();
-    target.join("foreign")
+    vltava_process::build_directory().with_file_name("foreign")
 }
 
 #[must_use]

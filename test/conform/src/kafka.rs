@@ -1,16 +1,12 @@
 //! Runs an Apache Kafka cluster from the jars that are installed with the third-party clients.
 
 use crate::foreign;
-use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
-
-/// How long a JVM may take until it serves, on a machine that is busy with other tests.
-const START_MAX: Duration = Duration::from_secs(180);
+use std::process::{Command, Stdio};
+use vltava_process::{DEADLINE, Process, free_port, is_listening, poll, stop_all};
 
 pub struct Kafka {
-    pub nodes: Vec<Child>,
+    nodes: Vec<Process>,
     classpath: String,
     pub folder: PathBuf,
     pub bootstrap: String,
@@ -28,11 +24,7 @@ impl Kafka {
     pub fn start_of(jars: Option<&str>, count: usize, settings: &[&str]) -> Kafka {
         foreign::install_kafka().expect("Kafka can be installed");
         let classpath = jars.map_or_else(foreign::classpath, str::to_owned);
-        let bound: Vec<TcpListener> =
-            (0..2 * count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-        let port = |at: usize| bound[at].local_addr().expect("it is bound").port();
-        let ports: Vec<(u16, u16)> = (0..count).map(|node| (port(2 * node), port(2 * node + 1))).collect();
-        drop(bound);
+        let ports: Vec<(u16, u16)> = (0..count).map(|_| (free_port(), free_port())).collect();
         // The port distinguishes the clusters of tests that share a process.
         let folder = std::env::temp_dir().join(format!("vltava-kafka-{}-{}", std::process::id(), ports[0].0));
         let voters: Vec<String> =
@@ -74,7 +66,12 @@ impl Kafka {
         let mut tool = java(&self.classpath, "kafka.tools.StorageTool");
         tool.args(["format", "--cluster-id", "4L6g3nShT-eMCtK--X86sw"]).args(format).arg("--config").arg(settings);
         assert!(tool.status().expect("java is there").success(), "the node's folder is not formatted");
-        self.nodes.push(java(&self.classpath, "kafka.Kafka").arg(settings).spawn().expect("java is there"));
+        self.spawn(settings);
+    }
+
+    fn spawn(&mut self, settings: &Path) {
+        let node = Process::spawn(java(&self.classpath, "kafka.Kafka").arg(settings), settings.with_extension("log"));
+        self.nodes.push(node.expect("java is there"));
     }
 
     /// Ends a cluster and starts it on its data once more.
@@ -85,50 +82,30 @@ impl Kafka {
 
     /// Ends all nodes as an operator does.
     pub fn stop(&mut self) {
-        stop(std::mem::take(&mut self.nodes));
+        stop_all(std::mem::take(&mut self.nodes)).expect("Kafka stops");
     }
 
     /// Starts all nodes on their data.
     pub fn again(&mut self) {
         for node in 0..self.bootstrap.split(',').count() {
-            let settings = self.folder.join(node.to_string()).join("server.properties");
-            self.nodes.push(java(&self.classpath, "kafka.Kafka").arg(settings).spawn().expect("java is there"));
+            self.spawn(&self.folder.join(node.to_string()).join("server.properties"));
         }
         self.wait();
     }
 
     /// Waits until each node takes connections, which it does once the cluster knows it.
     pub fn wait(&mut self) {
-        let give_up = Instant::now() + START_MAX;
-        for address in self.bootstrap.clone().split(',') {
-            while TcpStream::connect(address).is_err() {
-                for node in &mut self.nodes {
-                    assert_eq!(node.try_wait().expect("it is our child"), None, "a node has ended");
-                }
-                assert!(Instant::now() < give_up, "{address}: no connection after {START_MAX:?}");
-                std::thread::sleep(Duration::from_millis(200));
-            }
-        }
-    }
-}
-
-/// Ends processes together by SIGTERM, and waits for them.
-pub fn stop(mut nodes: Vec<Child>) {
-    for node in &nodes {
-        let sent = Command::new("kill").args(["-TERM", &node.id().to_string()]).status();
-        assert!(sent.is_ok_and(|status| status.success()), "cannot send SIGTERM");
-    }
-    for node in &mut nodes {
-        node.wait().expect("our own child can be waited for");
+        let is_up = poll(DEADLINE, || {
+            self.nodes.iter_mut().try_for_each(Process::check_running).expect("every node runs");
+            self.bootstrap.split(',').all(is_listening).then_some(())
+        });
+        assert!(is_up.is_some(), "{}: no connection after {DEADLINE:?}", self.bootstrap);
     }
 }
 
 impl Drop for Kafka {
     fn drop(&mut self) {
-        for node in &mut self.nodes {
-            let _ = node.kill();
-            let _ = node.wait();
-        }
+        self.nodes.clear();
         let _ = std::fs::remove_dir_all(&self.folder);
     }
 }

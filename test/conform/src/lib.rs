@@ -31,9 +31,9 @@ pub fn home() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The command for an integration test binary of `vltava-client`, which is built if necessary.
+/// The command for the integration tests of `vltava-client`, which are built if necessary.
 #[must_use]
-pub fn client_test(name: &str) -> Command {
+pub fn client_suite() -> Command {
     let mut cargo = Command::new(env!("CARGO"));
     // Cargo sets these for the running test. Build scripts track them, so inheriting them would cause a rebuild.
     let is_inherited = |name: &OsString| {
@@ -41,25 +41,16 @@ pub fn client_test(name: &str) -> Command {
     };
     cargo.env_clear().envs(std::env::vars_os().filter(|(name, _)| !is_inherited(name)));
     // Selecting one package would change the features and rebuild too. Other packages have tests of the same name.
-    cargo.args(["test", "--workspace", "--no-run", "--message-format=json-render-diagnostics", "--test", name]);
+    cargo.args(["test", "--workspace", "--no-run", "--message-format=json-render-diagnostics", "--test", "suite"]);
     let output = cargo.stderr(Stdio::inherit()).output().expect("cargo starts");
-    assert!(output.status.success(), "failed to build the test {name}");
+    assert!(output.status.success(), "failed to build the client's tests");
     let artifact =
         serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>().flatten().find(|artifact| {
             let manifest = artifact["manifest_path"].as_str().unwrap_or_default();
-            manifest.ends_with("shell/client/Cargo.toml") && artifact["target"]["name"] == name
+            manifest.ends_with("shell/client/Cargo.toml") && artifact["target"]["name"] == "suite"
         });
     let artifact = artifact.expect("the client has this test");
     let mut test = Command::new(artifact["executable"].as_str().expect("a test is executable"));
     test.current_dir(home().join("../../shell/client"));
     test
-}
-
-/// The build folder that this very program was built into, such as `target/debug`.
-fn build_folder() -> PathBuf {
-    let own = std::env::current_exe().expect("a running program has a path");
-    let folder = own.parent().expect("a program lies in a folder");
-    // Tests lie one deeper, in `deps`.
-    let folder = if folder.ends_with("deps") { folder.parent().expect("deps has a parent") } else { folder };
-    folder.to_path_buf()
 }

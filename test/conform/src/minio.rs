@@ -1,11 +1,11 @@
 //! A MinIO server on loopback with one bucket. The test's own requests go through curl, not through the broker's S3 library.
 
-use crate::drills::process::{Process, tail};
 use crate::drills::{DEADLINE, Outcome, ensure};
 use crate::foreign;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
+use vltava_process::{Process, tail};
 
 pub const BUCKET: &str = "records";
 pub const SECRET_KEY: &str = "testsecret";
@@ -48,7 +48,7 @@ impl Minio {
 
     /// From now on, requests get no response.
     pub fn pause(&mut self) -> Outcome {
-        self.process.as_mut().ok_or("MinIO is not running")?.signal("STOP")
+        Ok(self.process.as_mut().ok_or("MinIO is not running")?.signal("STOP")?)
     }
 
     /// From now on, connections are refused.

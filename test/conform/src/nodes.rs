@@ -1,17 +1,16 @@
 //! A three-node cluster whose nodes an external suite can kill, stop, pause and restart. Its state is in files, so that
 //! `ctl` can run as a separate process.
 
-use crate::broker;
 use crate::drills::Outcome;
 use crate::mixed::{Implementation, KAFKA_SETTINGS, Release, check_log};
-use std::fs::{self, File};
-use std::net::{Ipv4Addr, TcpStream};
+use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 use vltava_client::Client;
+use vltava_process::{Process, free_port, is_listening, poll, signal, vltava};
 
 const COUNT: u16 = 3;
 const OPEN_MAX: Duration = Duration::from_secs(30);
@@ -19,7 +18,6 @@ const OPEN_MAX: Duration = Duration::from_secs(30);
 const MIXED_MAX: Duration = Duration::from_secs(180);
 const KAFKA_VERSION: &str = "4.3";
 const STOP_MAX: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_millis(10);
 
 /// A folder with the nodes' data, logs, ports and process ids.
 pub struct Nodes {
@@ -112,7 +110,7 @@ impl Nodes {
     fn create(settings: &[&str]) -> Result<Nodes, String> {
         let folder = std::env::temp_dir().join(format!("vltava-nodes-{}", std::process::id()));
         fs::create_dir_all(&folder).map_err(|error| error.to_string())?;
-        let ports: Vec<String> = (0..2 * COUNT).map(|_| broker::free_port().to_string()).collect();
+        let ports: Vec<String> = (0..2 * COUNT).map(|_| free_port().to_string()).collect();
         fs::write(folder.join("ports"), ports.join("\n")).map_err(|error| error.to_string())?;
         fs::write(folder.join("settings"), settings.join("\n")).map_err(|error| error.to_string())?;
         Ok(Nodes { folder, is_kept: false })
@@ -159,10 +157,10 @@ pub fn ctl(folder: &Path, verb: &str, id: u16) -> Result<(), String> {
     match (verb, pid) {
         ("start", None) => spawn(folder, id).and_then(|()| wait_until_open(folder, id)),
         ("start", Some(_)) | ("kill" | "stop" | "pause" | "resume", None) => Ok(()),
-        ("kill", Some(pid)) => signal("-KILL", pid).and_then(|()| wait_until_gone(folder, id)),
-        ("stop", Some(pid)) => signal("-TERM", pid).and_then(|()| wait_until_gone(folder, id)),
-        ("pause", Some(pid)) => signal("-STOP", pid),
-        ("resume", Some(pid)) => signal("-CONT", pid),
+        ("kill", Some(pid)) => end(folder, id, pid, "KILL"),
+        ("stop", Some(pid)) => end(folder, id, pid, "TERM"),
+        ("pause", Some(pid)) => Ok(signal(pid, "STOP")?),
+        ("resume", Some(pid)) => Ok(signal(pid, "CONT")?),
         (other, _) => Err(format!("`{other}` is not kill, stop, start, pause or resume")),
     }
 }
@@ -180,20 +178,9 @@ fn running(folder: &Path, id: u16) -> Option<u32> {
     (!state.is_empty() && !state.starts_with('Z')).then_some(pid)
 }
 
-fn signal(name: &str, pid: u32) -> Result<(), String> {
-    let sent = Command::new("kill").args([name, &pid.to_string()]).status().map_err(|error| error.to_string())?;
-    if sent.success() { Ok(()) } else { Err(format!("kill {name} {pid} failed")) }
-}
-
-fn wait_until_gone(folder: &Path, id: u16) -> Result<(), String> {
-    let start = Instant::now();
-    while running(folder, id).is_some() {
-        if start.elapsed() > STOP_MAX {
-            return Err(format!("node {id} does not end"));
-        }
-        thread::sleep(PAUSE);
-    }
-    Ok(())
+fn end(folder: &Path, id: u16, pid: u32, signal_name: &str) -> Result<(), String> {
+    signal(pid, signal_name)?;
+    poll(STOP_MAX, || running(folder, id).is_none().then_some(())).ok_or_else(|| format!("node {id} does not end"))
 }
 
 /// The configuration file of a node in a mixed cluster.
@@ -216,7 +203,7 @@ fn command(folder: &Path, id: u16) -> Result<Command, String> {
         java.args(Release::install(KAFKA_VERSION)?.arguments("kafka.Kafka")).arg(config(folder, id));
         return Ok(java);
     }
-    let mut command = broker::vltava();
+    let mut command = vltava();
     if config(folder, id).exists() {
         command.args(["serve", "--config"]).arg(config(folder, id));
         return Ok(command);
@@ -232,25 +219,13 @@ fn command(folder: &Path, id: u16) -> Result<Command, String> {
 }
 
 fn spawn(folder: &Path, id: u16) -> Result<(), String> {
-    let log = File::options().create(true).append(true).open(folder.join(format!("{id}.log")));
-    let log = log.map_err(|error| error.to_string())?;
-    let mut command = command(folder, id)?;
     // A suite ends its cases by their groups, and a node that a case has started outlives it.
-    command.process_group(0).stdin(Stdio::null());
-    command.stdout(log.try_clone().map_err(|error| error.to_string())?).stderr(log);
-    let child = command.spawn().map_err(|error| format!("cannot start node {id}: {error}"))?;
-    fs::write(folder.join(format!("{id}.pid")), child.id().to_string()).map_err(|error| error.to_string())
+    let process = Process::spawn(command(folder, id)?.process_group(0), folder.join(format!("{id}.log")))?;
+    fs::write(folder.join(format!("{id}.pid")), process.detach().to_string()).map_err(|error| error.to_string())
 }
 
 fn wait_until_open(folder: &Path, id: u16) -> Result<(), String> {
-    let begin = Instant::now();
     let limit = if config(folder, id).exists() { MIXED_MAX } else { OPEN_MAX };
-    let port: u16 = port(folder, id).parse().map_err(|_| "the file of ports is damaged".to_owned())?;
-    while TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() {
-        if begin.elapsed() > limit {
-            return Err(format!("node {id} does not open its port"));
-        }
-        thread::sleep(PAUSE);
-    }
-    Ok(())
+    let address = format!("127.0.0.1:{}", port(folder, id));
+    poll(limit, || is_listening(&address).then_some(())).ok_or_else(|| format!("node {id} does not open its port"))
 }

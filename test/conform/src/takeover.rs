@@ -1,14 +1,13 @@
 //! Migrates a Kafka cluster in place, runs a workload, and rolls back to Kafka, comparing the contents after each
 //! switch.
 
-use crate::broker::vltava;
 use crate::case::{command, java};
 use crate::foreign;
-use crate::kafka::{self, Kafka};
+use crate::kafka::Kafka;
 use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
+use vltava_process::{Process, stop_all, vltava};
 
 const SECURED: &[&str] =
     &["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"];
@@ -38,24 +37,6 @@ pub struct Options {
     pub kafka: Option<String>,
 }
 
-/// Processes that do not outlive a failed run.
-struct Nodes(Vec<Child>);
-
-impl Nodes {
-    fn stop(mut self) {
-        kafka::stop(std::mem::take(&mut self.0));
-    }
-}
-
-impl Drop for Nodes {
-    fn drop(&mut self) {
-        for node in &mut self.0 {
-            let _ = node.kill();
-            let _ = node.wait();
-        }
-    }
-}
-
 /// What a program of `cases/java` prints.
 pub fn ask(bootstrap: &str, case: &str, arguments: &[&str]) -> String {
     let output = command(case).args(arguments).env("BOOTSTRAP", bootstrap).output().expect("java is there");
@@ -68,28 +49,17 @@ fn settings(kafka: &Kafka, node: usize) -> String {
     kafka.folder.join(node.to_string()).join("server.properties").display().to_string()
 }
 
-/// Runs this broker in the place of each node.
-fn serve(kafka: &Kafka, count: usize) -> Nodes {
-    let start = |node| {
-        let log = std::fs::File::create(kafka.folder.join(format!("{node}.log"))).expect("our folder takes a file");
-        let mut serve = vltava();
-        serve.args(["serve", "--config", &settings(kafka, node)]).stdout(Stdio::null()).stderr(log);
-        serve.spawn().expect("the binary is built")
+/// Runs Vltava in the place of each node.
+fn serve(kafka: &Kafka) -> Vec<Process> {
+    let start = |(node, _)| {
+        let log = kafka.folder.join(format!("{node}.log"));
+        Process::spawn(vltava().args(["serve", "--config", &settings(kafka, node)]), log).expect("the binary starts")
     };
-    let nodes = Nodes((0..count).map(start).collect());
-    open(&kafka.bootstrap);
-    nodes
-}
-
-/// Waits until every broker takes connections.
-pub(crate) fn open(bootstrap: &str) {
-    let give_up = Instant::now() + START_MAX;
-    for address in bootstrap.split(',') {
-        while TcpStream::connect(address).is_err() {
-            assert!(Instant::now() < give_up, "{address}: no connection");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+    let mut nodes: Vec<Process> = kafka.bootstrap.split(',').enumerate().map(start).collect();
+    for (node, address) in nodes.iter_mut().zip(kafka.bootstrap.split(',')) {
+        node.wait_listening(address, START_MAX).expect("the node starts");
     }
+    nodes
 }
 
 /// What is said of each node, and whether all is well with it.
@@ -135,14 +105,14 @@ pub fn migrate_and_roll_back(options: &Options) {
         }
     }
 
-    let nodes = serve(&kafka, count);
+    let nodes = serve(&kafka);
     same(&old, &ask(&bootstrap, "java/Digest.java", &[]), "the contents changed in the takeover");
     step("taken over: the contents are unchanged");
     ask(&bootstrap, "java/Fill.java", &["new", &records, &replicas]);
     let worked = ask(&bootstrap, "java/Work.java", &[&options.seconds.to_string(), &replicas]);
     step(&format!("{} s of work: {}", options.seconds, worked.trim_end()));
     let new = ask(&bootstrap, "java/Digest.java", &[]);
-    nodes.stop();
+    stop_all(nodes).expect("the nodes stop");
     for node in 0..count {
         let (is_well, said) = takeover(&kafka, node, &["--back"]);
         assert!(is_well && said.contains("ready for rollback. Start Kafka"), "{said}");
@@ -164,9 +134,10 @@ pub fn migrate_live_groups(version: &str, jars: Option<&str>) {
     let mut kafka = Kafka::start_of(jars, 1, FAST_GROUPS);
     let mut program = java(&jars.map_or_else(foreign::classpath, foreign::classpath_with), "LiveGroups");
     program.arg(version).env("BOOTSTRAP", &kafka.bootstrap).current_dir(&kafka.folder);
-    let mut clients = Nodes(vec![program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("java starts")]);
-    let mut input = clients.0[0].stdin.take().expect("it is piped");
-    let mut output = BufReader::new(clients.0[0].stdout.take().expect("it is piped")).lines();
+    let mut clients = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("java starts");
+    let mut input = clients.stdin.take().expect("it is piped");
+    let mut output = BufReader::new(clients.stdout.take().expect("it is piped")).lines();
+    let _clients = Process::adopt(clients);
     // Every wait in the program has a deadline, so it responds or exits.
     let mut round = || writeln!(input).is_ok() && output.next().is_some_and(|line| line.is_ok_and(|it| it == "done"));
     assert!(round(), "the groups failed on Kafka, before the takeover");
@@ -174,11 +145,10 @@ pub fn migrate_live_groups(version: &str, jars: Option<&str>) {
     kafka.stop();
     let (is_ready, report) = takeover(&kafka, 0, &["--json"]);
     assert!(is_ready && report.contains(r#""newer_groups":["consumers","abandoned","queue","counter"]"#), "{report}");
-    let nodes = serve(&kafka, 1);
-    let log = || std::fs::read_to_string(kafka.folder.join("0.log")).unwrap_or_default();
-    assert!(round(), "the groups failed after the takeover; the broker logged:\n{}", log());
+    let nodes = serve(&kafka);
+    assert!(round(), "the groups failed after the takeover; the broker logged:\n{}", nodes[0].output());
 
-    nodes.stop();
+    stop_all(nodes).expect("the nodes stop");
     let (is_ready, report) = takeover(&kafka, 0, &["--back"]);
     assert!(is_ready && report.contains(&format!("Apache Kafka {version} or newer")), "{report}");
     kafka.again();

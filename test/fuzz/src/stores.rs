@@ -5,7 +5,7 @@ use types::Rng;
 use vltava_client::stores::{Certificate, Secret, Store};
 
 /// Written by `keytool -genkeypair`.
-const JKS: &[u8] = include_bytes!("../../../shell/server/tests/tls/stores/localhost.jks");
+const JKS: &[u8] = include_bytes!("../../../shell/server/tests/suite/tls/stores/localhost.jks");
 const MAGIC_BYTES: usize = 4;
 
 pub fn run(case: u64) {

@@ -41,9 +41,7 @@ fn shell(world: &World, line: &str) -> Command {
     let folder = binary.parent().expect("it lies in a folder").display().to_string();
     let path = format!("{folder}:{}", std::env::var("PATH").unwrap_or_default());
     let mut shell = Command::new("bash");
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("VLTAVA_")) {
-        shell.env_remove(name);
-    }
+    vltava_process::without_settings(&mut shell);
     shell.args(["-c", line]).current_dir(world.file("")).env("PATH", path).env("VLTAVA_BOOTSTRAP", world.bootstrap());
     shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     shell

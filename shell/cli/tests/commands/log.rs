@@ -24,7 +24,7 @@ fn wait_for(world: &World, what: &str, is_it: impl Fn(&Value) -> bool) -> Value 
 fn lines_of_json_say_what_they_are_about() {
     let disks = ["one", "two"].map(|name| format!("{}/log-{}-{name}", env!("CARGO_TARGET_TMPDIR"), std::process::id()));
     let [one, two] = &disks;
-    let world = World::logging(&["--log-format", "json", "--set", &format!("log.dirs={one},{two}")]);
+    let world = World::with(&["--log-format", "json", "--set", &format!("log.dirs={one},{two}")]);
     world.run("topic create rivers --partitions 2");
     for disk in &disks {
         world.run(&format!("broker move-replicas 1 rivers:1 --to {disk}"));
@@ -44,7 +44,7 @@ fn lines_of_json_say_what_they_are_about() {
 
 #[test]
 fn its_level_is_changed_while_the_broker_runs() {
-    let world = World::logging(&[]);
+    let world = World::start();
     check(
         &world,
         "config describe --broker-logger 1

@@ -1,9 +1,9 @@
 //! Tiered storage and restore on the directory back end.
 
-use crate::world::{World, plainly};
+use crate::world::World;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
+use vltava_process::vltava;
 
 const SETTINGS: &str = "listeners=PLAINTEXT://127.0.0.1:PORT0
 log.dirs=FOLDER
@@ -52,8 +52,7 @@ fn records_are_tiered_read_back_and_restored() {
     drop(world);
 
     let world = World::of_prepared_files(&[&settings], |file| {
-        let mut restore = plainly(Command::new(env!("CARGO_BIN_EXE_vltava")));
-        let output = restore.args(["restore", "--config", file, "--replace"]).output().expect("the binary is built");
+        let output = vltava().args(["restore", "--config", file, "--replace"]).output().expect("the binary is built");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     });
     produce(&world, 3000..3010);
@@ -71,8 +70,8 @@ fn a_node_that_has_uploaded_does_not_create_its_bucket_directory_again() {
     wait(&world, "the first backup", || world.feed(&dry_run, b"").status.success());
     world.stop_node(0);
     std::fs::remove_dir_all(&bucket).expect("the test owns the bucket");
-    let mut serve = plainly(Command::new(env!("CARGO_BIN_EXE_vltava")));
-    let output = serve.args(["serve", "--config", &world.file("0.properties")]).output().expect("the binary is built");
+    let output =
+        vltava().args(["serve", "--config", &world.file("0.properties")]).output().expect("the binary is built");
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(errors.contains("this cluster has uploaded to a bucket before") && !bucket.exists(), "{errors}");
 }

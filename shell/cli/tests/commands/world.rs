@@ -1,19 +1,19 @@
 //! The test fixture: starts brokers in temporary directories, and runs commands against them.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
+use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
+use vltava_process::{Process, READY, binary, free_address, free_port, is_listening, poll, vltava, without_settings};
 
 /// Long enough for any machine, short enough to fail a test.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 pub struct World {
-    broker: Option<Child>,
+    broker: Option<Process>,
     /// Those of `of_files`.
-    nodes: Vec<Child>,
+    nodes: Vec<Process>,
     folder: PathBuf,
     bootstrap: String,
     started: Instant,
@@ -39,41 +39,38 @@ impl World {
     pub fn with_open_files(count: u32) -> World {
         let mut shell = Command::new("sh");
         let limited = format!("ulimit -n {count}; exec \"$0\" \"$@\"");
-        shell.args(["-c", &limited, env!("CARGO_BIN_EXE_vltava")]);
-        World::launch(plainly(shell), &[])
-    }
-
-    /// A broker whose log is read by `log`.
-    pub fn logging(words: &[&str]) -> World {
-        let mut shell = Command::new("sh");
-        shell.args(["-c", "exec \"$0\" \"$@\" 2>\"$BROKER_LOG\"", env!("CARGO_BIN_EXE_vltava")]);
-        World::launch(plainly(shell), words)
+        without_settings(&mut shell).args(["-c", &limited]).arg(binary());
+        World::launch(shell, &[])
     }
 
     /// What the broker has logged so far.
     pub fn log(&self) -> String {
-        std::fs::read_to_string(self.folder.with_extension("log")).expect("the broker logs to a file")
+        self.broker.as_ref().expect("there is a broker").output()
     }
 
     /// Sends the broker a signal, such as STOP and CONT.
     pub fn signal(&self, name: &str) {
-        signal(self.broker.as_ref().expect("there is a broker"), name);
+        vltava_process::signal(self.broker.as_ref().expect("there is a broker").id(), name).expect("the broker runs");
     }
 
     fn launch(mut command: Command, words: &[&str]) -> World {
+        let mut world = World::empty(String::new());
+        command.args(["serve", "--listen", "127.0.0.1:0", "--set", "vltava.http.listen=127.0.0.1:0", "--data-dir"]);
+        let [stdout, stderr] = ["out", "log"].map(|extension| world.folder.with_extension(extension));
+        let broker = Process::spawn_split(command.arg(&world.folder).args(words), [&stdout, &stderr]);
+        let broker = world.broker.insert(broker.expect("the binary starts"));
+        world.bootstrap = broker.wait_ready(PATIENCE).expect("the broker starts");
+        assert!(broker.stdout().starts_with(READY), "the first line announces readiness: {}", broker.stdout());
+        world.started = Instant::now();
+        world
+    }
+
+    /// A world with a unique directory name, and without nodes.
+    fn empty(bootstrap: String) -> World {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let name = format!("cli-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
         let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
-        command.env("BROKER_LOG", folder.with_extension("log"));
-        command.args(["serve", "--listen", "127.0.0.1:0", "--set", "vltava.http.listen=127.0.0.1:0", "--data-dir"]);
-        let mut broker = command.arg(&folder).args(words).stdout(Stdio::piped()).spawn().expect("the binary is built");
-        let mut ready = String::new();
-        let mut out = BufReader::new(broker.stdout.take().expect("it is a pipe"));
-        out.read_line(&mut ready).expect("a pipe can be read");
-        let address = ready.strip_prefix("vltava is ready: clients at ").and_then(|rest| rest.split_once(','));
-        let (address, _) = address.unwrap_or_else(|| panic!("the broker did not start: {ready}"));
-        let bootstrap = address.to_owned();
-        World { broker: Some(broker), nodes: Vec::new(), folder, bootstrap, started: Instant::now() }
+        World { broker: None, nodes: Vec::new(), folder, bootstrap, started: Instant::now() }
     }
 
     /// A world in which nodes run with these files of settings; `FOLDER` and `PORT0` to `PORT9` in them are filled in. Clients
@@ -84,53 +81,47 @@ impl World {
 
     /// As `of_files`; `prepare` is given the path of each file before its node starts.
     pub fn of_prepared_files(files: &[&str], prepare: impl Fn(&str)) -> World {
-        let mut world = World::without_broker();
-        world.folder =
-            PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("files-{}", world.bootstrap.replace(':', "-")));
+        let ports = [(); 10].map(|()| free_port().to_string());
+        let mut world = World::empty(format!("127.0.0.1:{}", ports[0]));
         std::fs::create_dir_all(&world.folder).expect("the folder for temporary files takes a folder");
-        let bound: Vec<TcpListener> = (0..10).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-        let ports: Vec<String> =
-            bound.iter().map(|bound| bound.local_addr().expect("it is bound").port().to_string()).collect();
-        drop(bound);
-        world.bootstrap = format!("127.0.0.1:{}", ports[0]);
         let nodes = files.iter().enumerate().map(|(node, text)| {
             let text = text.replace("FOLDER", &world.file(&node.to_string()));
             let text = (0..10).fold(text, |text, port| text.replace(&format!("PORT{port}"), &ports[port]));
             let file = world.file(&format!("{node}.properties"));
             std::fs::write(&file, text).expect("our folder takes a file");
             prepare(&file);
-            serve(&file)
+            world.serve(node, &file)
         });
         world.nodes = nodes.collect();
-        while std::net::TcpStream::connect(&world.bootstrap).is_err() {
-            assert!(world.is_patient(), "nobody serves clients");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let is_up = poll(PATIENCE, || is_listening(&world.bootstrap).then_some(()));
+        assert!(is_up.is_some(), "no node listens at {}", world.bootstrap);
         world
+    }
+
+    fn serve(&self, node: usize, file: &str) -> Process {
+        Process::spawn(vltava().args(["serve", "--config", file]), self.file(&format!("{node}.log")))
+            .expect("the binary starts")
     }
 
     /// Stops a node of `of_files` with SIGTERM.
     pub fn stop_node(&mut self, node: usize) {
-        signal(&self.nodes[node], "TERM");
-        assert!(self.nodes[node].wait().is_ok_and(|status| status.success()), "node {node} did not stop well");
+        self.nodes[node].stop(PATIENCE).expect("the node stops cleanly");
     }
 
     /// Starts a stopped node of `of_files` again.
     pub fn start_node(&mut self, node: usize) {
-        self.nodes[node] = serve(&self.file(&format!("{node}.properties")));
+        self.nodes[node] = self.serve(node, &self.file(&format!("{node}.properties")));
     }
 
     /// Stops a node of `of_files`, and starts it with another file of settings.
     pub fn restart(&mut self, node: usize, file: &str) {
         self.stop_node(node);
-        self.nodes[node] = serve(file);
+        self.nodes[node] = self.serve(node, file);
     }
 
     /// A world at whose address nobody listens.
     pub fn without_broker() -> World {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("there is a free port");
-        let bootstrap = listener.local_addr().expect("it is bound").to_string();
-        World { broker: None, nodes: Vec::new(), folder: PathBuf::new(), bootstrap, started: Instant::now() }
+        World::empty(free_address())
     }
 
     /// A path in the broker's own folder, which goes with it.
@@ -212,41 +203,17 @@ impl World {
 
 impl Drop for World {
     fn drop(&mut self) {
-        for node in &mut self.nodes {
-            let _ = node.kill();
-            let _ = node.wait();
-        }
-        if !self.nodes.is_empty() {
-            let _ = std::fs::remove_dir_all(&self.folder);
-        }
-        if let Some(mut broker) = self.broker.take() {
-            let _ = broker.kill();
-            let _ = broker.wait();
-            let _ = std::fs::remove_dir_all(&self.folder);
-            let _ = std::fs::remove_file(self.folder.with_extension("log"));
+        self.nodes.clear();
+        self.broker = None;
+        let _ = std::fs::remove_dir_all(&self.folder);
+        for extension in ["out", "log"] {
+            let _ = std::fs::remove_file(self.folder.with_extension(extension));
         }
     }
 }
 
 pub fn signal(child: &Child, name: &str) {
-    let sent = Command::new("sh").args(["-c", &format!("kill -{name} {}", child.id())]).status();
-    assert!(sent.is_ok_and(|status| status.success()), "cannot send SIG{name}");
-}
-
-fn serve(file: &str) -> Child {
-    vltava().args(["serve", "--config", file]).stdout(Stdio::null()).spawn().expect("the binary is built")
-}
-
-fn vltava() -> Command {
-    plainly(Command::new(env!("CARGO_BIN_EXE_vltava")))
-}
-
-/// What the machine is set to must not steer the tests.
-pub fn plainly(mut command: Command) -> Command {
-    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("VLTAVA_")) {
-        command.env_remove(name);
-    }
-    command
+    vltava_process::signal(child.id(), name).expect("the command runs");
 }
 
 /// Words between spaces; single quotes hold some together.

@@ -8,6 +8,7 @@ mod fake;
 mod guides;
 mod harness;
 mod producing;
+mod secured;
 mod security;
 mod sharing;
 mod transactions;

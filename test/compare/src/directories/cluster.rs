@@ -2,11 +2,10 @@
 
 use super::layout::Layout;
 use super::{Result, files, wait_for};
-use std::fs::File;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
+use vltava_process::{Process, binary, is_listening, without_settings};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Broker {
@@ -32,7 +31,7 @@ pub struct Programs {
 impl Programs {
     pub fn find(vltava: Option<&Path>, kafka_jars: Option<&Path>) -> Result<Programs> {
         let own = std::env::current_exe().map_err(|error| format!("cannot locate this program: {error}"))?;
-        let vltava = vltava.map_or_else(|| own.with_file_name("vltava"), Path::to_path_buf);
+        let vltava = vltava.map_or_else(binary, Path::to_path_buf);
         let vltava = vltava.canonicalize().map_err(files::failed(&vltava))?;
         let classpath = match kafka_jars {
             Some(jars) => format!("{}/*", jars.canonicalize().map_err(files::failed(jars))?.display()),
@@ -52,7 +51,7 @@ impl Programs {
 
     fn vltava(&self) -> Command {
         let mut vltava = Command::new(&self.vltava);
-        conform::broker::without_settings(&mut vltava);
+        without_settings(&mut vltava);
         vltava
     }
 
@@ -71,43 +70,10 @@ impl Programs {
     }
 }
 
-struct Process {
-    child: Child,
-    log: PathBuf,
-}
-
-impl Process {
-    fn spawn(command: &mut Command, log: PathBuf) -> Result<Process> {
-        let open = || File::options().create(true).append(true).open(&log).map_err(files::failed(&log));
-        command.stdin(Stdio::null()).stdout(open()?).stderr(open()?);
-        let child = command.spawn().map_err(|error| format!("cannot start {command:?}: {error}"))?;
-        Ok(Process { child, log })
-    }
-
-    /// Describes the exit, if the process has exited.
-    fn exit(&mut self) -> Option<String> {
-        let status = self.child.try_wait().ok()??;
-        let log = std::fs::read_to_string(&self.log).unwrap_or_default();
-        let lines: Vec<&str> = log.lines().filter(|line| !line.starts_with('\t') && !line.contains("INFO")).collect();
-        let tail = lines[lines.len().saturating_sub(6)..].join("\n");
-        Some(format!("the process ended with {status}; {} ends with:\n{tail}", self.log.display()))
-    }
-
-    fn finish(mut self, expected_code: i32) -> Result<()> {
-        let what = format!("the process that writes {} to exit", self.log.display());
-        let status = wait_for(&what, || self.child.try_wait().map_err(|error| error.to_string()))?;
-        if status.success() || status.code() == Some(expected_code) {
-            return Ok(());
-        }
-        Err(self.exit().unwrap_or_default())
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+/// Waits for an exit with success or with `expected_code`.
+fn finish(mut process: Process, expected_code: i32) -> Result<()> {
+    let status = process.wait()?;
+    if status.success() || status.code() == Some(expected_code) { Ok(()) } else { Ok(process.check_running()?) }
 }
 
 pub struct Cluster<'a> {
@@ -142,7 +108,7 @@ impl<'a> Cluster<'a> {
             java.arg("kafka.tools.StorageTool").args(self.layout.format_arguments(&properties));
             tools.push(Process::spawn(&mut java, self.log("format", node))?);
         }
-        tools.into_iter().try_for_each(|tool| tool.finish(0))
+        tools.into_iter().try_for_each(|tool| finish(tool, 0))
     }
 
     /// Runs the command that the manual prescribes before `next` starts on the other broker's directories.
@@ -150,7 +116,7 @@ impl<'a> Cluster<'a> {
         self.layout.nodes().try_for_each(|node| {
             let mut command = self.programs.vltava();
             command.arg("takeover").args((next == Broker::Kafka).then_some("--back")).arg(self.properties(node));
-            Process::spawn(&mut command, self.log("takeover", node))?.finish(0)
+            finish(Process::spawn(&mut command, self.log("takeover", node))?, 0)
         })
     }
 
@@ -166,7 +132,7 @@ impl<'a> Cluster<'a> {
             if self.crash().is_some() {
                 return Err("a node failed to start".to_owned());
             }
-            Ok(self.layout.nodes().all(|node| TcpStream::connect(self.layout.address(node)).is_ok()).then_some(()))
+            Ok(self.layout.nodes().all(|node| is_listening(&self.layout.address(node))).then_some(()))
         })
     }
 
@@ -190,7 +156,7 @@ impl<'a> Cluster<'a> {
 
     /// Describes a node that has exited by itself.
     pub fn crash(&mut self) -> Option<String> {
-        self.running.iter_mut().find_map(|(_, process)| process.exit())
+        self.running.iter_mut().find_map(|(_, process)| Some(process.check_running().err()?.to_string()))
     }
 
     pub fn stop(&mut self, stop: Stop) -> Result<()> {
@@ -199,15 +165,14 @@ impl<'a> Cluster<'a> {
         if self.crash().is_some() {
             return Err("a node crashed".to_owned());
         }
-        let running = std::mem::take(&mut self.running);
-        let signal = if stop == Stop::Clean { "-TERM" } else { "-KILL" };
-        let ids = running.iter().map(|(_, process)| process.child.id().to_string());
-        files::run(Command::new("kill").arg(signal).args(ids))?;
+        let mut running = std::mem::take(&mut self.running);
+        let signal = if stop == Stop::Clean { "TERM" } else { "KILL" };
+        running.iter_mut().try_for_each(|(_, process)| process.signal(signal))?;
         if stop == Stop::Kill {
             return Ok(());
         }
         for (broker, process) in running {
-            process.finish(if broker == Broker::Kafka { JVM_TERMINATED } else { 0 })?;
+            finish(process, if broker == Broker::Kafka { JVM_TERMINATED } else { 0 })?;
             if broker == Broker::Kafka {
                 // Exists only after the run that dumped it.
                 let _ = std::fs::rename(self.programs.partial_archive(), &self.programs.archive);

@@ -25,9 +25,9 @@ mod workload;
 use crate::random::Dice;
 use cluster::Programs;
 use layout::Layout;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+use vltava_process::{DEADLINE, PortRange};
 
 type Result<T> = std::result::Result<T, String>;
 
@@ -35,12 +35,8 @@ const USAGE: &str = "usage: cargo xtask compare directories [OPTIONS]
 
   --minutes N   start new seeds for this long (default: run one seed)
   --seed N      the first seed (default: taken from the clock)
-  --vltava BIN  the binary to test (default: the release build)
+  --vltava BIN  the binary to test (default: the dev build)
   --kafka DIR   a directory with the jars of Kafka 4.3 (default: fetched with Maven)";
-
-/// The limit of every wait. Long enough for a JVM to start on an overloaded machine.
-const DEADLINE: Duration = Duration::from_secs(180);
-const PORTS_PER_RUN: u16 = 10;
 
 #[derive(Default)]
 struct Options {
@@ -102,9 +98,9 @@ pub fn run(arguments: &[String]) -> Result<u64> {
 fn run_seed(programs: &Programs, seed: u64) -> Result<bool> {
     let home = std::env::temp_dir().join(format!("vltava-directories-{seed}-{}", std::process::id()));
     std::fs::create_dir(&home).map_err(files::failed(&home))?;
-    let (base_port, _reservation) = reserve_ports()?;
+    let range = PortRange::reserve();
     let mut dice = Dice::new(seed);
-    let layout = Layout::new(&mut dice, home.join("data"), base_port);
+    let layout = Layout::new(&mut dice, home.join("data"), range.ports.start);
     println!("seed {seed}: {layout}");
     let started = Instant::now();
     let scenario::Outcome { report, values_compared, coverage } = scenario::run(programs, &layout, &home, dice)?;
@@ -117,18 +113,6 @@ fn run_seed(programs: &Programs, seed: u64) -> Result<bool> {
         println!("  {}\n  files: {}", report.join("\n  "), home.display());
     }
     Ok(report.is_empty())
-}
-
-/// Finds a block of free ports below the ephemeral range. The listener on its first port keeps concurrent runs out of
-/// the block while the cluster is stopped.
-fn reserve_ports() -> Result<(u16, TcpListener)> {
-    let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok();
-    let reserve = |base: u16| {
-        let reservation = bind(base)?;
-        (base + 1..base + PORTS_PER_RUN).all(|port| bind(port).is_some()).then_some((base, reservation))
-    };
-    let mut blocks = (24_000..24_900).step_by(PORTS_PER_RUN.into());
-    blocks.find_map(reserve).ok_or_else(|| "no free ports between 24000 and 24900".to_owned())
 }
 
 /// Polls with backoff until `poll` returns a value or an error.

@@ -56,7 +56,7 @@ pub struct Options {
 
 impl Options {
     fn vltava(&self) -> Product {
-        Product::Vltava { binary: self.binary.clone().unwrap_or_else(crate::broker::binary) }
+        Product::Vltava { binary: self.binary.clone().unwrap_or_else(vltava_process::binary) }
     }
 
     /// What creates the cluster. Installs it if necessary.

@@ -2,17 +2,14 @@
 
 use super::net::End;
 use crate::mixed::{KAFKA_SETTINGS, Release, check_log};
-use std::fs::{self, File};
-use std::net::{SocketAddr, TcpStream};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
+use vltava_process::{DEADLINE, Process, without_settings};
 
 pub const PORT: u16 = 9092;
 const PEER_PORT: u16 = 9093;
-/// Enough for a JVM on a busy machine.
-const START_MAX: Duration = Duration::from_secs(180);
 const STOP_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug)]
@@ -27,7 +24,7 @@ pub struct Node {
     folder: PathBuf,
     voters: String,
     nodes: usize,
-    child: Option<Child>,
+    process: Option<Process>,
 }
 
 impl Node {
@@ -37,7 +34,7 @@ impl Node {
         fs::create_dir_all(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
         let voter = |number| format!("{number}@{}:{PEER_PORT}", End::Node(number).address());
         let voters = (1..=nodes).map(voter).collect::<Vec<_>>().join(",");
-        let mut node = Node { number, product: product.clone(), folder, voters, nodes, child: None };
+        let mut node = Node { number, product: product.clone(), folder, voters, nodes, process: None };
         node.prepare()?;
         node.spawn()?;
         Ok(node)
@@ -96,7 +93,6 @@ impl Node {
             Product::Vltava { binary } if self.config().exists() => {
                 let mut command = end.command(&binary.display().to_string());
                 command.args(["serve", "--config"]).arg(self.config());
-                crate::broker::without_settings(&mut command);
                 command
             }
             Product::Vltava { binary } => {
@@ -110,7 +106,6 @@ impl Node {
                 for setting in self.settings() {
                     command.args(["--set", &setting]);
                 }
-                crate::broker::without_settings(&mut command);
                 command
             }
             Product::Kafka(release) => {
@@ -122,69 +117,36 @@ impl Node {
     }
 
     pub fn spawn(&mut self) -> Result<(), String> {
-        let path = self.log();
-        let log = File::options().create(true).append(true).open(&path);
-        let log = log.map_err(|error| format!("{}: {error}", path.display()))?;
-        let errors = log.try_clone().map_err(|error| format!("{}: {error}", path.display()))?;
-        let mut command = self.command();
-        command.stdin(Stdio::null()).stdout(log).stderr(errors);
-        self.child = Some(command.spawn().map_err(|error| format!("cannot start {command:?}: {error}"))?);
+        self.process = Some(Process::spawn(without_settings(&mut self.command()), self.log())?);
         Ok(())
     }
 
     /// Waits until the node takes connections.
     pub fn wait_until_open(&mut self) -> Result<(), String> {
-        let address: SocketAddr = format!("{}:{PORT}", self.address()).parse().expect("an address");
-        let start = Instant::now();
-        while TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_err() {
-            self.check()?;
-            if start.elapsed() > START_MAX {
-                return Err(format!("n{} does not start:\n{}", self.number, self.log_tail()));
-            }
-            thread::sleep(Duration::from_millis(10));
-        }
-        Ok(())
+        let address = format!("{}:{PORT}", self.address());
+        let process = self.process.as_mut().ok_or_else(|| format!("n{} is not running", self.number))?;
+        process.wait_listening(&address, DEADLINE).map_err(|error| format!("n{} does not start: {error}", self.number))
     }
 
     /// A node that ends by itself is a finding.
     pub fn check(&mut self) -> Result<(), String> {
-        let ended = self.child.as_mut().and_then(|child| child.try_wait().transpose());
-        match ended {
-            None => Ok(()),
-            Some(Err(error)) => Err(format!("n{}: {error}", self.number)),
-            Some(Ok(status)) => {
-                self.child = None;
-                Err(format!("n{} exited unexpectedly with {status}:\n{}", self.number, self.log_tail()))
-            }
-        }
+        let Some(Err(error)) = self.process.as_mut().map(Process::check_running) else { return Ok(()) };
+        self.process = None;
+        Err(format!("n{}: {error}", self.number))
     }
 
     pub fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.process = None;
     }
 
-    pub fn signal(&self, name: &str) -> Result<(), String> {
-        let Some(child) = &self.child else { return Ok(()) };
-        let sent = Command::new("kill").args([&format!("-{name}"), &child.id().to_string()]).status();
-        if sent.is_ok_and(|status| status.success()) { Ok(()) } else { Err(format!("cannot send SIG{name}")) }
+    pub fn signal(&mut self, name: &str) -> Result<(), String> {
+        Ok(self.process.as_mut().map_or(Ok(()), |process| process.signal(name))?)
     }
 
     /// Waits for a node that was told to stop. Where nobody is left to hand its leaderships to, it may take too long.
     pub fn wait_stopped(&mut self) -> Result<(), String> {
-        let Some(mut child) = self.child.take() else { return Ok(()) };
-        let start = Instant::now();
-        while start.elapsed() < STOP_MAX {
-            if child.try_wait().map_err(|error| format!("n{}: {error}", self.number))?.is_some() {
-                return Ok(());
-            }
-            thread::sleep(Duration::from_millis(5));
-        }
-        let _ = child.kill();
-        let _ = child.wait();
-        Err(format!("n{} did not stop within {} s of SIGTERM", self.number, STOP_MAX.as_secs()))
+        let Some(mut process) = self.process.take() else { return Ok(()) };
+        process.wait_for(STOP_MAX).map(drop).map_err(|error| format!("n{} after SIGTERM: {error}", self.number))
     }
 
     #[must_use]
@@ -200,18 +162,5 @@ impl Node {
     pub fn check_log(&self) -> Result<(), String> {
         let log = fs::read(self.log()).unwrap_or_default();
         check_log(self.number, &String::from_utf8_lossy(&log))
-    }
-
-    fn log_tail(&self) -> String {
-        let log = fs::read(self.log()).unwrap_or_default();
-        let log = String::from_utf8_lossy(&log);
-        let lines: Vec<&str> = log.lines().collect();
-        lines[lines.len().saturating_sub(15)..].join("\n")
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.kill();
     }
 }

@@ -13,7 +13,6 @@ mod live;
 mod load;
 pub mod manual;
 pub mod options;
-pub mod process;
 mod racks;
 mod recovery;
 mod releases;
@@ -34,12 +33,11 @@ use site::Site;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
+
+pub use vltava_process::DEADLINE;
 
 pub type Outcome<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
-
-/// The limit of every wait. It only matters when a drill fails, so it allows for an overloaded machine.
-pub const DEADLINE: Duration = Duration::from_secs(180);
 
 pub struct Drill {
     pub name: &'static str,

@@ -10,7 +10,7 @@ pub fn binary(commit: &str, options: &Options) -> Outcome<PathBuf> {
     if let Some(given) = options.releases.get(commit) {
         return Ok(given.clone());
     }
-    let cache = crate::build_folder().with_file_name("releases");
+    let cache = vltava_process::build_directory().with_file_name("releases");
     fs::create_dir_all(&cache)?;
     let lock = File::create(cache.join("lock"))?;
     lock.lock()?;

@@ -2,20 +2,15 @@
 
 use super::manual::{self, Manual};
 use super::options::Options;
-use super::process::{Process, tail};
 use super::{Drill, Outcome};
-use crate::broker;
 use std::cell::{Cell, RefCell};
 use std::fs::{self, File};
 use std::io::Write;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
+use vltava_process::{HTTP_OFFSET, PortRange, Process, tail, without_settings};
 
-const PORTS_PER_SITE: u16 = 40;
-/// The distance from a node's first listener to its HTTP port.
-pub const HTTP_OFFSET: u16 = 10_000;
 /// The limit of one attempt to query the cluster.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 
@@ -28,9 +23,7 @@ pub struct Site {
     pub binary: PathBuf,
     /// The ports of the manual, in the order in which they were assigned local ones.
     ports: RefCell<Vec<u16>>,
-    first_port: u16,
-    /// Keeps other drills out of the port range while nodes are down.
-    _reservation: TcpListener,
+    range: PortRange,
     transcript: File,
     commands: Cell<u32>,
     start: Instant,
@@ -42,14 +35,12 @@ impl Site {
         let directory = std::env::temp_dir().join(format!("vltava-drill-{}-{}", drill.name, std::process::id()));
         fs::create_dir(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
         fs::create_dir(directory.join("output"))?;
-        let reservation = reserve_ports()?;
         Ok(Site {
             manual,
             options: options.clone(),
-            binary: options.binary.clone().unwrap_or_else(broker::binary),
+            binary: options.binary.clone().unwrap_or_else(vltava_process::binary),
             ports: RefCell::default(),
-            first_port: reservation.local_addr()?.port() + 1,
-            _reservation: reservation,
+            range: PortRange::reserve(),
             transcript: File::create(directory.join("transcript.log"))?,
             commands: Cell::new(0),
             start: Instant::now(),
@@ -66,7 +57,7 @@ impl Site {
         if !ports.contains(&documented) {
             ports.push(documented);
         }
-        let mut assigned = (self.first_port..self.first_port + PORTS_PER_SITE - 1).zip(ports.iter());
+        let mut assigned = self.range.ports.clone().zip(ports.iter());
         assigned.find(|(_, port)| **port == documented).expect("a drill stays within its port range").0
     }
 
@@ -100,7 +91,7 @@ impl Site {
             std::os::unix::fs::symlink(binary, bin.join("vltava"))?;
         }
         let mut shell = Command::new("bash");
-        broker::without_settings(&mut shell);
+        without_settings(&mut shell);
         shell.args(["-o", "pipefail", "-c", &line]).current_dir(&self.directory);
         shell.env("PATH", format!("{}:{}", bin.display(), std::env::var("PATH")?)).env("no_proxy", "127.0.0.1");
         Ok(shell)
@@ -109,7 +100,7 @@ impl Site {
     /// Starts a command with an output file of its own.
     pub fn spawn(&self, command: &mut Command) -> Outcome<Process> {
         let number = self.commands.replace(self.commands.get() + 1);
-        Process::spawn(command, self.directory.join(format!("output/{number}")))
+        Ok(Process::spawn(command, self.directory.join(format!("output/{number}")))?)
     }
 
     /// Runs requests on a runtime that ends with them, so that no client outlives the call.
@@ -128,13 +119,4 @@ impl Site {
     pub fn transcript_tail(&self) -> String {
         tail(&fs::read_to_string(self.directory.join("transcript.log")).unwrap_or_default())
     }
-}
-
-/// Binds the first port of a free range. The ranges lie below the kernel's ephemeral ports.
-fn reserve_ports() -> Outcome<TcpListener> {
-    let bind = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok();
-    let is_free = |port: u16| bind(port).is_some() && bind(port + HTTP_OFFSET).is_some();
-    let mut ranges = (15_000..16_000).step_by(PORTS_PER_SITE.into());
-    let reserved = ranges.find_map(|first| bind(first).filter(|_| (first + 1..first + PORTS_PER_SITE).all(is_free)));
-    Ok(reserved.ok_or("no range of ports between 15000 and 16000 is free")?)
 }

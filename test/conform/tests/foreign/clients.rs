@@ -3,8 +3,8 @@
 use conform_suite::broker::Broker;
 use conform_suite::case::{check, check_on, check_program, java};
 use conform_suite::foreign;
-use std::net::TcpListener;
 use std::process::Command;
+use vltava_process::free_address;
 
 macro_rules! cases {
     ($($name:ident: $case:literal $($argument:literal)*;)*) => {
@@ -100,7 +100,7 @@ fn a_broker_forwards_to_a_dedicated_controller() {
 #[test]
 #[ignore = "needs third-party clients"]
 fn a_prometheus_reads_the_metrics() {
-    let free = TcpListener::bind("127.0.0.1:0").and_then(|bound| bound.local_addr()).expect("there is a free port");
+    let free = free_address();
     let broker = Broker::start(&[&format!("vltava.http.listen={free}")]);
-    check_on(&broker, "monitoring/metrics.py", &[&free.to_string()]);
+    check_on(&broker, "monitoring/metrics.py", &[&free]);
 }

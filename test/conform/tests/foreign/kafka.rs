@@ -1,13 +1,13 @@
 //! Runs the Rust client's tests against Apache Kafka: one node, three nodes, and a node with TLS and SASL.
 
 use crate::security_setup::{certificates, clients, free, settings, suite, write};
-use conform_suite::client_test;
+use conform_suite::client_suite;
 use conform_suite::foreign;
 use conform_suite::kafka::Kafka;
 
 fn check(nodes: usize) {
     let kafka = Kafka::start(nodes, &[]);
-    let status = client_test("suite").env("VLTAVA_CLIENT_BOOTSTRAP", &kafka.bootstrap).status();
+    let status = client_suite().env("VLTAVA_CLIENT_BOOTSTRAP", &kafka.bootstrap).status();
     assert!(status.expect("the test starts").success(), "the client's suite fails against Apache Kafka");
 }
 
@@ -28,7 +28,7 @@ fn the_clients_suite_passes_against_three_nodes() {
 fn the_web_console_works_against_one_node() {
     let kafka = Kafka::start(1, &[]);
     let mut smoke_test = std::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../console/run"));
-    let status = smoke_test.arg(conform_suite::broker::binary()).arg(&kafka.bootstrap).status();
+    let status = smoke_test.arg(vltava_process::binary()).arg(&kafka.bootstrap).status();
     assert!(status.expect("the test starts").success(), "the console's smoke test fails against Apache Kafka");
 }
 

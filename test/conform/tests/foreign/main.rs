@@ -1,10 +1,11 @@
-//! Tests with third-party clients, Apache Kafka and ZooKeeper. They install those, so a plain `cargo test` ignores
-//! them.
+//! Tests with third-party clients, Apache Kafka and ZooKeeper. A plain `cargo test` ignores those that
+//! need such software.
 
 mod clients;
 mod kafka;
 mod mixed;
 mod restarts;
+mod sasl;
 mod security;
 mod security_setup;
 mod streams;

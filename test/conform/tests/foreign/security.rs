@@ -1,26 +1,23 @@
 //! Runs the Rust client's security tests against Vltava, and third-party clients over SASL_SSL and mTLS.
 
 use crate::security_setup::{Ports, certificates, clients, free, settings, suite, write};
-use conform_suite::broker::vltava;
 use conform_suite::{case, foreign};
-use std::fs::File;
-use std::net::TcpStream;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use vltava_process::{Process, vltava};
 
 const START_MAX: Duration = Duration::from_secs(20);
 
 struct Broker {
-    child: Child,
+    process: Process,
     folder: PathBuf,
     ports: Ports,
 }
 
 impl Drop for Broker {
     fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.process.kill();
         if !std::thread::panicking() {
             let _ = std::fs::remove_dir_all(&self.folder);
         }
@@ -42,27 +39,19 @@ fn start(name: &str) -> Broker {
     for way in ["good-OAUTHBEARER", "good-OAUTHBEARER-ssl", "bad-token"] {
         std::fs::remove_file(folder.join(format!("{way}.properties"))).expect("it was just written");
     }
-    let log = File::create(folder.join("log")).expect("a file can be made");
-    let mut command = vltava();
-    command.args(["serve", "--config"]).arg(folder.join("server.settings")).stdin(Stdio::null());
-    command.stdout(log.try_clone().expect("a file can be shared")).stderr(log);
-    let mut broker = Broker { child: command.spawn().expect("it starts"), folder, ports };
-    let begun = Instant::now();
-    while TcpStream::connect(("127.0.0.1", broker.ports.sasl_ssl)).is_err() {
-        let ended = broker.child.try_wait().expect("our own child can be asked");
-        assert!(ended.is_none() && begun.elapsed() < START_MAX, "{ended:?}: {}", said(&broker.folder));
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    let process =
+        Process::spawn(vltava().args(["serve", "--config"]).arg(folder.join("server.settings")), folder.join("log"));
+    let mut broker = Broker { process: process.expect("the binary starts"), folder, ports };
+    broker
+        .process
+        .wait_listening(&format!("127.0.0.1:{}", broker.ports.sasl_ssl), START_MAX)
+        .expect("the broker starts");
     write(&broker.folder, "password", "alice-secret");
     let mut user = vltava();
     user.args(["user", "add", "alice", "--bootstrap", &format!("127.0.0.1:{}", plain[0]), "--password-file"]);
     let added = user.arg(broker.folder.join("password")).output().expect("it starts");
     assert!(added.status.success(), "{}", String::from_utf8_lossy(&added.stderr));
     broker
-}
-
-fn said(folder: &Path) -> String {
-    std::fs::read_to_string(folder.join("log")).unwrap_or_default()
 }
 
 #[test]
@@ -109,7 +98,7 @@ fn every_client_authenticates_by_password_and_by_certificate() {
             problems.extend(authenticate(&broker, case::command(case), name, is_by_certificate).err());
         }
     }
-    assert!(problems.is_empty(), "{}\n-- the broker said\n{}", problems.join("\n"), said(&broker.folder));
+    assert!(problems.is_empty(), "{}\n-- the broker said\n{}", problems.join("\n"), broker.process.output());
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! Certificates, and broker and client configurations for every security protocol. Used with both Kafka and Vltava.
 
-use conform_suite::client_test;
+use conform_suite::client_suite;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::fmt::Write;
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
+use vltava_process::free_port;
 
 const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
@@ -138,13 +138,11 @@ pub fn clients(folder: &Path, ports: &Ports) {
 
 /// Free ports: for everybody, for controllers, and for each way of security.
 pub fn free() -> ([u16; 2], Ports) {
-    let bound: Vec<TcpListener> = (0..5).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-    let port = |at: usize| bound[at].local_addr().expect("it is bound").port();
-    ([port(0), port(1)], Ports { ssl: port(2), sasl: port(3), sasl_ssl: port(4) })
+    ([free_port(), free_port()], Ports { ssl: free_port(), sasl: free_port(), sasl_ssl: free_port() })
 }
 
 /// The client's own suite: who comes in, who does not, and what they are told.
 pub fn suite(folder: &Path) {
-    let status = client_test("secured").arg("--ignored").env("VLTAVA_CLIENT_SECURED", folder).status();
+    let status = client_suite().args(["--ignored", "secured::"]).env("VLTAVA_CLIENT_SECURED", folder).status();
     assert!(status.expect("the test starts").success(), "the client's security tests failed");
 }

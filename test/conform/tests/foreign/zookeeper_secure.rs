@@ -1,31 +1,16 @@
 //! Metadata in a real ZooKeeper with TLS, SASL authentication and znode ACLs.
 
-use conform_suite::broker::vltava;
-use conform_suite::{foreign, kafka};
+use conform_suite::foreign;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use std::fs::write;
-use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
+use vltava_process::{Process, free_address, free_port, stop_all, vltava};
 use zookeeper_client::{Client, Error};
 
 const START_MAX: Duration = Duration::from_secs(60);
 const JAAS: &str = "vltava.zookeeper.sasl.jaas.config=org.apache.zookeeper.server.auth.DigestLoginModule required";
-
-fn free_port() -> u16 {
-    let bound = TcpListener::bind("127.0.0.1:0").and_then(|bound| bound.local_addr());
-    bound.expect("there is a free port").port()
-}
-
-fn wait_for(port: u16, child: &mut Child) {
-    let give_up = Instant::now() + START_MAX;
-    while TcpStream::connect(("127.0.0.1", port)).is_err() {
-        assert_eq!(child.try_wait().expect("it is our child"), None, "it has ended");
-        assert!(Instant::now() < give_up, "no connection");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
 
 /// An authority, a key and certificate by it for this machine, and another authority.
 fn certificates(folder: &Path) {
@@ -47,7 +32,7 @@ fn certificates(folder: &Path) {
 }
 
 struct ZooKeeper {
-    process: Child,
+    process: Process,
     folder: PathBuf,
     plain: u16,
     secure: u16,
@@ -72,8 +57,8 @@ impl ZooKeeper {
         let mut java = Command::new("java");
         java.arg(format!("-Djava.security.auth.login.config={at}/jaas")).args(["-cp", &foreign::classpath()]);
         java.arg("org.apache.zookeeper.server.ZooKeeperServerMain").arg(folder.join("zoo.cfg"));
-        let mut process = java.stdout(Stdio::null()).spawn().expect("java is there");
-        wait_for(secure, &mut process);
+        let mut process = Process::spawn(&mut java, folder.join("zookeeper.log")).expect("java is there");
+        process.wait_listening(&format!("127.0.0.1:{secure}"), START_MAX).expect("ZooKeeper starts");
         ZooKeeper { process, folder, plain, secure }
     }
 
@@ -92,17 +77,8 @@ impl ZooKeeper {
 
 impl Drop for ZooKeeper {
     fn drop(&mut self) {
-        let _ = self.process.kill().and_then(|()| self.process.wait());
+        self.process.kill();
         let _ = std::fs::remove_dir_all(&self.folder);
-    }
-}
-
-/// Does not outlive a test that fails.
-struct Node(Option<Child>);
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        kafka::stop(self.0.take().into_iter().collect());
     }
 }
 
@@ -137,14 +113,13 @@ fn a_broker_uses_tls_and_authenticates() {
         assert!(!output.status.success() && said.contains(expected), "{settings:?}: {said}");
     }
 
-    let port = free_port();
-    let address = format!("127.0.0.1:{port}");
+    let address = free_address();
     let example = example(&zookeeper);
     let serve = || {
         let mut broker = zookeeper.broker(&address, &example.lines().collect::<Vec<_>>());
-        let mut child = broker.stdout(Stdio::null()).spawn().expect("the binary is built");
-        wait_for(port, &mut child);
-        Node(Some(child))
+        let mut node = Process::spawn(&mut broker, zookeeper.folder.join("broker.log")).expect("the binary starts");
+        node.wait_listening(&address, START_MAX).expect("the broker starts");
+        node
     };
     let topic = |words: &[&str]| {
         let output = vltava().arg("topic").args(words).args(["--bootstrap", &address]).output().expect("it is built");
@@ -152,7 +127,7 @@ fn a_broker_uses_tls_and_authenticates() {
     };
     let node = serve();
     assert!(topic(&["create", "vltava"]).contains("created"), "no topic is made");
-    drop(node);
+    stop_all(vec![node]).expect("the broker stops");
     let _node = serve();
     assert!(topic(&["list"]).contains("vltava"), "the topic is not there after a restart");
 

@@ -6,7 +6,7 @@ use super::{
 };
 use metadata::config::{ResourceKind, Status, definitions};
 
-/// Prefixes of the security settings. `shell/server/tests/tls/effects/mod.rs` has their cases and the same check.
+/// Prefixes of the security settings. `shell/server/tests/suite/tls/effects/mod.rs` has their cases and the same check.
 const SECURITY: &str = "ssl. sasl. delegation.token. max.connection connection. connections. vltava.ssl. vltava.sasl. \
     vltava.security. authorizer.class.name super.users allow.everyone.if.no.acl.found security.inter.broker.protocol";
 
@@ -19,16 +19,19 @@ macro_rules! source {
 /// Settings that need sockets, files or other servers, with the tests that use them.
 const ELSEWHERE: &[(&str, &str)] = &[
     (
-        source!("shell/cli/tests/quorum/settings.rs"),
+        source!("shell/cli/tests/commands/quorum/settings.rs"),
         "broker.id node.id listeners log.dir log.dirs metadata.log.dir process.roles controller.listener.names \
          controller.quorum.voters controller.quorum.bootstrap.servers vltava.http.listen vltava.log.format \
          vltava.log.dirty.bytes.max",
     ),
     (
-        source!("shell/cli/tests/security/console/guards.rs"),
+        source!("shell/cli/tests/commands/security/console/guards.rs"),
         "vltava.console.allow.insecure vltava.console.hosts vltava.console.mode",
     ),
-    (source!("shell/cli/tests/security/console/sign_in.rs"), "vltava.console.listener.name vltava.console.session.ms"),
+    (
+        source!("shell/cli/tests/commands/security/console/sign_in.rs"),
+        "vltava.console.listener.name vltava.console.session.ms",
+    ),
     (source!("shell/cli/tests/commands/kafka/cases/features.txt"), "vltava.initial.features"),
     (source!("test/deploy/deployments/apache.yaml"), "vltava.cluster.id"),
     (source!("test/sim/src/cluster/mod.rs"), "vltava.initial.scram.users"),
@@ -38,9 +41,9 @@ const ELSEWHERE: &[(&str, &str)] = &[
         source!("shell/server/src/network/listener/tests.rs"),
         "socket.listen.backlog.size socket.receive.buffer.bytes socket.send.buffer.bytes",
     ),
-    (source!("shell/server/tests/hostile.rs"), "queued.max.request.bytes socket.request.max.bytes"),
-    (source!("shell/server/tests/tls/enforcement.rs"), "config.providers"),
-    (source!("shell/server/tests/tls/main.rs"), "vltava.http.password"),
+    (source!("shell/server/tests/suite/hostile.rs"), "queued.max.request.bytes socket.request.max.bytes"),
+    (source!("shell/server/tests/suite/tls/enforcement.rs"), "config.providers"),
+    (source!("shell/server/tests/suite/tls/mod.rs"), "vltava.http.password"),
     (source!("test/conform/tests/foreign/security_setup.rs"), "listener.security.protocol.map"),
     (source!("test/conform/tests/foreign/zookeeper_secure.rs"), "vltava.zookeeper.sasl.jaas.config"),
 ];

@@ -136,9 +136,7 @@ fn a_doctor_needs_no_broker() {
 /// Two of three nodes are gone: nobody can change anything, and every command says so soon.
 #[test]
 fn the_worst_night_is_described_within_ten_seconds() {
-    let free = || TcpListener::bind("127.0.0.1:0").and_then(|bound| bound.local_addr()).expect("there is a free port");
-    // All are bound at once, so that they differ.
-    let ports = [free(), free(), free()].map(|address| address.to_string());
+    let ports = [(); 3].map(|()| vltava_process::free_address());
     let voters: Vec<String> = (1..).zip(&ports).map(|(id, address)| format!("{id}@{address}")).collect();
     let voters = voters.join(",");
     let start = |id: usize| {

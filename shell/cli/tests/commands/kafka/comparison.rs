@@ -5,7 +5,7 @@ use super::java::{CLASSES, Jvm};
 use super::script::{Step, parse};
 use super::state::{Observer, State, batches};
 use crate::streams_member::StreamsMember;
-use crate::world::{PATIENCE, World, plainly, words};
+use crate::world::{PATIENCE, World, words};
 use regex_lite::Regex;
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -14,6 +14,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 use vltava_client::{Client, Producer, ProducerOptions, ProducerRecord};
+use vltava_process::{binary, without_settings};
 
 macro_rules! scripts {
     ($($name:ident)*) => {
@@ -139,8 +140,8 @@ impl Outcome {
 
 /// Starts the binary under test, or the one that `TOOLS_BINARY` names.
 pub fn spawn_ours(words: &[String]) -> Child {
-    let binary = std::env::var("TOOLS_BINARY").unwrap_or(env!("CARGO_BIN_EXE_vltava").to_owned());
-    let mut command = plainly(Command::new(binary));
+    let mut command = Command::new(std::env::var_os("TOOLS_BINARY").map_or_else(binary, Into::into));
+    without_settings(&mut command);
     command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.spawn().expect("the binary exists")
 }

@@ -8,7 +8,6 @@ mod waiting;
 pub use contents::Checkpoint;
 
 use super::load::Load;
-use super::process::{Process, tail};
 use super::site::Site;
 use super::snapshot::Snapshot;
 use super::{Outcome, ensure, manual};
@@ -18,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::rc::Rc;
 use vltava_client::{AdminConfig, Client};
+use vltava_process::{Process, tail};
 
 pub const VOTERS: &str = "1@localhost:9092,2@localhost:9192,3@localhost:9292";
 
@@ -129,7 +129,9 @@ impl Cluster {
     pub fn stop(&mut self, ids: &[u16]) -> Outcome {
         self.site.note(&format!("stop {ids:?}"));
         self.check_alive()?;
-        ids.iter().try_for_each(|id| self.process(*id)?.signal("TERM"))?;
+        for id in ids {
+            self.process(*id)?.signal("TERM")?;
+        }
         for id in ids {
             let status = self.process(*id)?.wait()?;
             // A JVM reports the signal even after a clean shutdown.
@@ -180,10 +182,7 @@ impl Cluster {
 
     fn check_alive(&mut self) -> Outcome {
         for id in self.running() {
-            let process = self.process(id)?;
-            if let Some(status) = process.status()? {
-                return Err(format!("node {id} exited unexpectedly with {status}:\n{}", tail(&process.output())).into());
-            }
+            self.process(id)?.check_running().map_err(|error| format!("node {id}: {error}"))?;
         }
         Ok(())
     }

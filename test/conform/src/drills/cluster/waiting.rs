@@ -1,12 +1,12 @@
 //! The conditions that drills wait for.
 
 use super::Cluster;
-use crate::drills::site::HTTP_OFFSET;
 use crate::drills::{DEADLINE, Outcome, ensure};
 use crate::mixed::Implementation;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
+use vltava_process::HTTP_OFFSET;
 
 /// Health warnings that the test machine or the load causes.
 const TOLERATED: [&str; 3] = ["slow_disk:", "congested_disk:", "stranger:"];

@@ -6,12 +6,12 @@ use super::security;
 use crate::chaos::now;
 use crate::drills::cluster::Cluster;
 use crate::drills::manual::port;
-use crate::drills::process::{Process, tail};
 use crate::drills::{Outcome, ensure};
 use crate::foreign;
 use crate::history::History;
 use crate::mixed::Release;
 use std::path::PathBuf;
+use vltava_process::{Process, tail};
 
 /// The prefix of these clients' topics, groups and transactional ids.
 pub const PREFIX: &str = "live-";

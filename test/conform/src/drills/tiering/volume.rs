@@ -1,10 +1,10 @@
 //! The topic `volume`: bulk data that librdkafka writes, and that librdkafka and the Java client compare byte for byte.
 
 use crate::drills::cluster::Cluster;
-use crate::drills::process::tail;
 use crate::drills::{DEADLINE, Outcome, ensure};
 use crate::foreign;
 use std::time::Duration;
+use vltava_process::tail;
 
 /// As in `cases/librdkafka/volume.py`.
 pub const TOPIC: &str = "volume";

@@ -1,10 +1,10 @@
 //! Operator mistakes and unusual metadata, against a real ZooKeeper.
 
-use super::{Node, START_MAX, ZooKeeper, free_port, say, say_until, serve};
-use conform_suite::broker::vltava;
-use std::fs::{self, File};
+use super::{START_MAX, ZooKeeper, launch, say, say_until, serve, stop};
+use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
+use vltava_process::{Process, binary, free_address, vltava};
 
 const SEAS: &str = r#"{"version":3,"topic_id":"R4AYIRt4TJ-3Myh-uDwpCQ","partitions":{"0":[1]}}"#;
 
@@ -30,30 +30,21 @@ pub(super) fn wait_for(wanted: &str, read: impl Fn() -> String) -> String {
 
 /// Starts a broker whose log is next to its configuration file, and waits for a message.
 #[track_caller]
-pub(super) fn serve_until(file: &str, message: &str) -> Node {
+pub(super) fn serve_until(file: &str, message: &str) -> Process {
     serve_with(file, &[], message)
 }
 
 #[track_caller]
-pub(super) fn serve_with(file: &str, flags: &[&str], message: &str) -> Node {
-    let log = File::create(format!("{file}.log")).expect("our own directory");
-    let mut command = vltava();
-    command.args(["serve", "--config", file]).args(flags);
-    command.stdout(log.try_clone().expect("a file can be shared")).stderr(log);
-    let node = Node(Some(command.spawn().expect("the binary is built")));
-    wait_log(file, message);
+pub(super) fn serve_with(file: &str, flags: &[&str], message: &str) -> Process {
+    let mut node = launch(file, &[&["--config", file], flags].concat());
+    node.wait_output(message, START_MAX).expect("the broker logs it");
     node
-}
-
-#[track_caller]
-pub(super) fn wait_log(file: &str, message: &str) {
-    wait_for(message, || fs::read_to_string(format!("{file}.log")).unwrap_or_default());
 }
 
 impl ZooKeeper {
     /// The configuration file and the address of a broker with id 1 in a new cluster.
     pub(super) fn new_broker(&self, name: &str) -> (String, String) {
-        let (data, address) = (self.folder.join(name).display().to_string(), format!("127.0.0.1:{}", free_port()));
+        let (data, address) = (self.folder.join(name).display().to_string(), free_address());
         let settings = format!(
             "node.id=1\nlisteners=PLAINTEXT://{address}\nlog.dirs={data}\nzookeeper.connect=127.0.0.1:{}/rivers\n\
              zookeeper.session.timeout.ms=4000\nvltava.http.listen=none\nsuper.users=User:ANONYMOUS\n\
@@ -102,7 +93,7 @@ fn a_second_takeover_imports_again() {
     expect(&apply, "4 topics");
     zookeeper.change("/brokers/topics/seas", Some(SEAS));
     expect(&apply, "5 topics");
-    let mut node = serve(&["--config", &file], &address);
+    let mut node = serve(&file, &address);
     say_until(&["topic", "create", "lakes", "-b", &address], "created");
     expect(&["topic", "list", "-b", &address], "seas");
     node.kill();
@@ -113,7 +104,7 @@ fn a_second_takeover_imports_again() {
     drop(serve_until(&file, "the import is out of date"));
     expect(&apply, "ZooKeeper does not have the topics lakes");
     expect(&["takeover", "--apply", "--force", &file], "the earlier import is kept in");
-    serve_until(&file, "is ready").stop();
+    stop(serve_until(&file, "is ready"));
 }
 
 #[test]
@@ -130,7 +121,7 @@ fn a_restored_zookeeper_is_detected_and_repaired() {
     (zookeeper.process, zookeeper.says) = ZooKeeper::serve(&zookeeper.folder, zookeeper.port);
     let output = say(&["topic", "create", "early", "-b", &address]);
     assert!(!output.contains("created topic"), "{output}");
-    node.stop();
+    stop(node);
 
     let node = serve_until(&file, "ZooKeeper lacks metadata");
     let repair = ["cluster", "repair-zookeeper", "--config", &file, "--apply"];
@@ -138,7 +129,7 @@ fn a_restored_zookeeper_is_detected_and_repaired() {
     say_until(&repair, "is repaired");
     expect(&repair, "nothing to repair");
     say_until(&["topic", "create", "after", "-b", &address], "created");
-    node.stop();
+    stop(node);
     let _node = serve_until(&file, "is ready");
     let topics = expect(&["topic", "list", "-b", &address], "after");
     assert!(topics.contains("before") && topics.contains("between"), "{topics}");
@@ -151,7 +142,7 @@ fn a_duplicate_node_id_does_not_displace_the_controller() {
     let (file, address) = zookeeper.new_broker("one");
     let _node = serve_until(&file, "is ready");
     let mut second = serve_until(&zookeeper.new_broker("two").0, &format!("in use by another broker at {address}"));
-    assert!(!second.0.take().expect("it was started").wait().expect("it is our child").success());
+    assert!(!second.wait().expect("it exits").success());
     assert!(zookeeper.get("/rivers/controller").contains(&format!("\"port\":{}", &address["127.0.0.1:".len()..])));
 }
 
@@ -170,8 +161,8 @@ fn znodes_that_cannot_be_written_do_not_stop_the_mirror() {
     say(&["acl", "allow", "alice", "--group", "..", "-b", &address]);
     say_until(&["topic", "create", "after", "-b", &address], "created");
     wait_for("partitions", || zookeeper.get("/rivers/brokers/topics/after"));
-    wait_log(&file, "failed to mirror /kafka-acl/Topic/before");
-    node.stop();
+    wait_for("failed to mirror /kafka-acl/Topic/before", || node.output());
+    stop(node);
     say_until(&["takeover", "--back", &file], "NOT find the ACLs of the resource \"..\"");
     expect(&["takeover", "--back", "--apply", &file], "exceed jute.maxbuffer");
 }
@@ -196,7 +187,7 @@ fn passwords_are_not_copied_verbatim() {
     let znode = wait_for("7654321", || zookeeper.get("/kafka/config/brokers/1"));
     assert!(zookeeper.get("/kafka/config/brokers/2").contains(ciphertext));
     assert!(!znode.contains("secret"), "{znode}");
-    node.stop();
+    stop(node);
     say_until(&["takeover", "--back", &file], "NOT find the dynamic password sasl.jaas.config");
 }
 
@@ -204,7 +195,7 @@ fn passwords_are_not_copied_verbatim() {
 #[ignore = "needs a ZooKeeper"]
 fn a_lone_broker_logs_why_consumer_groups_wait() {
     let zookeeper = ZooKeeper::start("lone");
-    serve_until(&zookeeper.new_broker("one").0, "offsets.topic.replication.factor=3").stop();
+    stop(serve_until(&zookeeper.new_broker("one").0, "offsets.topic.replication.factor=3"));
 }
 
 #[test]
@@ -212,8 +203,7 @@ fn a_lone_broker_logs_why_consumer_groups_wait() {
 fn a_second_import_starts_above_the_leader_epochs_in_the_logs() {
     let mut zookeeper = ZooKeeper::start("epochs");
     let (file, address) = zookeeper.node_of_kafka();
-    let binary = conform_suite::broker::binary();
-    let produce = format!("echo a | '{}' produce compact --key k -b {address}", binary.display());
+    let produce = format!("echo a | '{}' produce compact --key k -b {address}", binary().display());
     expect(&["takeover", "--apply", &file], "To start Vltava");
     // Each crash raises the leader epoch.
     for _ in 0..3 {
@@ -232,7 +222,7 @@ fn a_repair_does_not_discard_newer_metadata_of_kafka() {
     let mut zookeeper = ZooKeeper::start("newer-kafka");
     let (file, _) = zookeeper.node_of_kafka();
     expect(&["takeover", "--apply", "--in-zookeeper", &file], "To start Vltava");
-    serve_until(&file, "is ready").stop();
+    stop(serve_until(&file, "is ready"));
     say_until(&["takeover", "--back", "--apply", &file], "ready for rollback. Start Kafka");
     // Kafka runs on a backup from before the takeover, and reaches the same controller epoch.
     zookeeper.change("/vltava", None);
@@ -250,7 +240,7 @@ fn a_repair_does_not_discard_newer_metadata_of_kafka() {
     zookeeper.shell(r#"printf '{"version":0,"brokerEpoch":7}' > data/.kafka_cleanshutdown"#);
     expect(&repair, "use `vltava takeover`");
     expect(&["takeover", "--apply", "--in-zookeeper", &file], "5 topics");
-    serve_until(&file, "is ready").stop();
+    stop(serve_until(&file, "is ready"));
 }
 
 #[test]
@@ -260,7 +250,7 @@ fn an_empty_zookeeper_is_not_repaired_from_a_stale_broker() {
     let ((file, address), (stale, _)) = (zookeeper.new_broker("one"), zookeeper.new_broker("two"));
     zookeeper.shell("sed -i s/node.id=1/node.id=2/ two.properties");
     let _node = serve_until(&file, "is ready");
-    serve_until(&stale, "is ready").stop();
+    stop(serve_until(&stale, "is ready"));
     say_until(&["topic", "create", "newer", "-b", &address], "created");
     zookeeper.stop();
     zookeeper.shell("rm -r zookeeper/*");

@@ -3,21 +3,15 @@
 mod mistakes;
 mod tiering;
 
-use conform_suite::broker::vltava;
 use conform_suite::case::command;
 use conform_suite::foreign;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Stdio};
 use std::time::{Duration, Instant};
+use vltava_process::{Process, free_address, free_port, stop_all, vltava};
 
 const START_MAX: Duration = Duration::from_secs(60);
-
-fn free_port() -> u16 {
-    let bound = TcpListener::bind("127.0.0.1:0").and_then(|bound| bound.local_addr());
-    bound.expect("there is a free port").port()
-}
 
 /// A ZooKeeper that has the tree of a Kafka cluster below `/kafka`.
 struct ZooKeeper {
@@ -71,7 +65,7 @@ impl ZooKeeper {
         let identity = "version=0\nbroker.id=1\ncluster.id=dAY3GnjcQVGVt1m7Wc5I3g\n";
         std::fs::write(data.join("meta.properties"), identity).expect("our own folder");
         let file = self.folder.join("server.properties");
-        let (clients, zookeeper) = (format!("127.0.0.1:{}", free_port()), self.port);
+        let (clients, zookeeper) = (free_address(), self.port);
         let settings = format!(
             "broker.id=1\nlisteners=PLAINTEXT://{clients}\nlog.dirs={}\nzookeeper.connect=127.0.0.1:{zookeeper}/kafka\n\
              vltava.http.listen=none\n",
@@ -108,36 +102,19 @@ fn say_until(words: &[&str], wanted: &str) {
     }
 }
 
-/// A broker, which does not outlive a test that fails.
-struct Node(Option<Child>);
-
-impl Node {
-    fn stop(mut self) {
-        conform_suite::kafka::stop(self.0.take().into_iter().collect());
-    }
-
-    fn kill(&mut self) {
-        if let Some(mut process) = self.0.take() {
-            process.kill().and_then(|()| process.wait()).expect("it is our own child");
-        }
-    }
+/// Starts a broker with a log next to `path`, which is its configuration file or its data directory.
+fn launch(path: &str, flags: &[&str]) -> Process {
+    Process::spawn(vltava().arg("serve").args(flags), format!("{path}.log")).expect("the binary starts")
 }
 
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
-fn serve(words: &[&str], address: &str) -> Node {
-    let node = vltava().arg("serve").args(words).stdout(Stdio::null()).spawn().expect("the binary is built");
-    let node = Node(Some(node));
-    let give_up = Instant::now() + START_MAX;
-    while TcpStream::connect(address).is_err() {
-        assert!(Instant::now() < give_up, "no connection");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+fn serve(file: &str, address: &str) -> Process {
+    let mut node = launch(file, &["--config", file]);
+    node.wait_listening(address, START_MAX).expect("the broker starts");
     node
+}
+
+fn stop(node: Process) {
+    stop_all(vec![node]).expect("the broker stops");
 }
 
 /// The metadata of a cluster of Kafka's before 4 comes from ZooKeeper; its folders are as that has left them.
@@ -153,11 +130,11 @@ fn metadata_comes_from_zookeeper() {
     let brought = say(&["takeover", "--apply", &file]);
     assert!(brought.contains("To start Vltava"), "{brought}");
     zookeeper.stop();
-    let node = serve(&["--config", &file], &clients);
+    let node = serve(&file, &clients);
     say_until(&["topic", "list", "--bootstrap", &clients], "compact");
     let described = say(&["config", "describe", "--topic", "plain", "--bootstrap", &clients]);
     assert!(described.contains("86400000"), "{described}");
-    node.stop();
+    stop(node);
 }
 
 /// It may stay there: then Kafka's tools see what becomes of the cluster, and another broker finds it.
@@ -168,7 +145,7 @@ fn metadata_stays_in_zookeeper() {
     let (file, clients) = zookeeper.node_of_kafka();
     let brought = say(&["takeover", "--apply", "--in-zookeeper", &file]);
     assert!(brought.contains("To start Vltava"), "{brought}");
-    let node = serve(&["--config", &file], &clients);
+    let node = serve(&file, &clients);
     say_until(&["topic", "list", "--bootstrap", &clients], "compact");
     // It has no settings of its own, so that not all is there that goes with it.
     say(&["topic", "create", "short", "--bootstrap", &clients]);
@@ -183,14 +160,14 @@ fn metadata_stays_in_zookeeper() {
     let described = say(&["cluster", "describe", "--bootstrap", &clients]);
     assert!(described.contains("dAY3GnjcQVGVt1m7Wc5I3g"), "{described}");
     std::thread::sleep(Duration::from_secs(1));
-    node.stop();
+    stop(node);
     // The layout that Kafka reads is what this reads, too.
     let looked = say(&["takeover", "--json", &file]);
     assert!(looked.contains("\"topics\": 5") || looked.contains("\"topics\":5"), "{looked}");
 
-    let node = serve(&["--config", &file], &clients);
+    let node = serve(&file, &clients);
     say_until(&["topic", "list", "--bootstrap", &clients], "rivers");
-    node.stop();
+    stop(node);
 }
 
 /// Kafka finds all that was decided, whether the last broker stopped or died. Once it has gone on, what Vltava had there is old.
@@ -202,17 +179,17 @@ fn kafka_and_vltava_take_turns_in_zookeeper() {
     let take = ["takeover", "--apply", "--in-zookeeper", &file];
     let brought = say(&take);
     assert!(brought.contains("To start Vltava"), "{brought}");
-    let node = serve(&["--config", &file], &clients);
+    let node = serve(&file, &clients);
     let create = |name: &str, partitions: &str| {
         say_until(&["topic", "create", name, "--partitions", partitions, "--bootstrap", &clients], "created");
     };
     create("rivers", "500");
-    node.stop();
+    stop(node);
     let back = ["takeover", "--back", &file];
     let looked = say(&back);
     assert!(looked.contains("ready for rollback. Start Kafka") && looked.contains("5 topics"), "{looked}");
 
-    let mut node = serve(&["--config", &file], &clients);
+    let mut node = serve(&file, &clients);
     create("lakes", "3");
     node.kill();
     let state = "/brokers/topics/rivers/partitions/7/state";
@@ -234,11 +211,11 @@ fn kafka_and_vltava_take_turns_in_zookeeper() {
         let brought = say(&take);
         assert!(brought.contains("To start Vltava"), "{brought}");
     }
-    let node = serve(&["--config", &file], &clients);
+    let node = serve(&file, &clients);
     say_until(&["topic", "list", "--bootstrap", &clients], "seas");
     let topics = say(&["topic", "list", "--bootstrap", &clients]);
     assert!(topics.contains("lakes") && !topics.contains("rivers"), "{topics}");
-    node.stop();
+    stop(node);
 }
 
 /// Brokers that name one path are one cluster, which outlives its controller and does not stop for a ZooKeeper that is away. Its
@@ -247,16 +224,18 @@ fn kafka_and_vltava_take_turns_in_zookeeper() {
 #[ignore = "needs a ZooKeeper"]
 fn brokers_of_one_path_are_a_cluster() {
     let mut zookeeper = ZooKeeper::start("path");
-    let addresses: Vec<String> = (0..3).map(|_| format!("127.0.0.1:{}", free_port())).collect();
+    let addresses: Vec<String> = (0..3).map(|_| free_address()).collect();
     let bootstrap = addresses.join(",");
     let (folder, port) = (zookeeper.folder.clone(), zookeeper.port);
     let start = |node: usize| {
         let (id, data) = ((node + 1).to_string(), folder.join(format!("node{node}")).display().to_string());
         let connect = format!("zookeeper.connect=127.0.0.1:{port}/rivers");
         let words = ["--node-id", &id, "--listen", &addresses[node], "--data-dir", &data, "--set", &connect];
-        serve(&[&words[..], &["--set", "vltava.http.listen=none"]].concat(), &addresses[node])
+        let mut process = launch(&data, &[&words[..], &["--set", "vltava.http.listen=none"]].concat());
+        process.wait_listening(&addresses[node], START_MAX).expect("the broker starts");
+        process
     };
-    let mut nodes: Vec<Node> = (0..3).map(start).collect();
+    let mut nodes: Vec<Process> = (0..3).map(start).collect();
     let create =
         ["topic", "create", "rivers", "--partitions", "3", "--replication-factor", "3", "--bootstrap", &bootstrap];
     say_until(&create, "created");
@@ -315,6 +294,6 @@ fn brokers_of_one_path_are_a_cluster() {
     let mut lines: Vec<&str> = read.lines().collect();
     lines.sort_unstable();
     assert_eq!(lines, ["before", "moved", "moved", "moved", "moved", "without ZooKeeper", "without the controller"]);
-    nodes.into_iter().for_each(Node::stop);
+    nodes.into_iter().for_each(stop);
     assert!(!folder.join("node0/.vltava_zookeeper_metadata").exists());
 }

@@ -1,11 +1,11 @@
 //! Tiered storage and restore in a cluster whose metadata is in a real ZooKeeper.
 
-use super::mistakes::{expect, serve_until, serve_with, wait_for, wait_log};
-use super::{Node, ZooKeeper, say_until};
-use conform_suite::broker::binary;
+use super::mistakes::{expect, serve_until, serve_with, wait_for};
+use super::{ZooKeeper, say_until, stop};
+use vltava_process::{Process, binary};
 
 /// A running broker with the tiered topic `rivers`, whose one record is uploaded. Returns its configuration file and address too.
-fn tiered_broker(zookeeper: &ZooKeeper) -> (Node, String, String) {
+fn tiered_broker(zookeeper: &ZooKeeper) -> (Process, String, String) {
     let (file, address) = zookeeper.new_broker("one");
     let settings = "vltava.remote.storage.url=file://$PWD/bucket vltava.remote.upload.interval.ms=1000";
     zookeeper.shell(&format!("printf '%s\\n' {settings} >> '{file}'"));
@@ -28,11 +28,11 @@ fn wait_for_record(address: &str) {
 fn a_broker_with_tiered_topics_restarts_only_with_its_bucket() {
     let mut zookeeper = ZooKeeper::start("own-tiering");
     let (node, file, address) = tiered_broker(&zookeeper);
-    node.stop();
+    stop(node);
     expect(&["serve", "--config", &file, "--set", "vltava.remote.storage.url="], "these topics are tiered: rivers.");
     let node = serve_until(&file, "is ready");
     wait_for_record(&address);
-    node.stop();
+    stop(node);
 
     // Kafka elects a controller, and then refuses the tiered topic.
     zookeeper.change("/rivers/controller_epoch", Some("1000"));
@@ -67,9 +67,9 @@ fn a_restored_cluster_admits_no_broker_that_still_uses_zookeeper() {
     );
     zookeeper.shell(&format!("sed -i /^zookeeper.connect/d '{file}'"));
     expect(&restore, "Restored node 1");
-    let _early = serve_with(&second, &["--node-id", "2", "--join", &address], "waiting for a bootstrap server");
+    let early = serve_with(&second, &["--node-id", "2", "--join", &address], "waiting for a bootstrap server");
     let _node = serve_until(&file, "is ready");
-    wait_log(&second, "this node has zookeeper.connect");
+    wait_for("this node has zookeeper.connect", || early.output());
     wait_for_record(&address);
     let servers = format!("controller.quorum.bootstrap.servers={address}");
     for flag in [["--join", &address], ["--set", &servers]] {

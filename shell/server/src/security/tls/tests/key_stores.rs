@@ -1,11 +1,12 @@
-//! Runs `tests/tls/stores/cases.txt`: stores and certificates from openssl and keytool, and the commands that errors suggest.
+//! Runs `tests/suite/tls/stores/cases.txt`: stores and certificates from openssl and keytool, and the commands that
+//! errors suggest.
 
 use crate::security::tls::*;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
-const CASES: &str = include_str!("../../../../tests/tls/stores/cases.txt");
+const CASES: &str = include_str!("../../../../tests/suite/tls/stores/cases.txt");
 
 fn shell(directory: &Path, script: &str) {
     let mut command = Command::new("bash");
@@ -50,7 +51,7 @@ fn stores_and_certificates_mean_what_they_mean_in_kafka() {
     let root = std::env::temp_dir().join(format!("vltava stores {}", std::process::id()));
     let (files, copy) = (root.join("files"), root.join("copy"));
     std::fs::create_dir_all(&files).expect("the temporary directory is writable");
-    shell(&files, concat!("'", env!("CARGO_MANIFEST_DIR"), "/tests/tls/stores/generate.sh'"));
+    shell(&files, concat!("'", env!("CARGO_MANIFEST_DIR"), "/tests/suite/tls/stores/generate.sh'"));
     let mut failures = Vec::new();
     for line in CASES.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let columns: Vec<&str> = line.splitn(5, " | ").collect();

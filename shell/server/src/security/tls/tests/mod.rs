@@ -1,4 +1,4 @@
-//! Tests TLS settings and principal mapping rules. Connections are tested in `tests/tls`.
+//! Tests TLS settings and principal mapping rules. Connections are tested in `tests/suite/tls`.
 
 mod key_stores;
 mod ktls;

@@ -1,0 +1,335 @@
+//! The metadata quorum with real processes: replaced disks, a lost majority, restored copies and Kafka's voters.
+//!
+//! `VLTAVA_BIN` names another binary to test.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod settings;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use vltava_process::{Process, free_port, vltava};
+
+const RECORDS: usize = 500;
+
+struct Cluster {
+    root: PathBuf,
+    /// The client and HTTP port of each node.
+    ports: Vec<u16>,
+    /// The last process of each node, which may have exited.
+    processes: BTreeMap<usize, Process>,
+}
+
+impl Cluster {
+    fn new() -> Cluster {
+        let ports: Vec<u16> = (0..6).map(|_| free_port()).collect();
+        let root =
+            PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("quorum-{}-{}", std::process::id(), ports[0]));
+        fs::create_dir_all(&root).unwrap();
+        Cluster { root, ports, processes: BTreeMap::new() }
+    }
+
+    /// Three voters with a replicated topic.
+    fn filled() -> Cluster {
+        let mut cluster = Cluster::new();
+        cluster.start_all();
+        cluster.ok(1, "topic create rivers --partitions 3 --replication-factor 3");
+        cluster.produce();
+        cluster.await_health();
+        cluster
+    }
+
+    fn address(&self, node: usize) -> String {
+        format!("127.0.0.1:{}", self.ports[node - 1])
+    }
+
+    fn voters(&self) -> String {
+        format!("--voters 1@{},2@{},3@{}", self.address(1), self.address(2), self.address(3))
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = vltava();
+        command.env_clear().current_dir(&self.root).args(line.split_whitespace());
+        command
+    }
+
+    fn start(&mut self, node: usize, flags: &str) {
+        let (address, http) = (self.address(node), self.ports[node + 2]);
+        let line = format!(
+            "serve --data-dir {node} --node-id {node} --listen {address} --set vltava.http.listen=127.0.0.1:{http} {flags}"
+        );
+        self.spawn(node, &line);
+    }
+
+    fn spawn(&mut self, node: usize, line: &str) {
+        let process = Process::spawn(&mut self.command(line), self.root.join(format!("{node}.log"))).unwrap();
+        self.processes.insert(node, process);
+    }
+
+    fn start_all(&mut self) {
+        (1..=3).for_each(|node| self.start(node, &self.voters()));
+        self.await_health();
+    }
+
+    fn kill(&mut self, node: usize) {
+        self.processes.entry(node).and_modify(Process::kill);
+    }
+
+    fn wipe(&mut self, node: usize) {
+        self.kill(node);
+        fs::remove_dir_all(self.root.join(node.to_string())).unwrap();
+    }
+
+    fn log(&self, node: usize) -> String {
+        self.processes.get(&node).map(Process::output).unwrap_or_default()
+    }
+
+    fn run(&self, node: usize, line: &str) -> Result<String, String> {
+        let output = self.command(line).env("VLTAVA_BOOTSTRAP", self.address(node)).output().unwrap();
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+    }
+
+    #[track_caller]
+    fn ok(&self, node: usize, line: &str) -> String {
+        self.run(node, &format!("{line} --timeout 30")).unwrap()
+    }
+
+    fn produce(&self) {
+        fs::write(self.root.join("input"), "record\n".repeat(RECORDS)).unwrap();
+        self.ok(1, "produce rivers --file input");
+    }
+
+    #[track_caller]
+    fn await_records(&self, node: usize, count: usize) {
+        let read = || self.run(node, "consume rivers --from-beginning --exit-at-end");
+        self.until(|| read().is_ok_and(|records| records.lines().count() == count));
+    }
+
+    fn health(&self, node: usize) -> String {
+        let mut page = String::new();
+        if let Ok(mut stream) = TcpStream::connect(("127.0.0.1", self.ports[node + 2])) {
+            drop(stream.write_all(b"GET /health HTTP/1.0\r\n\r\n").and_then(|()| stream.read_to_string(&mut page)));
+        }
+        page
+    }
+
+    /// Twice, because the first nodes may be asked before they have noticed a change.
+    #[track_caller]
+    fn await_health(&self) {
+        self.until(|| (1..=3).chain(1..=3).all(|node| self.health(node).ends_with("healthy\n")));
+    }
+
+    /// Waits until the node has exited with this error.
+    #[track_caller]
+    fn await_refusal(&mut self, node: usize, error: &str) {
+        self.until(|| self.log(node).contains(error));
+        assert!(!self.processes.get_mut(&node).unwrap().wait().unwrap().success());
+        assert!(!self.log(node).contains("is ready"));
+    }
+
+    #[track_caller]
+    fn until(&self, is_met: impl Fn() -> bool) {
+        let end = Instant::now() + Duration::from_secs(60);
+        while !is_met() {
+            let state = || (1..=3).map(|node| self.log(node) + &self.health(node)).collect::<Vec<_>>().join("\n---\n");
+            assert!(Instant::now() < end, "timed out:\n{}", state());
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        self.processes.clear();
+        drop(fs::remove_dir_all(&self.root));
+    }
+}
+
+#[test]
+fn every_disk_is_replaced_in_turn() {
+    let mut cluster = Cluster::filled();
+    let join = format!("--join {}", cluster.address(1));
+    for (node, flags) in [(3, join.clone()), (2, format!("{join} {}", cluster.voters())), (1, cluster.voters())] {
+        cluster.wipe(node);
+        cluster.start(node, &flags);
+        cluster.await_health();
+    }
+    cluster.kill(2);
+    cluster.ok(1, "topic create lakes");
+    cluster.await_records(1, RECORDS);
+}
+
+#[test]
+fn a_replaced_voter_without_its_vote_is_reported() {
+    let mut cluster = Cluster::filled();
+    cluster.wipe(3);
+    cluster.start(3, &format!("--join {} --set controller.quorum.auto.join.enable=false", cluster.address(1)));
+    cluster.until(|| cluster.health(3).contains("remove-voter 3") && cluster.log(3).contains("is ready"));
+    cluster.until(|| (1..=2).any(|node| cluster.health(node).contains("quorum_degraded")));
+    cluster.ok(1, "cluster remove-voter 3");
+    cluster.ok(1, "cluster add-voter 3");
+    cluster.await_health();
+}
+
+#[test]
+fn a_lost_majority_is_recovered_from_the_survivor() {
+    let mut cluster = Cluster::filled();
+    cluster.ok(1, "topic create single --partitions 3");
+    cluster.until(|| cluster.run(1, "topic describe single").is_ok());
+    cluster.kill(1);
+    assert!(cluster.run(1, "cluster recover --data-dir 1 --apply").unwrap_err().contains("still running"));
+    (2..=3).for_each(|node| cluster.wipe(node));
+    let dry_run = cluster.ok(1, "cluster recover --data-dir 1");
+    assert!(dry_run.contains("in-sync replica: 4\n") && dry_run.contains("no surviving replica: single-"), "{dry_run}");
+    cluster.ok(1, "cluster recover --data-dir 1 --apply");
+    assert!(cluster.ok(1, "cluster recover --data-dir 1 --apply").contains("already the only voter"));
+    cluster.start(1, &cluster.voters());
+    cluster.await_records(1, RECORDS);
+    cluster.start(2, &cluster.voters());
+    cluster.start(3, &format!("--join {}", cluster.address(1)));
+    cluster.until(|| (2..=3).all(|node| cluster.log(node).contains("votes in the metadata quorum")));
+    cluster.ok(1, "cluster elect-leaders single --unclean");
+    cluster.await_health();
+    cluster.produce();
+    cluster.kill(1);
+    cluster.await_records(2, 2 * RECORDS);
+}
+
+#[test]
+fn a_node_without_a_quorum_is_not_ready() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, &cluster.voters());
+    cluster.until(|| cluster.log(1).contains("no active controller: a majority"));
+    assert!(!cluster.log(1).contains("is ready"));
+    cluster.start(2, &cluster.voters());
+    cluster.until(|| cluster.log(1).contains("vltava is ready"));
+}
+
+#[test]
+fn a_backup_runs_at_new_addresses_beside_the_original() {
+    let mut original = Cluster::filled();
+    let mut copy = Cluster::new();
+    (1..=3).for_each(|node| original.kill(node));
+    let copied = Command::new("cp").args(["-a", "1", "2", "3"]).arg(&copy.root).current_dir(&original.root).status();
+    assert!(copied.unwrap().success());
+    original.start_all();
+    original.produce();
+    copy.start(1, "");
+    copy.await_refusal(1, "is a copy of node 1");
+    (1..=2).for_each(|node| copy.start(node, &copy.voters()));
+    copy.until(|| copy.log(1).contains("is ready"));
+    copy.await_records(1, RECORDS);
+    copy.start(3, &copy.voters());
+    copy.await_health();
+    copy.await_records(3, RECORDS);
+    original.await_records(1, 2 * RECORDS);
+    for (one, other) in [(&original, &copy), (&copy, &original)] {
+        let described = one.ok(1, "cluster describe");
+        assert!((1..=3).all(|node| !described.contains(&other.address(node))), "{described}");
+    }
+}
+
+/// Responds to the first request of each connection as a Kafka 3.8 controller does to ApiVersions 0: it has Vote 0 and Fetch 16.
+fn imitate_kafka(address: &str) {
+    let listener = TcpListener::bind(address).unwrap();
+    std::thread::spawn(move || {
+        let mut open = Vec::new();
+        for mut stream in listener.incoming().take(100).flatten() {
+            let mut request = [0; 12];
+            if stream.read_exact(&mut request).is_ok() {
+                let body = [0, 0, 0, 0, 0, 2, 0, 52, 0, 0, 0, 0, 0, 1, 0, 0, 0, 16];
+                drop(stream.write_all(&[&[0, 0, 0, 22], &request[8..], &body].concat()));
+            }
+            open.push(stream);
+        }
+    });
+}
+
+#[test]
+fn a_voter_refuses_to_run_beside_an_outdated_kafka() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, &cluster.voters());
+    cluster.until(|| cluster.health(1).contains("no_controller"));
+    imitate_kafka(&cluster.address(3));
+    cluster.await_refusal(1, "runs Apache Kafka 3.8 or older");
+    cluster.start(2, &cluster.voters());
+    cluster.await_refusal(2, "runs Apache Kafka 3.8 or older");
+    assert!(!cluster.root.join("2").exists(), "nothing was written");
+}
+
+#[test]
+fn join_never_serves_a_cluster_of_its_own() {
+    let mut cluster = Cluster::new();
+    let join = format!("--join {}", cluster.address(1));
+    cluster.start(3, &format!("{join} {}", cluster.voters()));
+    cluster.until(|| cluster.log(3).contains("waiting for a bootstrap server to respond"));
+    cluster.kill(3);
+    (1..=2).for_each(|node| cluster.start(node, ""));
+    cluster.until(|| (1..=2).all(|node| cluster.log(node).contains("is ready")));
+    cluster.kill(2);
+    cluster.start(2, &join);
+    cluster.await_refusal(2, "but --join names cluster");
+}
+
+#[test]
+fn replicas_without_their_metadata_stop_the_start() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, "--set metadata.log.dir=metadata");
+    cluster.until(|| cluster.log(1).contains("is ready"));
+    cluster.ok(1, "topic create rivers");
+    cluster.produce();
+    cluster.kill(1);
+    cluster.start(1, "");
+    cluster.await_refusal(1, "has no metadata log");
+    cluster.start(1, "--set metadata.log.dir=metadata");
+    cluster.await_records(1, RECORDS);
+}
+
+#[test]
+fn the_rollback_check_repairs_a_wrong_listener_name() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, "");
+    cluster.until(|| cluster.log(1).contains("is ready"));
+    cluster.ok(1, "topic create rivers");
+    cluster.produce();
+    cluster.kill(1);
+    let roles = "process.roles=broker,controller\ncontroller.listener.names=CONTROLPLANE\nlog.dirs=1";
+    fs::write(cluster.root.join("kafka"), format!("{roles}\ncontroller.quorum.voters=1@{}", cluster.address(1)))
+        .unwrap();
+    assert!(cluster.run(1, "takeover --back kafka").is_err());
+    cluster.run(1, "takeover --back --apply kafka").unwrap();
+    cluster.run(1, "takeover --back kafka").unwrap();
+    cluster.start(1, "");
+    cluster.await_records(1, RECORDS);
+}
+
+#[test]
+fn takeover_suggests_no_file_for_a_node_configured_by_the_environment() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, "");
+    cluster.until(|| cluster.log(1).contains("is ready"));
+    cluster.kill(1);
+    let environment = [
+        ("VLTAVA_KAFKA_ENV", "apache"),
+        ("KAFKA_NODE_ID", "1"),
+        ("KAFKA_LOG_DIRS", "1"),
+        ("KAFKA_PROCESS_ROLES", "broker,controller"),
+        ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
+        ("KAFKA_CONTROLLER_QUORUM_VOTERS", &format!("1@{}", cluster.address(1))),
+    ];
+    for (line, hint) in [
+        ("takeover", "\n  vltava serve\n"),
+        ("takeover --apply", "`vltava takeover --back`"),
+        ("takeover --back", "with the same environment"),
+    ] {
+        let output = cluster.command(line).envs(environment).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains(hint) && !text.contains("/dev/null"), "{output:?}");
+    }
+}

@@ -1,0 +1,7 @@
+//! Tests the server in this process, with real sockets and files.
+
+mod disk;
+mod hostile;
+mod settings;
+mod starts;
+mod tls;

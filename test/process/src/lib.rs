@@ -1,0 +1,11 @@
+//! The process harness of the end-to-end tests: the `vltava` binary, ports, and child processes with their logs.
+//!
+//! A suite builds the `Command`, with any wrapper that `exec`s the node, and starts it as a [`Process`].
+
+mod binary;
+mod ports;
+mod process;
+
+pub use binary::{binary, build_directory, vltava, without_settings};
+pub use ports::{HTTP_OFFSET, PortRange, free_address, free_port, is_listening};
+pub use process::{DEADLINE, Error, Process, READY, poll, signal, stop_all, tail};
