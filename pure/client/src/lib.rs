@@ -30,6 +30,8 @@ pub use producer::{
     Acks, Delivery, Ending, EnqueueError, Enqueued, ErrorGroup, Partitioner, Partitioning, Producer, ProducerMetrics,
     ProducerOptions, ProducerRecord, RecordLocation, SendError, TransactionError, partition_of_key,
 };
+#[doc(hidden)]
+pub use record;
 pub use record::{Codec, TimestampType};
 pub use sasl::{Credentials, SaslMechanism, gssapi};
 

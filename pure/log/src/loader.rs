@@ -239,7 +239,10 @@ impl<'a, D: Disk> Loader<'a, D> {
                 true => "restore the file, or delete its .index and .timeindex to accept the loss",
                 false => "restore the file, or move the later segments away to accept the loss",
             };
-            let why = format!("{missing}, and a crash cannot explain that; {advice}");
+            let why = format!(
+                "{missing}, and a crash cannot explain that; see \"Repair a damaged replica\" in docs/disks.md. If \
+                 there is no other replica, {advice}"
+            );
             return Err(Error::Corrupt { path, position: u64::from(current.length), why });
         }
         self.report.notes.push(format!("{path}: {missing}; they were not synced, and the log now ends at {end}"));

@@ -199,8 +199,8 @@ impl<D: Disk> Replica<D> {
     fn refuse_to_lose(&mut self, from: Offset, to: Offset) -> Failure {
         let message = format!(
             "{}: refusing to truncate, because the leader (node {}) lacks the committed records from offset \
-             {from} to {to}. Elect the replica that has them, or delete this directory to accept the loss and \
-             follow the leader",
+             {from} to {to}. Keep this directory, which may be their only copy, and see \"Recover from an \
+             incomplete leader\" in docs/disks.md",
             self.log.as_ref().map_or_else(|offline| offline.reason.clone(), Log::describe),
             self.leader().unwrap_or(NodeId(-1)),
         );

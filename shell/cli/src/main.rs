@@ -65,7 +65,7 @@ Exit codes:
   2  Invalid arguments or input
   3  No broker is reachable, or a request timed out
   4  The topic, partition, group, broker or setting does not exist
-  5  `migrate` could not inspect everything",
+  5  `migrate` or `broker verify-replica` could not check everything",
         kafka::tool_list()
     )
 }

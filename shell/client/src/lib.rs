@@ -99,6 +99,13 @@ pub mod stores {
     pub use crate::security::trust::{Stamp, Trust, suites};
 }
 
+/// Unparsed record batches, for Vltava's CLI. Not part of this crate's stable API.
+#[doc(hidden)]
+pub mod batches {
+    pub use client::admin::FetchBatches;
+    pub use client::record::{Batches, EndTransaction, HEADER_BYTES, Header, Invalid, crc_matches, records};
+}
+
 /// Kerberos, shared with Vltava's broker. Not part of this crate's stable API.
 #[doc(hidden)]
 pub mod kerberos {

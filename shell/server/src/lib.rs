@@ -13,6 +13,8 @@ mod security;
 mod storage;
 mod zookeeper;
 
+pub use broker::log::checkpoint;
+pub use broker::types::limits;
 pub use broker::{Found, LastUser, PartitionFate, Recovery, acl, between_brokers};
 pub use observability::{extension, logging};
 pub use offline::inspect;

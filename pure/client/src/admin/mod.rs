@@ -5,6 +5,7 @@ mod api_versions;
 mod brokers;
 mod configs;
 mod descriptions;
+mod fetch;
 mod groups;
 mod offsets;
 mod quorum;
@@ -32,6 +33,8 @@ pub use configs::{
 pub use descriptions::{
     DescribeGroupOfType, GroupDescription, GroupType, MemberDescription, Subtopology, Tasks, Topology,
 };
+#[doc(hidden)]
+pub use fetch::FetchBatches;
 pub(crate) use groups::coordinator;
 pub use groups::{
     DeleteGroup, DescribeConsumerGroup, DescribeGroup, FindCoordinator, Group, GroupMember, ListGroups, ListedGroup,

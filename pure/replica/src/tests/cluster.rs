@@ -570,7 +570,7 @@ fn what_was_committed_is_not_cut_off_in_silence() {
     expect![[r#"
         1: 0..2 hw=0
         2: 0..1 hw=1
-        2 is offline: /memory/t-0: refusing to truncate, because the leader (node 1) lacks the committed records from offset 0 to 1. Elect the replica that has them, or delete this directory to accept the loss and follow the leader
+        2 is offline: /memory/t-0: refusing to truncate, because the leader (node 1) lacks the committed records from offset 0 to 1. Keep this directory, which may be their only copy, and see "Recover from an incomplete leader" in docs/disks.md
     "#]].assert_eq(&fixture.out);
 }
 
@@ -639,7 +639,7 @@ fn a_record_in_the_place_of_a_committed_one_is_not_compaction() {
     fixture.run("copy 2");
     expect![[r#"
         2: 0..7 hw=6
-        2 is offline: /memory/t-0: refusing to truncate, because the leader (node 1) lacks the committed records from offset 5 to 6. Elect the replica that has them, or delete this directory to accept the loss and follow the leader
+        2 is offline: /memory/t-0: refusing to truncate, because the leader (node 1) lacks the committed records from offset 5 to 6. Keep this directory, which may be their only copy, and see "Recover from an incomplete leader" in docs/disks.md
     "#]]
     .assert_eq(&fixture.out);
 }
@@ -660,7 +660,7 @@ fn an_epoch_that_compaction_took_whole_takes_nothing_that_was_committed() {
         2: 0..3 hw=3
         2: 0..6 hw=6
         2: 0..5 hw=3
-        2 is offline: /memory/t-0: refusing to truncate, because the leader (node 1) lacks the committed records from offset 1 to 3. Elect the replica that has them, or delete this directory to accept the loss and follow the leader
+        2 is offline: /memory/t-0: refusing to truncate, because the leader (node 1) lacks the committed records from offset 1 to 3. Keep this directory, which may be their only copy, and see "Recover from an incomplete leader" in docs/disks.md
     "#]]
     .assert_eq(&format!("{}{}", fixture.out, other.out));
 }

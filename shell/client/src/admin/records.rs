@@ -63,6 +63,12 @@ impl Client {
         self.call_leaders(partitions, DescribeProducers).await
     }
 
+    /// Fetches unparsed batches from one broker, for Vltava's CLI. Not part of this crate's stable API.
+    #[doc(hidden)]
+    pub async fn fetch_batches(&self, node: NodeId, request: FetchBatches) -> Result<bytes::Bytes, Error> {
+        self.call(Target::Node(node), request).await
+    }
+
     /// Sends a request to each partition's leader, with retries. Results are sorted by partition.
     pub(crate) async fn call_leaders<T, Q>(
         &self,

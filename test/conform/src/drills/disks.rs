@@ -7,6 +7,8 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 
 const PAGE: &str = "disks.md";
+const REPAIR: (&str, &str) = (PAGE, "Repair a damaged replica");
+const RECOVER: (&str, &str) = (PAGE, "Recover from an incomplete leader");
 
 pub const DRILLS: &[Drill] = &[
     Drill {
@@ -16,7 +18,9 @@ pub const DRILLS: &[Drill] = &[
         run: replace,
     },
     Drill { name: "second-disk", covers: &[(PAGE, "Replace an additional disk")], is_quick: false, run: second_disk },
-    Drill { name: "damaged-replica", covers: &[(PAGE, "Repair a damaged replica")], is_quick: false, run: damaged },
+    Drill { name: "damaged-replica", covers: &[REPAIR], is_quick: false, run: damaged },
+    Drill { name: "empty-leader-disk", covers: &[REPAIR, RECOVER], is_quick: true, run: empty_disk },
+    Drill { name: "empty-leader-directory", covers: &[REPAIR, RECOVER], is_quick: false, run: missing_directory },
     Drill { name: "full-disk", covers: &[(PAGE, "Free a full disk")], is_quick: false, run: full },
     Drill { name: "move-disks", covers: &[(PAGE, "Move replicas between disks")], is_quick: false, run: move_replicas },
 ];
@@ -104,10 +108,10 @@ fn damaged(cluster: &mut Cluster) -> Outcome {
             cluster.start(3)?;
             cluster.wait_unhealthy(3, "offline_replicas")?;
             cluster.progress()?;
-            cluster.step("topic describe")?;
             cluster.stop(&[3])?;
         }
-        cluster.step("mv ")?;
+        cluster.step("verify-replica data/3")?;
+        cluster.step("mkdir damaged")?;
         cluster.start(3)?;
         if is_interrupted {
             cluster.wait_path("data/3/lakes-0")?;
@@ -116,6 +120,7 @@ fn damaged(cluster: &mut Cluster) -> Outcome {
         }
         cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
         cluster.wait_healthy()?;
+        cluster.step("topic describe")?;
         // The copy begins with the batch that holds the log start offset. Older replicas still have deleted batches.
         cluster.run(
             "start=$(awk '$1 == \"lakes\" && $2 == 0 { print $3 }' data/1/log-start-offset-checkpoint) && \
@@ -125,10 +130,117 @@ fn damaged(cluster: &mut Cluster) -> Outcome {
         cluster.run(&format!("cmp <(cat data/3/lakes-0/*.log) <(cat data/1/lakes-0/*.log | tail -c {size})"))?;
         cluster.step("rm -r")?;
     }
+    leader_with_gap(cluster)?;
     // Mistake: the directory of a healthy replica under load is removed, and the other nodes restart soon after.
     cluster.stop(&[3])?;
     cluster.run("rm -r data/3/rivers-0")?;
     cluster.start_all()
+}
+
+/// Node 3 loses a closed segment and leads again, while its followers stay in sync.
+fn leader_with_gap(cluster: &mut Cluster) -> Outcome {
+    let layout = "--replica-assignment 3:1:2 --config segment.bytes=1048576";
+    cluster.run(&format!("vltava kafka-topics --create --topic ponds {layout}"))?;
+    cluster.wait_healthy()?;
+    cluster.admin("seq -f %01000g 3000 | vltava produce ponds")?;
+    cluster.accept_changes(&["ponds"])?;
+    cluster.stop(&[3])?;
+    cluster.run("segments=(data/3/ponds-0/*.log) && rm \"${segments[1]%log}\"*")?;
+    cluster.start_all()?;
+    cluster.admin("vltava cluster elect-leaders ponds")?;
+
+    let verify = for_topic(cluster, "verify-replica data/3", "ponds")?;
+    cluster.stop(&[1])?;
+    cluster.refuse(&swap_nodes(&verify, [3, 1]), "missing on the leader")?;
+    cluster.start_all()?;
+    cluster.stop(&[3])?;
+    cluster.run(&verify)?;
+    cluster.run(&for_topic(cluster, "mkdir damaged", "ponds")?)?;
+    cluster.start_all()?;
+    cluster.run(&for_topic(cluster, "rm -r damaged", "ponds")?)?;
+    cluster.run("cmp <(cat data/3/ponds-0/*.log) <(cat data/1/ponds-0/*.log)").map(drop)
+}
+
+/// The documented command, for another topic than `lakes`.
+fn for_topic(cluster: &Cluster, fragment: &str, topic: &str) -> Outcome<String> {
+    Ok(cluster.documented(fragment)?.replace("lakes", topic))
+}
+
+/// Without eligible leader replicas, the last in-sync replica leads even with a new disk.
+fn empty_disk(cluster: &mut Cluster) -> Outcome {
+    start_without_load(cluster)?;
+    cluster.admin("vltava cluster features --downgrade eligible.leader.replicas.version=0")?;
+    elect_empty_leader(cluster, "rm -r data/3")?;
+    recover_from_empty_leader(cluster)
+}
+
+/// With them, the controller notices a new disk, but not a missing directory.
+fn missing_directory(cluster: &mut Cluster) -> Outcome {
+    start_without_load(cluster)?;
+    elect_empty_leader(cluster, "rm -r data/3/ponds-0 data/3/pools-0")?;
+    recover_from_empty_leader(cluster)
+}
+
+/// The history and the load come after the recovery, or their partitions would need it too.
+fn start_without_load(cluster: &mut Cluster) -> Outcome {
+    (1..=3).for_each(|id| cluster.define(id, &voter_command(id)));
+    cluster.start_all()
+}
+
+/// Leaves node 3 as the empty leader of `ponds` and `pools`, whose other replicas hold 99 records.
+fn elect_empty_leader(cluster: &mut Cluster, damage: &str) -> Outcome {
+    for (topic, replicas) in [("ponds", "1:2:3"), ("pools", "2:3")] {
+        let layout = format!("--replica-assignment {replicas} --config min.insync.replicas=1");
+        cluster.run(&format!("vltava kafka-topics --create --topic {topic} {layout}"))?;
+        cluster.wait_healthy()?;
+        cluster.admin(&format!("seq 99 | vltava produce {topic}"))?;
+    }
+    // A follower protects only the records that it knows to be committed.
+    cluster.wait("the high watermark on all five replicas", |cluster| {
+        let sum = cluster.metric("vltava_high_watermark{")?;
+        ensure(sum == 5 * 99, format!("their sum is {sum}"))
+    })?;
+    (1..=3).try_for_each(|id| cluster.stop(&[id]))?;
+    cluster.run(damage)?;
+    (1..=3).try_for_each(|id| cluster.start(id))?;
+    cluster.wait_unhealthy(1, "offline replicas: ponds-0")?;
+    cluster.wait_log(2, "ponds-0 is offline")?;
+    cluster.wait_log(2, "pools-0 is offline")?;
+    cluster.wait_output("curl -s localhost:19292/health", "under_replicated")?;
+    cluster.wait_voters(&[1, 2, 3])
+}
+
+fn recover_from_empty_leader(cluster: &mut Cluster) -> Outcome {
+    let ponds = |cluster: &Cluster, fragment| for_topic(cluster, fragment, "ponds");
+    // The repair stops at its first step, also once the leader's log is the longer one.
+    cluster.stop(&[1])?;
+    let verify = swap_nodes(&ponds(cluster, "verify-replica data/3")?, [3, 1]);
+    cluster.refuse(&verify, "99 records from offset 0 to 98 are missing")?;
+    cluster.admin("seq 1001 1120 | vltava produce ponds")?;
+    cluster.refuse(&verify, "99 records from offset 0 to 98 are different")?;
+
+    cluster.run(&ponds(cluster, "mkdir backup")?)?;
+    cluster.stop(&[3])?;
+    cluster.run(&ponds(cluster, "mkdir incomplete")?)?;
+    cluster.start(1)?;
+    cluster.wait_output(&ponds(cluster, "--unclean")?, "ponds-0")?;
+    cluster.wait_output(&ponds(cluster, "verify-replica backup")?, "99 matching")?;
+    cluster.start(3)?;
+    cluster.wait_output(&ponds(cluster, "topic describe")?, "1,3")?;
+    cluster.stop(&[2])?;
+    cluster.run(&ponds(cluster, "verify-replica data/2")?)?;
+
+    // The loss of `pools` is accepted. The last step of the repair must then keep the only copy.
+    let pools = |cluster: &Cluster, fragment| for_topic(cluster, fragment, "pools");
+    cluster.run(&swap_nodes(&pools(cluster, "mkdir damaged")?, [3, 2]))?;
+    cluster.start_all()?;
+    cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
+    cluster.refuse(&pools(cluster, "rm -r damaged")?, "99 records from offset 0 to 98 are missing")?;
+    cluster.run("test -s damaged/pools-0/00000000000000000000.log")?;
+
+    cluster.run("cmp <(seq 99) <(vltava consume ponds --from-beginning --exit-at-end)")?;
+    cluster.run("for id in 1 2 3; do cmp backup/ponds-0/*.log data/$id/ponds-0/*.log || exit; done")?;
+    cluster.populate()
 }
 
 /// Node 3 runs on a small tmpfs in a mount namespace of its own.

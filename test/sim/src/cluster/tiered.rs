@@ -239,7 +239,7 @@ impl Cluster {
     }
 
     /// The last in-sync replica has lost power, and leads without records that a follower has. That follower stays offline until
-    /// an operator deletes its directory, as its message says.
+    /// an operator accepts the loss and removes its directory.
     pub(super) fn accept_losses(&self, world: &mut Sim) {
         let Some((bucket, _)) = world.processes[0].program.bucket.clone() else { return };
         let refusals = bucket.state().refusals.as_mut().map(std::mem::take).unwrap_or_default();

@@ -1,6 +1,7 @@
 //! `vltava broker`: lists, drains and unregisters brokers.
 
 mod log_dirs;
+mod verify_replica;
 
 use super::reassignment::{self, ReassignOptions};
 use crate::cluster_snapshot::ClusterSnapshot;
@@ -19,6 +20,7 @@ actions! {
         List(List),
         LogDirs(log_dirs::LogDirs),
         MoveReplicas(log_dirs::MoveReplicas),
+        VerifyReplica(verify_replica::VerifyReplica),
         Drain(Drain),
         Unregister(Unregister),
     }

@@ -1,0 +1,94 @@
+//! A replica's directory, and what the checkpoints beside it say about the replica.
+
+use super::inconclusive;
+use crate::error::CliError;
+use server::checkpoint::{decode_offsets, decode_partition_metadata};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use vltava_client::{NodeId, Offset, PartitionIndex, TopicId, TopicPartition, read_properties};
+
+pub struct ReplicaDirectory {
+    pub partition: TopicPartition,
+    pub topic_id: Option<TopicId>,
+    /// The node whose log directory holds it, unless it was moved out.
+    pub node: Option<NodeId>,
+    /// The files that hold records, by base offset.
+    pub segments: Vec<(Offset, PathBuf)>,
+    /// The records below it are known to be deleted.
+    pub log_start_offset: Offset,
+    /// As of the last checkpoint, so later records may be committed too.
+    pub high_watermark: Option<Offset>,
+}
+
+impl ReplicaDirectory {
+    pub fn open(given: &Path) -> Result<ReplicaDirectory, CliError> {
+        let invalid = |why: &str| CliError::usage(format!("{} is not a replica's directory: {why}", given.display()));
+        let path = given.canonicalize();
+        let path = path.map_err(|error| CliError::missing(format!("cannot open {}: {error}", given.display())))?;
+        let partition = path.file_name().and_then(|name| parse_partition(name.to_str()?));
+        let partition = partition.ok_or_else(|| invalid("its name is not TOPIC-PARTITION"))?;
+        let segments = list_segments(&path).map_err(|error| invalid(&error.to_string()))?;
+        if segments.is_empty() {
+            return Err(invalid("it has no segments"));
+        }
+        let checkpoint = |name: &str| -> Result<Option<Offset>, CliError> {
+            Ok(decode_offsets(&read(&path.with_file_name(name))?).and_then(|offsets| offsets.get(&partition).copied()))
+        };
+        // A follower adopts the log start offset of a leader that lost its first segments. Unlike DeleteRecords, that
+        // typically leaves it exactly at a segment boundary.
+        let is_suspect = |start: &Offset| segments.iter().skip(1).any(|(base, _)| base == start);
+        let start = checkpoint("log-start-offset-checkpoint")?.filter(|start| !is_suspect(start));
+        Ok(ReplicaDirectory {
+            topic_id: decode_partition_metadata(&read(&path.join("partition.metadata"))?),
+            node: node_id(&path.with_file_name("meta.properties"))?,
+            log_start_offset: start.unwrap_or(Offset::ZERO),
+            high_watermark: checkpoint("replication-offset-checkpoint")?,
+            partition,
+            segments,
+        })
+    }
+}
+
+/// Parses `TOPIC-PARTITION`, optionally with a suffix such as `.ID-stray`.
+fn parse_partition(name: &str) -> Option<TopicPartition> {
+    let parse = |name: &str| {
+        let (topic, index) = name.rsplit_once('-')?;
+        Some((topic.into(), PartitionIndex(index.parse().ok()?)))
+    };
+    parse(name).or_else(|| parse(name.rsplit_once('.')?.0))
+}
+
+/// Includes the result of an interrupted compaction and quarantined files, which may hold records that no segment has.
+fn list_segments(directory: &Path) -> io::Result<Vec<(Offset, PathBuf)>> {
+    let mut segments = Vec::new();
+    for entry in std::fs::read_dir(directory)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        let Some((base, suffix)) = name.to_str().and_then(|name| name.split_once(".log")) else { continue };
+        if let Ok(base @ 0..) = base.parse()
+            && (matches!(suffix, "" | ".swap") || suffix.ends_with(".quarantined"))
+        {
+            segments.push((Offset(base), entry.path()));
+        }
+    }
+    segments.sort();
+    Ok(segments)
+}
+
+fn node_id(path: &Path) -> Result<Option<NodeId>, CliError> {
+    if !path.exists() {
+        return Ok(None);
+    }
+    let properties = read_properties(path).map_err(inconclusive)?;
+    let id = properties.iter().find(|(name, _)| name == "node.id" || name == "broker.id");
+    let id = id.and_then(|(_, id)| id.parse().ok());
+    id.map(|id| Some(NodeId(id))).ok_or_else(|| inconclusive(format!("{} has no node id", path.display())))
+}
+
+/// A missing file reads as empty.
+fn read(path: &Path) -> Result<Vec<u8>, CliError> {
+    match std::fs::read(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        result => result.map_err(|error| inconclusive(format!("failed to read {}: {error}", path.display()))),
+    }
+}

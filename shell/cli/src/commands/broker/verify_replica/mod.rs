@@ -1,0 +1,66 @@
+//! `vltava broker verify-replica`: checks that a partition's leader serves the records of a replica directory.
+
+mod compaction;
+mod comparison;
+mod directory;
+mod leader;
+mod record;
+mod report;
+mod retention;
+mod segment;
+
+use crate::error::CliError;
+use crate::session::Session;
+use clap::Args;
+use comparison::Comparison;
+use directory::ReplicaDirectory;
+use leader::Leader;
+use retention::Retention;
+use std::path::PathBuf;
+use vltava_client::Offset;
+
+/// Check that the leader has every record of a stopped node's replica.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Run it before you remove a replica's directory. It changes nothing, and skips damaged batches and \
+records that retention or compaction removed. The exit code is 0 only if the leader is complete: 1 means that it lacks \
+records, and 5 that the comparison is inconclusive.
+
+Examples:
+  vltava broker verify-replica /mnt/first/rivers-0"
+)]
+pub struct VerifyReplica {
+    /// The replica's directory, named TOPIC-PARTITION
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+    /// Skip the records below this offset, which you deleted while the replica was offline
+    #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
+    deleted_before: Option<i64>,
+}
+
+impl VerifyReplica {
+    pub async fn run(&self, session: &Session) -> Result<(), CliError> {
+        let replica = ReplicaDirectory::open(&self.directory)?;
+        let leader = Leader::find(session, &replica).await?;
+        let start = replica.log_start_offset.max(self.deleted_offset(&leader)?);
+        let retention = Retention::describe(session, &leader, start).await?;
+        let report = Comparison::new(&replica, leader, retention).run().await?;
+        session.print(|| report.json(), || report.text())?;
+        report.result()
+    }
+
+    fn deleted_offset(&self, leader: &Leader<'_>) -> Result<Offset, CliError> {
+        let (offset, start) = (self.deleted_before.map_or(Offset::ZERO, Offset), leader.log_start_offset);
+        if offset > start {
+            return Err(CliError::usage(format!(
+                "--deleted-before {offset} is above the leader's log start offset, {start}: those records were not deleted"
+            )));
+        }
+        Ok(offset)
+    }
+}
+
+/// The error of a comparison that could not be completed.
+fn inconclusive(why: impl std::fmt::Display) -> CliError {
+    CliError::unknown(format!("cannot verify the replica: {why}. Keep its directory"))
+}
