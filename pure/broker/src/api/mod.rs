@@ -88,7 +88,7 @@ use crate::requests::{Request, SlotId};
 use crate::shard::Shard;
 use crate::shard::requests::{Api, Step};
 use bytes::Bytes;
-use log::{Disk, FileRange};
+use log::FileRange;
 use types::codec::{DecodeError, Reader, Writer};
 use types::{ErrorCode, Text};
 use wire::{ApiKey, Body};
