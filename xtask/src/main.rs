@@ -10,7 +10,9 @@ use std::process::{Command, ExitCode};
 
 const USAGE: &str = "usage: cargo xtask COMMAND [OPTIONS]
 
-  test [OPTIONS]          run a test tier; see test --help
+  test [FILTER|OPTIONS]   run some tests, or a tier; see test --help
+  sim [OPTIONS]           run simulation seeds; see test/sim/README.md
+  fuzz [OPTIONS]          run the fuzz targets: --seconds N, or --case N
   tidy                    check dependency rules, generated code and style
   codegen [--check]       generate the protocol messages from their schemas
   dist [--target TRIPLE]  build a static binary, a Debian package and an image
@@ -40,6 +42,8 @@ fn main() -> ExitCode {
         "tidy" => tidy::run(options),
         "dist" => dist::run(options),
         "test" => test::run(options),
+        "sim" => suites::sim(options),
+        "fuzz" => suites::fuzz(options),
         "compare" => suites::compare(options),
         "bench" => suites::bench(options),
         "roundtrip" | "crash" | "chain" | "chaos" | "takeover" | "ensemble" | "drills" | "tiered" | "shared" => {
@@ -66,12 +70,19 @@ fn root() -> std::path::PathBuf {
     own.parent().expect("xtask lies in the repository's root").to_path_buf()
 }
 
+/// The directory of the dev profile's binaries, of which xtask is one.
+fn binaries() -> Result<std::path::PathBuf, String> {
+    let mut directory = std::env::current_exe().map_err(|error| format!("cannot locate xtask: {error}"))?;
+    directory.pop();
+    Ok(directory)
+}
+
 fn cargo() -> Command {
     command(env!("CARGO"))
 }
 
 /// A command that runs in the root, without the variables that cargo set for xtask: they would make build scripts rerun.
-fn command(program: &str) -> Command {
+fn command(program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
         if name.to_str().is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")) {

@@ -1,31 +1,40 @@
-//! Runs one of the long suites, against the release build unless the options name another binary.
+//! Builds and runs the correctness suites, all in the incremental dev profile.
 
-use crate::{cargo, command, execute};
+use crate::{binaries, cargo, command, execute};
 
 pub fn compare(options: &[String]) -> Result<(), String> {
-    if !options.iter().any(|option| option == "--vltava") {
-        build_release()?;
-    }
-    execute("compare", cargo().args(["run", "--quiet", "--release", "--package", "vltava-compare", "--"]).args(options))
+    run("vltava-compare", !has(options, "--vltava"), &[], options)
 }
 
 pub fn conform(name: &str, options: &[String]) -> Result<(), String> {
-    let has = |flag: &str| options.iter().any(|option| option == flag);
     // Only chaos can run Kafka instead of Vltava. The other commands run both.
-    let is_kafka_alone = name == "chaos" && has("--kafka") && !has("--migrated");
-    if !has("--bin") && !is_kafka_alone {
-        build_release()?;
-    }
-    execute(
-        name,
-        cargo().args(["run", "--quiet", "--release", "--package", "vltava-conform", "--", name]).args(options),
-    )
+    let is_kafka_alone = name == "chaos" && has(options, "--kafka") && !has(options, "--migrated");
+    run("vltava-conform", !has(options, "--bin") && !is_kafka_alone, &[name], options)
+}
+
+pub fn sim(options: &[String]) -> Result<(), String> {
+    run("vltava-sim", false, &[], options)
+}
+
+pub fn fuzz(options: &[String]) -> Result<(), String> {
+    run("vltava-fuzz", false, &[], options)
 }
 
 pub fn bench(options: &[String]) -> Result<(), String> {
     execute("bench", command("python3").arg("test/bench/main.py").args(options))
 }
 
-fn build_release() -> Result<(), String> {
-    execute("cargo build --release", cargo().args(["build", "--release", "--package", "vltava"]))
+fn has(options: &[String], flag: &str) -> bool {
+    options.iter().any(|option| option == flag)
+}
+
+fn run(suite: &str, needs_broker: bool, subcommand: &[&str], options: &[String]) -> Result<(), String> {
+    // `--workspace` resolves the same features as the tests do; `--package` would compile everything again.
+    let mut build = cargo();
+    build.args(["build", "--workspace", "--bin", suite]);
+    if needs_broker {
+        build.args(["--bin", "vltava"]);
+    }
+    execute("cargo build", &mut build)?;
+    execute(suite, command(binaries()?.join(suite)).args(subcommand).args(options))
 }

@@ -1,4 +1,4 @@
-//! `cargo run -p vltava-fuzz -- [--seconds N] [--case N]`: tries cases for a time, or replays one.
+//! `cargo xtask fuzz [--seconds N] [--case N]`: tries cases for a time, or replays one.
 
 use fuzz_suite::Tally;
 use std::process::ExitCode;
@@ -45,7 +45,7 @@ fn run(tally: &mut Tally, case: u64) -> ExitCode {
     match std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| tally.run(case))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => {
-            eprintln!("replay: cargo run -p vltava-fuzz -- --case {case}");
+            eprintln!("replay: cargo xtask fuzz --case {case}");
             ExitCode::FAILURE
         }
     }

@@ -20,7 +20,7 @@ impl Failed {
     #[must_use]
     pub fn line(&self) -> String {
         let kind = self.kind.map_or("", |kind| kind.flag());
-        format!("cargo run -q -p vltava-sim -- --seed {}{kind}   # {}", self.seed, self.reason)
+        format!("cargo xtask sim --seed {}{kind}   # {}", self.seed, self.reason)
     }
 }
 

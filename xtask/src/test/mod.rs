@@ -1,13 +1,15 @@
-//! `cargo xtask test`: the three test tiers.
-//!
-//! Every cargo command selects the whole workspace. Another selection would enable other features and compile again.
+//! `cargo xtask test`: the three test tiers, or the tests that match a filter.
 
+mod filter;
 mod step;
 
 use step::Tally;
 
 const USAGE: &str = "usage: cargo xtask test [--foreign | --only-foreign | --long] [--list]
+       cargo xtask test FILTER [TEST OPTIONS]
 
+  FILTER          only tests whose path contains FILTER; compiles nothing else.
+                  Further options, such as --ignored, go to the test executables
   (no option)     the basic tier, which needs only Rust and a C compiler
   --foreign       the basic tier, then third-party clients, Kafka, ZooKeeper,
                   Kerberos, browser tests, the quick drills and more simulation seeds
@@ -24,7 +26,7 @@ struct Tier {
     background: &'static [&'static str],
 }
 
-const BUILD: &str = "cargo build --workspace --all-targets";
+const BUILD: &str = "cargo build --workspace --bins --tests --examples";
 const INSTALL_CLIENTS: &str = r#""$BIN"/vltava-conform install"#;
 
 // The seeds are fixed, so that a failure points at the change under test.
@@ -42,25 +44,25 @@ const FOREIGN: Tier = Tier {
     foreground: &[
         r#""$BIN"/vltava-conform drills --quick"#,
         // The tests that start Kafka run apart, so that its JVMs do not make the others miss deadlines.
-        "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --test-threads 2",
+        "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip sasl:: --test-threads 2",
         "cargo test --workspace --test foreign -- --ignored kafka:: takeover:: --test-threads 2",
         r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-60}"#,
         r#""$BIN"/vltava-compare tiered --seeds 1"#,
         "cargo test --quiet --workspace --lib -- --ignored key_stores",
-        "cargo test --workspace --test sasl -- --ignored --skip oracle",
+        "cargo test --workspace --test foreign -- --ignored sasl:: --skip oracle",
         r#"test/console/run "$BIN"/vltava"#,
     ],
     background: &[r#""$BIN"/vltava-sim --seeds 0..1000"#],
 };
 
 const LONG: Tier = Tier {
-    setup: &[BUILD, INSTALL_CLIENTS, "cargo build --release"],
+    setup: &[BUILD, INSTALL_CLIENTS, "cargo build --release", "cargo build --release --package vltava-sim"],
     foreground: &[
         "cargo xtask drills --baseline",
-        "cargo xtask tiered",
+        "cargo xtask tiered --bin target/release/vltava",
         "cargo test --workspace --test commands -- --ignored kafka::",
-        "cargo test --workspace --test sasl -- --ignored oracle",
-        "shell/server/tests/tls/stores/oracle.sh target/foreign/java/jars",
+        "cargo test --workspace --test foreign -- --ignored sasl::oracle::",
+        "shell/server/tests/suite/tls/stores/oracle.sh target/foreign/java/jars",
         "cargo xtask compare --seconds 1800",
         "cargo xtask compare tiered --seconds 600",
         "cargo xtask compare directories --minutes 60",
@@ -82,12 +84,35 @@ const LONG: Tier = Tier {
         "cargo test --quiet --workspace --lib -- --ignored simulation::",
         "VLTAVA_FUZZ_CASES=100000 cargo test --workspace --bin vltava kafka::tests",
         r#""$BIN"/vltava-fuzz --seconds 600"#,
-        r#""$BIN"/vltava-sim --seconds 600"#,
-        r#"for kind in cluster exact zookeeper rights kafka sasl groups tiered; do "$BIN"/vltava-sim --seconds 600 --kind $kind || exit; done"#,
+        r#""$BIN"/../release/vltava-sim --seconds 600"#,
+        r#"for kind in cluster exact zookeeper rights kafka sasl groups tiered; do "$BIN"/../release/vltava-sim --seconds 600 --kind $kind || exit; done"#,
     ],
 };
 
 pub fn run(options: &[String]) -> Result<(), String> {
+    match options.first() {
+        Some(filter) if !filter.starts_with('-') => run_matching(filter, options),
+        _ => run_tiers(options),
+    }
+}
+
+fn run_matching(filter: &str, arguments: &[String]) -> Result<(), String> {
+    let mut sum = Tally::default();
+    for line in filter::commands(&crate::tidy::source::load(&crate::root())?, filter) {
+        println!("== {line} -- {}", arguments.join(" "));
+        let mut command = step::shell(&format!(r#"{line} --no-fail-fast -- "$@""#), "0")?;
+        command.arg("sh").args(arguments);
+        let tally = step::run(command, &mut |line| println!("{line}"))?;
+        sum.failed_steps.extend((tally.failed > 0).then_some(line));
+        sum.add(tally);
+    }
+    if sum.passed + sum.failed == 0 {
+        return Err(format!("no test matches {filter:?}; tests that need third-party software run with --ignored"));
+    }
+    report(&sum)
+}
+
+fn run_tiers(options: &[String]) -> Result<(), String> {
     let (list, options): (Vec<_>, Vec<_>) = options.iter().map(String::as_str).partition(|option| *option == "--list");
     let tiers: &[Tier] = match options[..] {
         [] | ["--no-foreign"] => &[BASIC],
@@ -109,6 +134,10 @@ pub fn run(options: &[String]) -> Result<(), String> {
         }
         sum.add(step::run_both(tier.foreground, tier.background)?);
     }
+    report(&sum)
+}
+
+fn report(sum: &Tally) -> Result<(), String> {
     println!("{} passed, {} failed", sum.passed, sum.failed);
     if sum.failed == 0 { Ok(()) } else { Err(format!("these steps failed:\n{}", sum.failed_steps.join("\n"))) }
 }

@@ -42,6 +42,9 @@ fn run_all(steps: &[&str], niceness: &str, print: &mut dyn FnMut(&str)) -> Resul
         print(&format!("== {step}"));
         let started = Instant::now();
         let tally = run(shell(step, niceness)?, print).map_err(|error| format!("`{step}`: {error}"))?;
+        if tally.passed + tally.failed == 0 {
+            return Err(format!("`{step}`: no test matches the filter"));
+        }
         print(&format!("== took {} s: {step}", started.elapsed().as_secs()));
         sum.failed_steps.extend((tally.failed > 0).then(|| (*step).to_owned()));
         sum.add(tally);
@@ -51,14 +54,12 @@ fn run_all(steps: &[&str], niceness: &str, print: &mut dyn FnMut(&str)) -> Resul
 
 /// A shell command in which `$BIN` is the directory of the debug binaries.
 pub fn shell(line: &str, niceness: &str) -> Result<Command, String> {
-    let mut directory = std::env::current_exe().map_err(|error| format!("cannot locate xtask: {error}"))?;
-    directory.pop();
     let mut command = crate::command("nice");
-    command.args(["-n", niceness, "sh", "-c", line]).env("BIN", directory);
+    command.args(["-n", niceness, "sh", "-c", line]).env("BIN", crate::binaries()?);
     Ok(command)
 }
 
-fn run(mut command: Command, print: &mut dyn FnMut(&str)) -> Result<Tally, String> {
+pub fn run(mut command: Command, print: &mut dyn FnMut(&str)) -> Result<Tally, String> {
     let mut child = command.stdout(Stdio::piped()).spawn().map_err(|error| format!("cannot start it: {error}"))?;
     let output = child.stdout.take().expect("stdout is piped");
     let mut tally = Tally::default();
@@ -74,8 +75,7 @@ fn run(mut command: Command, print: &mut dyn FnMut(&str)) -> Result<Tally, Strin
     // A step that crashes, or does not compile, prints no result; one without counts is one test.
     match (status.success(), tally.failed) {
         (false, 0) => tally.failed = 1,
-        (true, 0) if tally.passed == 0 && is_cargo_test => return Err("no test matches the filter".to_owned()),
-        (true, 0) if tally.passed == 0 => tally.passed = 1,
+        (true, 0) if tally.passed == 0 && !is_cargo_test => tally.passed = 1,
         _ => {}
     }
     Ok(tally)

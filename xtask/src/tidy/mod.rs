@@ -1,8 +1,9 @@
 //! `cargo xtask tidy`: checks the project rules that the compiler cannot.
 
 mod dependencies;
+mod features;
 mod mask;
-mod source;
+pub mod source;
 mod style;
 
 /// What one check found wrong, each as `path: what to do`.
@@ -15,6 +16,7 @@ pub fn run(options: &[String]) -> Result<(), String> {
         return Err("usage: cargo xtask tidy".to_owned());
     }
     let mut findings = dependencies::check(&root)?;
+    findings.extend(features::check()?);
     findings.extend(style::check(&sources));
     findings.extend(crate::codegen::run(&["--check".to_owned()]).err());
     if findings.is_empty() {
