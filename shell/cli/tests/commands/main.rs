@@ -12,10 +12,13 @@ mod log;
 mod migrate;
 mod misconfiguration;
 mod produce;
+mod quorum;
 mod secure;
+mod security;
 mod streams_member;
 mod tiered;
 mod transactions;
+mod verify_replica;
 mod world;
 
 use expect_test::{Expect, expect};
@@ -26,6 +29,7 @@ use std::process::Child;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
+use vltava_process::{Process, vltava};
 use world::{PATIENCE, World};
 
 /// Runs lines of commands, each `< input` that it is to read, and compares what they print and how they end.
@@ -367,14 +371,13 @@ fn a_broker_does_not_start_that_would_delete_all_records() {
     let serve = "serve --listen 127.0.0.1:0 --set vltava.http.listen=127.0.0.1:0";
     for setting in ["log.retention.hours=0", "log.retention.ms=0"] {
         let folder = world.file("other");
-        let mut broker = world.spawn(&format!("{serve} --data-dir {folder} --set {setting}"));
-        let mut ready = String::new();
-        let read = BufReader::new(broker.stdout.take().expect("it is a pipe")).read_line(&mut ready);
-        // It has ended by itself, or never would.
-        let _ = broker.kill();
-        let said = broker.wait_with_output().expect("our own child can be waited for").stderr;
-        assert_eq!((read.ok(), &*ready), (Some(0), ""), "{setting} is taken");
-        let said = String::from_utf8_lossy(&said);
+        let [stdout, stderr] = ["other.out", "other.log"].map(|name| world.file(name));
+        let mut command = vltava();
+        command.args(serve.split(' ')).args(["--data-dir", &folder, "--set", setting]);
+        let mut broker = Process::spawn_split(&mut command, [stdout.as_ref(), stderr.as_ref()]).expect("it starts");
+        broker.wait_for(PATIENCE).expect(setting);
+        assert_eq!(broker.stdout(), "", "{setting} is taken");
+        let said = broker.output();
         assert!(said.contains(setting.split('=').next().unwrap_or_default()), "{said}");
     }
 }
