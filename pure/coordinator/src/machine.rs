@@ -16,36 +16,36 @@ use std::fmt;
 use types::codec::DecodeError;
 use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset, ProducerEpoch, ProducerId, Text};
 
-/// Names a request that waits for its answer; chosen by the broker.
+/// Identifies a request that awaits its reply. Chosen by the broker.
 pub type Token = u64;
 
 pub trait Machine: Sized {
-    /// What it is called where people are told of it.
+    /// What this coordinator manages, for log messages.
     const KIND: &'static str;
 
     type Command;
     type Reply;
-    /// What a decision changed before its records were stored.
+    /// An in-memory change to revert if the decision's records cannot be appended.
     type Undo;
     /// A continuation that runs once a decision is committed.
     type Next;
     /// An action for the broker, such as writing transaction markers.
     type Wish;
 
-    /// The next moment at which `tick` has something to do.
+    /// When `tick` is next due.
     fn next_wake(&self) -> Option<Instant>;
 
     /// The records that are replayed next belong to the batch at this offset.
     fn begin_batch(&mut self, _base_offset: Offset) {}
 
-    /// Applies a record of the log: at start each of it, later what was decided here. One of a transaction counts when
-    /// that is committed.
+    /// Applies a record: while loading each one in the log, afterwards those that this coordinator produced. A
+    /// transactional record takes effect when its transaction commits.
     fn replay(&mut self, of: Option<ProducerId>, key: &Bytes, value: Option<&Bytes>) -> Result<(), Corrupt>;
 
-    /// A marker in the log ends the transaction of this producer.
+    /// Applies a transaction marker of this producer.
     fn end_transaction(&mut self, producer: ProducerId, commit: bool);
 
-    /// All records are replayed. The epoch is that of the partition's leadership.
+    /// Called once all records are replayed. `epoch` is the partition's leader epoch.
     fn loaded(&mut self, now: Now, epoch: LeaderEpoch) -> Decision<Self>;
 
     fn unloaded(&mut self) -> Vec<(Token, Self::Reply)>;
@@ -56,10 +56,10 @@ pub trait Machine: Sized {
 
     fn go_on(&mut self, now: Now, next: Self::Next) -> Decision<Self>;
 
-    /// The records of a decision could not be appended: what it changed is undone and its replies become refusals.
+    /// Handles a failed append: reverts the decision's changes and converts its replies to errors.
     fn failed(&mut self, now: Now, decision: Decision<Self>, append: ErrorCode) -> Decision<Self>;
 
-    /// The same answer as a refusal, where its records could not be stored.
+    /// Converts the reply to an error, because its records could not be stored.
     fn refused(reply: Self::Reply, append: ErrorCode) -> Self::Reply;
 }
 
@@ -67,16 +67,16 @@ pub trait Machine: Sized {
 pub struct Decision<M: Machine> {
     /// To be appended, then replayed.
     pub records: Vec<Record>,
-    /// Whose open transaction the records belong to.
+    /// The producer whose open transaction the records belong to.
     pub producer: Option<Producer>,
-    /// To be sent when everything appended so far is committed, also where this decision has no records.
+    /// Sent once everything appended so far is committed, even if this decision has no records.
     pub replies: Vec<(Token, M::Reply)>,
-    /// To be sent at once: they tell nothing that could be lost.
+    /// Sent immediately, because they reveal no state that could be lost.
     pub now_replies: Vec<(Token, M::Reply)>,
-    /// What `go_on` gets when everything appended so far is committed.
+    /// Passed to `go_on` once everything appended so far is committed.
     pub next: Vec<M::Next>,
     pub wishes: Vec<M::Wish>,
-    /// For the log.
+    /// Log messages.
     pub notes: Vec<Note>,
     pub undo: Vec<M::Undo>,
 }
@@ -106,25 +106,25 @@ pub struct Producer {
 /// A log message about a group or transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Note {
-    /// A group's or a transactional id.
+    /// A group id or a transactional id.
     pub of: Text,
     pub what: String,
-    /// Operators should see it without asking.
+    /// Whether to log it at a level that operators see by default.
     pub is_news: bool,
 }
 
-/// A record to be appended; without a value it deletes its key.
+/// A record to append. Without a value it is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     pub key: Bytes,
     pub value: Option<Bytes>,
 }
 
-/// Bytes that a batch adds to a record at most: lengths, deltas and attributes.
+/// An upper bound on a record's overhead in a batch: lengths, deltas and attributes.
 const RECORD_OVERHEAD_BYTES: usize = 32;
 
 impl Record {
-    /// What it takes in a batch, at most.
+    /// An upper bound on its size in a batch.
     #[must_use]
     pub fn size_bytes(&self) -> usize {
         self.key.len() + self.value.as_ref().map_or(0, Bytes::len) + RECORD_OVERHEAD_BYTES
@@ -149,7 +149,7 @@ impl From<DecodeError> for Corrupt {
     }
 }
 
-/// Clients know what to do about a coordinator that moved or is away, not about an append that failed.
+/// Maps an append error to one that clients handle, such as a coordinator that has moved or is unavailable.
 pub(crate) fn as_coordinator_error(append: ErrorCode) -> ErrorCode {
     match append {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
@@ -164,7 +164,7 @@ pub(crate) fn as_coordinator_error(append: ErrorCode) -> ErrorCode {
     }
 }
 
-/// A message behind the number of its kind or version, as records of coordinators have it.
+/// Encodes a message prefixed with its record type or version, as in the keys and values of coordinator records.
 macro_rules! encode {
     ($prefix:expr, $message:expr, $version:expr) => {{
         let mut writer = types::codec::Writer::with_capacity(2 + $message.size($version));

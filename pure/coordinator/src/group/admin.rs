@@ -21,7 +21,7 @@ pub(super) fn list<'a>(groups: impl Iterator<Item = &'a Group>, filter: &ListGro
     groups.filter(|group| passes(&filter.states, group.state_name())).map(listed).collect()
 }
 
-/// Subscriptions are shown where the protocol stands.
+/// Subscriptions are included only while the group is stable.
 pub(super) fn describe(id: Text, group: Option<&Group>, knows_group_id_not_found: bool) -> Described {
     let Some(group) = group else { return unknown(id, knows_group_id_not_found, "not found") };
     if group.modern.is_some() {
@@ -63,10 +63,10 @@ fn unknown(id: Text, is_error: bool, reason: &str) -> Described {
 pub(super) fn delete_groups(groups: &Groups, step: &mut Step, token: Token, command: DeleteGroups) {
     let records = &mut step.out.records;
     let deleted = command.groups.into_iter().map(|id| (id.clone(), delete(groups.get(&id), records))).collect();
-    step.answer_when_stored(token, Reply::DeleteGroups(deleted));
+    step.respond_when_committed(token, Reply::DeleteGroups(deleted));
 }
 
-/// Tombstones of a group without members and of all its offsets.
+/// Writes tombstones for an empty group and all its offsets.
 pub(super) fn delete(group: Option<&Group>, into: &mut Vec<Record>) -> ErrorCode {
     match group {
         None => ErrorCode::GROUP_ID_NOT_FOUND,

@@ -7,7 +7,7 @@ use crate::machine::{Producer, as_coordinator_error};
 use bytes::Bytes;
 use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, Uuid};
 
-/// The generation of a group: one assignment for each. -1 where a request names none.
+/// A group's generation id; each has one assignment. -1 if a request has none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Generation(pub i32);
 
@@ -72,22 +72,22 @@ impl From<ErrorCode> for Failure {
 #[derive(Clone, Debug, Default)]
 pub struct Join {
     pub group: Text,
-    /// Empty where the member has no id yet.
+    /// Empty if the member has no id yet.
     pub member: Text,
     pub instance: Option<Text>,
     pub client_id: Text,
     pub client_host: Text,
     pub session_timeout_ms: i32,
-    /// Version 0 has none: there the session time-out counts.
+    /// Version 0 lacks it and uses the session timeout.
     pub rebalance_timeout_ms: i32,
     pub protocol_type: Text,
     /// In the order of the member's preference.
     pub protocols: Vec<(Text, Bytes)>,
-    /// Why the member joins, for people (KIP-800).
+    /// Why the member joins, for logging (KIP-800).
     pub reason: Option<Text>,
-    /// Version 4: a new member is given an id first and joins with that (KIP-394).
+    /// From version 4, a new member first receives an id and then joins with it (KIP-394).
     pub requires_known_member: bool,
-    /// Version 9: a static leader that returns may be told to skip the assignment (KIP-814).
+    /// From version 9, a returning static leader may be told to skip the assignment (KIP-814).
     pub can_skip_assignment: bool,
 }
 
@@ -96,12 +96,12 @@ pub struct JoinReply {
     pub error: ErrorCode,
     pub generation: Generation,
     pub protocol_type: Option<Text>,
-    /// `None` is the empty text before version 7.
+    /// Before version 7, `None` is sent as the empty string.
     pub protocol: Option<Text>,
     pub leader: Text,
     pub skip_assignment: bool,
     pub member: Text,
-    /// For the leader all members, for others none.
+    /// All members for the leader, empty for the others.
     pub members: Vec<JoinedMember>,
 }
 
@@ -134,7 +134,7 @@ pub struct Sync {
     pub generation: Generation,
     pub member: Text,
     pub instance: Option<Text>,
-    /// Checked against the group's where the version carries them.
+    /// Checked against the group's, if the request version has them.
     pub protocol_type: Option<Text>,
     pub protocol: Option<Text>,
     pub assignments: Vec<(Text, Bytes)>,
@@ -166,19 +166,19 @@ pub struct Heartbeat {
 #[derive(Clone, Debug, Default)]
 pub struct Leave {
     pub group: Text,
-    /// One before version 3.
+    /// Exactly one before version 3.
     pub members: Vec<Leaver>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Leaver {
-    /// Empty where an administrator removes a static member by its instance id.
+    /// Empty if an administrator removes a static member by its instance id.
     pub member: Text,
     pub instance: Option<Text>,
     pub reason: Option<Text>,
 }
 
-/// Before version 3 the one member's error is the request's.
+/// Before version 3, the only member's error is the top-level error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaveReply {
     pub error: ErrorCode,
@@ -198,21 +198,21 @@ pub struct OffsetCommit {
     pub generation: Generation,
     pub member: Text,
     pub instance: Option<Text>,
-    /// Versions 2 to 4 may ask for a retention of their own.
+    /// Versions 2 to 4 may specify their own retention time.
     pub retention_ms: Option<i64>,
-    /// Version 9: a generation of an unknown group is GROUP_ID_NOT_FOUND, before it is ILLEGAL_GENERATION.
-    /// Members of consumer and streams groups must use at least this version.
+    /// From version 9, a commit with a generation to an unknown group fails with GROUP_ID_NOT_FOUND instead of
+    /// ILLEGAL_GENERATION. Members of consumer and streams groups must use at least this version.
     pub knows_group_id_not_found: bool,
-    /// The transaction that the offsets belong to: they count when it is committed.
+    /// The producer of a transactional commit. The offsets take effect when its transaction commits.
     pub transaction: Option<Producer>,
-    /// Only partitions that exist and that the client may read; the broker answers for the others.
+    /// Only partitions that exist and that the client may read; the broker reports errors for the others.
     pub topics: Vec<CommitTopic>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct CommitTopic {
     pub name: Text,
-    /// Zero where unknown.
+    /// Zero if unknown.
     pub id: Uuid,
     pub partitions: Vec<CommitPartition>,
 }
@@ -222,7 +222,7 @@ pub struct CommitPartition {
     pub partition: PartitionIndex,
     pub offset: Offset,
     pub leader_epoch: LeaderEpoch,
-    /// Null on the wire is the empty text.
+    /// Null on the wire becomes the empty string.
     pub metadata: Text,
 }
 
@@ -245,16 +245,16 @@ pub struct OffsetFetch {
     pub group: Text,
     /// Version 9: the member id and member epoch, unless both are unset.
     pub member: Option<(Text, i32)>,
-    /// An offset that an open transaction is about to change is refused.
+    /// An offset with a pending transactional commit fails with UNSTABLE_OFFSET_COMMIT.
     pub requires_stable: bool,
-    /// All topics of the group where `None`.
+    /// `None` selects all of the group's topics.
     pub topics: Option<Vec<FetchTopic>>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct FetchTopic {
     pub name: Text,
-    /// Zero where unknown; an offset of another topic of this name is then no offset.
+    /// Zero if unknown. Otherwise, offsets committed for another topic of this name are ignored.
     pub id: Uuid,
     pub partitions: Vec<PartitionIndex>,
 }
@@ -268,7 +268,7 @@ pub struct OffsetFetchReply {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedTopic {
     pub name: Text,
-    /// As asked, or as committed where all topics were asked for; zero where unknown.
+    /// The requested id, or the committed one if all topics were requested. Zero if unknown.
     pub id: Uuid,
     pub partitions: Vec<FetchedPartition>,
 }
@@ -276,7 +276,7 @@ pub struct FetchedTopic {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedPartition {
     pub partition: PartitionIndex,
-    /// -1 where none is committed.
+    /// -1 if none is committed.
     pub offset: Offset,
     pub leader_epoch: LeaderEpoch,
     pub metadata: Text,
@@ -295,7 +295,7 @@ pub struct OffsetDeleteReply {
     pub topics: Vec<(Text, Vec<(PartitionIndex, ErrorCode)>)>,
 }
 
-/// An empty filter lets everything pass; case does not count.
+/// An empty filter matches all groups. Matching ignores case.
 #[derive(Clone, Debug, Default)]
 pub struct ListGroups {
     pub states: Vec<Text>,
@@ -313,7 +313,7 @@ pub struct Listed {
 #[derive(Clone, Debug, Default)]
 pub struct DescribeGroups {
     pub groups: Vec<Text>,
-    /// Version 6: an unknown group is GROUP_ID_NOT_FOUND with a message, before it is a dead group without an error.
+    /// From version 6, an unknown group is GROUP_ID_NOT_FOUND with a message, instead of a dead group without an error.
     pub knows_group_id_not_found: bool,
 }
 
@@ -344,7 +344,7 @@ pub struct DeleteGroups {
 }
 
 impl Reply {
-    /// The same answer as a refusal, where its records could not be stored.
+    /// Converts the reply to an error, because its records could not be stored.
     #[must_use]
     pub fn refused(self, append: ErrorCode) -> Reply {
         let error = as_coordinator_error(append);

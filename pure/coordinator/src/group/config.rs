@@ -18,7 +18,7 @@ with_defaults! {
         /// `offsets.retention.minutes`, in milliseconds.
         pub offsets_retention_ms: i64 = 10_080 * 60_000,
         pub offsets_retention_check_interval_ms: u64 = 600_000,
-        /// How long a member that does not know its id yet is waited for.
+        /// How long to wait for a member that does not know its id yet.
         pub new_member_join_timeout_ms: u64 = 300_000,
         /// `max.message.bytes` of `__consumer_offsets`: no batch is larger.
         pub message_bytes_max: usize = 1_048_588,

@@ -12,52 +12,52 @@ pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command
         Command::Join(command) => join(groups, step, token, command),
         Command::Sync(command) if let Some(group) = consumer_group(groups, &command.group) => {
             let reply = classic_members::sync(group, step, &command).unwrap_or_else(SyncReply::refused);
-            step.answer_when_stored(token, Reply::Sync(reply));
+            step.respond_when_committed(token, Reply::Sync(reply));
         }
         Command::Heartbeat(command) if let Some(group) = consumer_group(groups, &command.group) => {
             let error = classic_members::heartbeat(group, step, &command).err().unwrap_or(ErrorCode::NONE);
-            step.answer(token, Reply::Heartbeat(error));
+            step.respond(token, Reply::Heartbeat(error));
         }
         Command::Leave(command) if consumer_group(groups, &command.group).is_some() => {
             let reply = classic_members::leave(groups, step, command);
-            step.answer_when_stored(token, Reply::Leave(reply));
+            step.respond_when_committed(token, Reply::Leave(reply));
         }
         Command::Sync(command) => match groups.get_mut(&command.group) {
             Some(group) => group.sync(step, token, command),
-            None => step.answer(token, Reply::Sync(SyncReply::refused(ErrorCode::UNKNOWN_MEMBER_ID))),
+            None => step.respond(token, Reply::Sync(SyncReply::refused(ErrorCode::UNKNOWN_MEMBER_ID))),
         },
         Command::Heartbeat(command) => {
             let group = groups.get_mut(&command.group);
             let error = group.map_or(ErrorCode::UNKNOWN_MEMBER_ID, |group| group.heartbeat(step, &command));
-            step.answer(token, Reply::Heartbeat(error));
+            step.respond(token, Reply::Heartbeat(error));
         }
         Command::Leave(command) => {
             let reply = match groups.get_mut(&command.group) {
                 Some(group) => group.leave(step, command),
                 None => leave::from_unknown_group(command),
             };
-            step.answer_when_stored(token, Reply::Leave(reply));
+            step.respond_when_committed(token, Reply::Leave(reply));
         }
         Command::OffsetCommit(command) => {
             let reply = offsets::commit(step, groups.get_mut(&command.group), command);
-            step.answer_when_stored(token, Reply::OffsetCommit(reply));
+            step.respond_when_committed(token, Reply::OffsetCommit(reply));
         }
         Command::OffsetFetch(command) => {
             let reply = offsets::fetch(groups.get(&command.group), command);
-            step.answer_when_stored(token, Reply::OffsetFetch(reply));
+            step.respond_when_committed(token, Reply::OffsetFetch(reply));
         }
         Command::OffsetDelete(command) => {
             let reply = offsets::delete(step, groups.get(&command.group), command);
-            step.answer_when_stored(token, Reply::OffsetDelete(reply));
+            step.respond_when_committed(token, Reply::OffsetDelete(reply));
         }
         Command::ListGroups(command) => {
-            step.answer_when_stored(token, Reply::ListGroups(admin::list(groups.values(), &command)));
+            step.respond_when_committed(token, Reply::ListGroups(admin::list(groups.values(), &command)));
         }
         Command::DescribeGroups(command) => {
-            let knows = command.knows_group_id_not_found;
-            let describe = |id: Text| admin::describe(id.clone(), groups.get(&id), knows);
+            let knows_not_found = command.knows_group_id_not_found;
+            let describe = |id: Text| admin::describe(id.clone(), groups.get(&id), knows_not_found);
             let described = command.groups.into_iter().map(describe).collect();
-            step.answer_when_stored(token, Reply::DescribeGroups(described));
+            step.respond_when_committed(token, Reply::DescribeGroups(described));
         }
         Command::DeleteGroups(command) => {
             let is_share = |id: &Text| groups.get(id).is_some_and(|group| group.group_type() == GroupType::Share);
@@ -77,7 +77,7 @@ fn consumer_group<'a>(groups: &'a Groups, id: &Text) -> Option<&'a consumer::Gro
     groups.get(id)?.as_modern()
 }
 
-/// A join may make the group; that is stored, so that every later record finds it.
+/// A join may create the group. That is persisted, so that every later record finds the group.
 fn join(groups: &mut Groups, step: &mut Step, token: Token, join: Join) {
     let existing = groups.get(&join.group);
     let modern = existing.filter(|group| group.modern.is_some());
@@ -85,14 +85,14 @@ fn join(groups: &mut Groups, step: &mut Step, token: Token, join: Join) {
     let occupant = modern.filter(|group| !group.is_empty() || group.group_type() == GroupType::Share);
     let is_new = occupant.is_none() && (existing.is_none() || modern.is_some());
     if let Some(error) = refuse_join(step.config, &join, is_new, groups.len()) {
-        return step.answer(token, Reply::Join(JoinReply::refused(join.member, error)));
+        return step.respond(token, Reply::Join(JoinReply::refused(join.member, error)));
     }
     if let Some(group_type) = occupant.map(Group::group_type) {
         let reply = match group_type == GroupType::Consumer {
             true => classic_members::join(groups, step, &join),
             false => JoinReply::refused(Text::default(), ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
         };
-        return step.answer_when_stored(token, Reply::Join(reply));
+        return step.respond_when_committed(token, Reply::Join(reply));
     }
     let id = join.group.detached();
     let group = groups.entry(id.clone()).or_insert_with_key(Group::new);
@@ -112,8 +112,8 @@ fn join(groups: &mut Groups, step: &mut Step, token: Token, join: Join) {
     }
     step.out.records.push(records::new_group(&id, step.now.wall));
     step.out.undo.push(Undo::Created(id));
-    let known_by_its_record = std::mem::take(&mut step.out.now_replies);
-    step.out.replies.extend(known_by_its_record);
+    let deferred = std::mem::take(&mut step.out.now_replies);
+    step.out.replies.extend(deferred);
 }
 
 fn refuse_join(config: &Config, join: &Join, is_new: bool, groups: usize) -> Option<ErrorCode> {
@@ -135,7 +135,7 @@ fn refuse_join(config: &Config, join: &Join, is_new: bool, groups: usize) -> Opt
     }
 }
 
-/// Old clients commit and fetch under the empty group id; a group with members has a name.
+/// Old clients commit and fetch offsets with an empty group id, but a group with members needs a non-empty one.
 pub(super) fn is_group_id_refused(command: &Command) -> bool {
     let (group, may_be_empty) = match command {
         Command::Join(command) => (&command.group, false),
@@ -157,7 +157,7 @@ pub(super) fn refuse(command: Command, error: ErrorCode) -> Reply {
         Command::Sync(_) => Reply::Sync(SyncReply::refused(error)),
         Command::Heartbeat(_) => Reply::Heartbeat(error),
         Command::Leave(_) => Reply::Leave(LeaveReply { error, members: Vec::new() }),
-        Command::OffsetCommit(command) => Reply::OffsetCommit(offsets::answer_all(&command.topics, error)),
+        Command::OffsetCommit(command) => Reply::OffsetCommit(offsets::fail_all(&command.topics, error)),
         Command::OffsetFetch(_) => Reply::OffsetFetch(OffsetFetchReply { error, topics: Vec::new() }),
         Command::OffsetDelete(_) => Reply::OffsetDelete(OffsetDeleteReply { error, topics: Vec::new() }),
         Command::ListGroups(_) | Command::DescribeGroups(_) | Command::DeleteGroups(_) => {

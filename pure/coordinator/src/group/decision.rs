@@ -8,10 +8,10 @@ use super::{Config, Coordinator, Token, consumer, share};
 use crate::machine::{self, Note};
 use types::{Now, Rng, Text};
 
-/// What a command or a time-out leads to.
+/// The result of a command or timeout.
 pub type Decision = machine::Decision<Coordinator>;
 
-/// What a decision changed before its records were stored.
+/// An in-memory change to revert if the decision's records cannot be appended.
 #[derive(Debug)]
 pub enum Undo {
     /// The classic group was created by a join or a downgrade.
@@ -24,7 +24,7 @@ pub enum Undo {
     Timers(Text),
 }
 
-/// What the phases of a group work with.
+/// The context of one command or timeout, including the decision that it builds.
 pub(super) struct Step<'a> {
     pub now: Now,
     pub config: &'a Config,
@@ -37,11 +37,11 @@ pub(super) struct Step<'a> {
 }
 
 impl Step<'_> {
-    pub fn answer(&mut self, token: Token, reply: Reply) {
+    pub fn respond(&mut self, token: Token, reply: Reply) {
         self.out.now_replies.push((token, reply));
     }
 
-    pub fn answer_when_stored(&mut self, token: Token, reply: Reply) {
+    pub fn respond_when_committed(&mut self, token: Token, reply: Reply) {
         self.out.replies.push((token, reply));
     }
 
@@ -54,7 +54,7 @@ impl Step<'_> {
         self.out.notes.push(Note { of: group.clone(), what, is_news: false });
     }
 
-    /// In the form that Java prints.
+    /// A version 4 UUID in Java's string form.
     pub fn random_uuid(&mut self) -> String {
         let (high, low) = (self.rng.next_u64(), self.rng.next_u64());
         let (version, variant) = (high & 0xfff | 0x4000, low >> 48 & 0x3fff | 0x8000);

@@ -7,14 +7,14 @@ use std::collections::VecDeque;
 use std::ops::Bound;
 use types::{Text, Timestamp};
 
-/// Records that one look for expired offsets writes at most, unless one group alone has more.
+/// The most records that one expiry scan writes, unless a single group has more.
 const EXPIRED_RECORDS_MAX: usize = 1_000;
-/// Groups that one look for expired offsets visits before other work goes on.
+/// The most groups that one expiry scan visits before it yields to other work.
 const EXPIRY_GROUPS_MAX: usize = 500;
-/// The last groups whose offsets have expired are remembered, to be named.
+/// How many recent groups with expired offsets are remembered for reporting.
 const REMEMBERED_MAX: usize = 20;
 
-/// A group whose offsets have ended by their retention: who comes back reads from where `auto.offset.reset` says.
+/// A group whose offsets have expired. Returning consumers fall back to `auto.offset.reset`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expired {
     pub group: Text,
@@ -22,15 +22,15 @@ pub struct Expired {
     pub offsets: usize,
 }
 
-/// The look for expired offsets.
+/// The state of the scan for expired offsets.
 #[derive(Default)]
 pub(super) struct Expiry {
-    /// The group that was visited last, where the look goes on.
+    /// The last group visited. The scan resumes after it.
     until: Option<Text>,
     pub remembered: VecDeque<Expired>,
 }
 
-/// Visits groups from where the last look ended; ends offsets, and groups that have neither offsets nor members.
+/// Resumes the scan: deletes expired offsets, and groups that have neither offsets nor members.
 pub(super) fn expire(groups: &Groups, step: &mut Step, expiry: &mut Expiry) {
     let from = expiry.until.take().map_or(Bound::Unbounded, Bound::Excluded);
     for (visited, (id, group)) in groups.range((from, Bound::Unbounded)).enumerate() {
@@ -59,7 +59,7 @@ pub(super) fn expire(groups: &Groups, step: &mut Step, expiry: &mut Expiry) {
 }
 
 impl Group {
-    /// Tombstones of what its retention has ended for; true where no offset is left after that.
+    /// Writes tombstones for the expired offsets. Returns whether no offsets remain.
     pub fn expire_offsets(&self, config: &Config, now: Timestamp, into: &mut Vec<Record>) -> bool {
         if self.group_type() == GroupType::Share {
             return false;
@@ -71,7 +71,7 @@ impl Group {
         if !is_simple && !is_empty && !is_known {
             return self.offsets.is_empty() && self.pending_offsets.is_empty();
         }
-        // The retention of a group that had members begins when the last one is gone.
+        // For a group that had members, retention counts from when it became empty.
         let emptied_at = self.since.filter(|_| !is_simple && is_empty);
         let has_none_left = self.delete_offsets_where(into, |topic, partition, committed| {
             let from = emptied_at.unwrap_or(committed.committed_at);

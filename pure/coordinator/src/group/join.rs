@@ -13,11 +13,11 @@ use types::{ErrorCode, Text};
 impl Group {
     pub fn join(&mut self, step: &mut Step, token: Token, join: Join) {
         if !self.accepts(step.config, &join.member) {
-            step.answer(token, refusal(Text::default(), ErrorCode::GROUP_MAX_SIZE_REACHED));
+            step.respond(token, refusal(Text::default(), ErrorCode::GROUP_MAX_SIZE_REACHED));
             self.drop_member(step, &join.member, "the group has reached group.max.size");
             self.complete_join_when_all_joined(step);
         } else if !self.supports(&join.protocol_type, &join.protocols) {
-            step.answer(token, refusal(join.member, ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
+            step.respond(token, refusal(join.member, ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
         } else if join.member.is_empty() {
             self.join_as_new(step, token, join);
         } else {
@@ -25,7 +25,8 @@ impl Group {
         }
     }
 
-    /// While members join, who joined first stays: the group may be above a maximum that was lowered.
+    /// During a rebalance, the first members to rejoin are kept: the group may exceed a `group.max.size` that was
+    /// lowered.
     fn accepts(&self, config: &Config, member: &Text) -> bool {
         let known = self.member(member);
         let max_size = config.max_size.min(GROUP_MEMBERS_MAX);
@@ -46,12 +47,12 @@ impl Group {
             self.replace_static_member(step, token, (&old, &member), join);
         } else if join.instance.is_none() && join.requires_known_member {
             if self.pending.len() >= GROUP_PENDING_MEMBERS_MAX {
-                return step.answer(token, refusal(Text::default(), ErrorCode::GROUP_MAX_SIZE_REACHED));
+                return step.respond(token, refusal(Text::default(), ErrorCode::GROUP_MAX_SIZE_REACHED));
             }
             let until = step.now.at.plus_ms(milliseconds(join.session_timeout_ms));
             step.timers.set(self.session(&member), until);
             self.pending.insert(member.clone());
-            step.answer(token, refusal(member, ErrorCode::MEMBER_ID_REQUIRED));
+            step.respond(token, refusal(member, ErrorCode::MEMBER_ID_REQUIRED));
         } else {
             self.add_member(step, token, member, join);
         }
@@ -63,17 +64,21 @@ impl Group {
             return self.add_member(step, token, member, join);
         }
         if let Err(error) = self.validate(&join.member, join.instance.as_ref()) {
-            return step.answer(token, refusal(join.member, error));
+            return step.respond(token, refusal(join.member, error));
         }
         let member = self.member(&join.member).expect("a valid member is a member");
         let is_same = member.protocols == join.protocols;
         match self.state() {
-            // The member may have missed the answer to its last join. A leader of a stable group asks for a rebalance.
-            State::CompletingRebalance if is_same => self.answer_again(step, token, join.member),
-            State::Stable if is_same && !self.is_leader(&join.member) => self.answer_again(step, token, join.member),
+            // The member may have missed its last JoinGroup response. A stable group's leader rejoins to trigger a
+            // rebalance.
+            State::CompletingRebalance if is_same => self.resend_join_reply(step, token, join.member),
+            State::Stable if is_same && !self.is_leader(&join.member) => {
+                self.resend_join_reply(step, token, join.member)
+            }
             State::PreparingRebalance | State::CompletingRebalance | State::Stable => {
-                // kafka-python 3 drops an answer that comes between two polls and joins again. Two members polled in turn
-                // would go on for ever: the follower's join ends the phase, and that is never while the leader polls.
+                // kafka-python 3 drops a response that arrives between two polls, and rejoins. Two members polled in
+                // turn would rebalance forever: the follower's join completes the phase, which is never while the
+                // leader polls.
                 self.leader_misses |= self.state() == State::Stable && is_same && !member.knows_generation;
                 let reason = format!("member {} rejoined{}", join.member, because(join.reason.as_ref()));
                 self.wait_for_join(step, token, &join.member.clone(), join);
@@ -83,13 +88,13 @@ impl Group {
         }
     }
 
-    fn answer_again(&mut self, step: &mut Step, token: Token, member: Text) {
+    fn resend_join_reply(&mut self, step: &mut Step, token: Token, member: Text) {
         let reply = self.join_reply(member.clone());
-        step.answer(token, Reply::Join(reply));
+        step.respond(token, Reply::Join(reply));
         self.touch(step, &member);
     }
 
-    /// A member must be who it says: its instance is not taken over by another member id.
+    /// Checks that the member exists and that its instance id has not been taken over by another member id.
     pub fn validate(&self, member: &Text, instance: Option<&Text>) -> Result<(), ErrorCode> {
         if let Some(instance) = instance {
             let current = self.static_member(instance).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
@@ -121,32 +126,32 @@ impl Group {
             is_new: true,
             knows_generation: false,
         };
-        // It does not know its id yet, so it cannot send heartbeats. Should it be gone, its joins must not pile up.
+        // It does not know its id yet, so it cannot send heartbeats. The timeout keeps abandoned joins from piling up.
         step.timers.set(self.session(&id), step.now.at.plus_ms(step.config.new_member_join_timeout_ms));
         self.add(id, member);
         self.rebalance_or_complete(step, &reason);
     }
 
-    /// Parks the join. A join that waited before is answered: its connection may be alive.
+    /// Parks the JoinGroup request. An earlier one gets a response, since its connection may still be open.
     fn wait_for_join(&mut self, step: &mut Step, token: Token, id: &Text, join: Join) {
         let timeouts = Timeouts { session_ms: join.session_timeout_ms, rebalance_ms: join.rebalance_timeout_ms };
         if let Some(superseded) = self.update(id, keep(&join.protocols), timeouts, token) {
-            step.answer(superseded, refusal(id.clone(), ErrorCode::REBALANCE_IN_PROGRESS));
+            step.respond(superseded, refusal(id.clone(), ErrorCode::REBALANCE_IN_PROGRESS));
         }
     }
 
-    /// A static member came back without its id: it takes the place of its former self, which is fenced.
+    /// A static member has rejoined without a member id. It replaces its previous incarnation, which is fenced.
     fn replace_static_member(&mut self, step: &mut Step, token: Token, (old, new): (&Text, &Text), join: Join) {
         let leader_before = self.leader.clone();
         if let Some(waiting) = self.take_joining(old) {
-            step.answer(waiting, refusal(old.clone(), ErrorCode::FENCED_INSTANCE_ID));
+            step.respond(waiting, refusal(old.clone(), ErrorCode::FENCED_INSTANCE_ID));
         }
         let member = self.members_mut().get_mut(old).expect("a static member is a member");
         member.client_id = join.client_id.detached();
         member.client_host = join.client_host.detached();
         member.is_new = false;
         if let Some(waiting) = member.syncing.take() {
-            step.answer(waiting, Reply::Sync(SyncReply::refused(ErrorCode::FENCED_INSTANCE_ID)));
+            step.respond(waiting, Reply::Sync(SyncReply::refused(ErrorCode::FENCED_INSTANCE_ID)));
         }
         let before = Box::new(member.clone());
         step.timers.cancel(&self.session(old));
@@ -167,31 +172,31 @@ impl Group {
         }
     }
 
-    /// A static member's return changes nothing for the others: only its new id is stored. A leader that cannot be told
-    /// to skip the assignment is told its former id as leader, so that it acts as a follower.
-    fn keep_generation(&mut self, step: &mut Step, member: &Text, leader_to_tell: Option<Text>) {
+    /// A static member rejoins without a rebalance: only its new id is persisted. A leader that cannot be told to skip
+    /// the assignment gets its former id as the leader's, so that it acts as a follower.
+    fn keep_generation(&mut self, step: &mut Step, member: &Text, reported_leader: Option<Text>) {
         let token = self.take_joining(member).expect("it has just joined");
         self.find_subscribed();
         step.out.records.push(records::group_metadata(self));
         let mut reply = self.join_reply(member.clone());
-        match leader_to_tell {
+        match reported_leader {
             Some(leader) => {
                 reply.leader = leader;
                 reply.members.clear();
             }
             None => reply.skip_assignment = self.is_leader(member),
         }
-        step.answer_when_stored(token, Reply::Join(reply));
+        step.respond_when_committed(token, Reply::Join(reply));
     }
 
-    /// The new id of a static member could not be stored, so its former self stays.
+    /// Restores a static member's previous id, because the new one could not be persisted.
     pub fn restore_static_member(&mut self, step: &mut Step, new: &Text, old: &Text, member: Member) {
         step.timers.cancel(&self.session(new));
         self.put_back(new, old, member);
         self.touch(step, old);
     }
 
-    /// What a member is told of the current generation.
+    /// A member's JoinGroup response for the current generation.
     fn join_reply(&self, member: Text) -> JoinReply {
         JoinReply {
             error: ErrorCode::NONE,
@@ -205,33 +210,33 @@ impl Group {
         }
     }
 
-    /// A member says something in its generation.
-    pub fn hear(&mut self, step: &mut Step, id: &Text) {
+    /// Records a heartbeat or commit from a member in the current generation.
+    pub fn confirm_generation(&mut self, step: &mut Step, id: &Text) {
         self.touch(step, id);
         self.members_mut().get_mut(id).expect("only a member has a session").knows_generation = true;
     }
 
-    /// Heard of: the session starts anew.
+    /// Restarts the member's session timer.
     pub fn touch(&mut self, step: &mut Step, id: &Text) {
         let member = self.member(id).expect("only a member has a session");
         let until = step.now.at.plus_ms(milliseconds(member.session_timeout_ms));
         step.timers.set(self.session(id), until);
     }
 
-    /// Removes a member, pending or not; what it waited for is answered, so that it may try again if it is alive.
+    /// Removes a member, pending or not. Its parked requests fail, so that it can retry if it is alive.
     pub fn drop_member(&mut self, step: &mut Step, id: &Text, why: &str) {
         step.timers.cancel(&self.session(id));
         let Some(member) = self.remove(id) else { return };
         step.note(&self.id, format!("removed member {id}: {why}"));
         if let Some(token) = member.joining {
-            step.answer(token, refusal(Text::default(), ErrorCode::UNKNOWN_MEMBER_ID));
+            step.respond(token, refusal(Text::default(), ErrorCode::UNKNOWN_MEMBER_ID));
         }
         if let Some(token) = member.syncing {
-            step.answer(token, Reply::Sync(SyncReply::refused(ErrorCode::UNKNOWN_MEMBER_ID)));
+            step.respond(token, Reply::Sync(SyncReply::refused(ErrorCode::UNKNOWN_MEMBER_ID)));
         }
     }
 
-    /// After a change of members.
+    /// Called after a membership change.
     pub fn rebalance_or_complete(&mut self, step: &mut Step, reason: &str) {
         match self.state() {
             State::Empty | State::CompletingRebalance | State::Stable => self.prepare_rebalance(step, reason),
@@ -255,7 +260,7 @@ impl Group {
             let remaining_ms = timeout_ms.saturating_sub(step_ms);
             self.initial = Some(InitialDelay { step_ms, remaining_ms, extend: false });
             self.end_join_after(step, step_ms);
-        } else if self.has_everybody_joined() {
+        } else if self.have_all_joined() {
             self.complete_join(step);
         } else {
             self.end_join_after(step, timeout_ms);
@@ -266,7 +271,8 @@ impl Group {
         step.timers.set(Timer::Join { group: self.id.clone() }, step.now.at.plus_ms(ms));
     }
 
-    /// The time to join is over; the first rebalance goes on while members come, up to the rebalance time-out.
+    /// The join phase has timed out. The initial delay is extended while members keep joining, up to the rebalance
+    /// timeout.
     pub fn join_timed_out(&mut self, step: &mut Step) {
         match self.initial {
             Some(initial) if initial.extend && initial.remaining_ms > 0 => {
@@ -280,12 +286,13 @@ impl Group {
     }
 
     pub fn complete_join_when_all_joined(&mut self, step: &mut Step) {
-        if self.state() == State::PreparingRebalance && self.initial.is_none() && self.has_everybody_joined() {
+        if self.state() == State::PreparingRebalance && self.initial.is_none() && self.have_all_joined() {
             self.complete_join(step);
         }
     }
 
-    /// Ends the join phase. Dynamic members that did not join are out; static ones have until the sync phase ends.
+    /// Completes the join phase. Dynamic members that did not rejoin are removed; static ones have until the sync phase
+    /// ends.
     fn complete_join(&mut self, step: &mut Step) {
         assert_eq!(self.state(), State::PreparingRebalance);
         step.timers.cancel(&Timer::Join { group: self.id.clone() });
@@ -300,7 +307,7 @@ impl Group {
             return self.become_empty(step);
         }
         if !self.elect_leader() {
-            // Only static members that are away: their sessions decide.
+            // Only absent static members remain. Wait until they rejoin or their sessions expire.
             let timeout_ms = self.rebalance_timeout_ms();
             return self.end_join_after(step, timeout_ms);
         }
@@ -309,7 +316,7 @@ impl Group {
         self.find_subscribed();
         self.enter(State::CompletingRebalance, step.now.wall);
         step.note(&self.id, format!("generation {} with {} members", self.generation.0, self.members().len()));
-        self.tell_generation(step);
+        self.send_join_replies(step);
         let until = step.now.at.plus_ms(self.rebalance_timeout_ms());
         step.timers.set(Timer::Sync { group: self.id.clone() }, until);
     }
@@ -327,12 +334,12 @@ impl Group {
         self.generation = Generation(self.generation.0.checked_add(1).unwrap_or(0));
     }
 
-    fn tell_generation(&mut self, step: &mut Step) {
+    fn send_join_replies(&mut self, step: &mut Step) {
         let ids: Vec<Text> = self.members().keys().cloned().collect();
         for id in ids {
             if let Some(token) = self.take_joining(&id) {
                 let reply = self.join_reply(id.clone());
-                step.answer(token, Reply::Join(reply));
+                step.respond(token, Reply::Join(reply));
             }
             let member = self.members_mut().get_mut(&id).expect("listed above");
             (member.is_new, member.knows_generation) = (false, false);
@@ -346,7 +353,7 @@ fn refusal(member: Text, error: ErrorCode) -> Reply {
     Reply::Join(JoinReply::refused(member, error))
 }
 
-/// In buffers of their own, each name once.
+/// Copies the protocols into their own buffers, without duplicate names.
 pub(super) fn keep(protocols: &[(Text, Bytes)]) -> Vec<(Text, Bytes)> {
     let mut kept: Vec<(Text, Bytes)> = Vec::with_capacity(protocols.len());
     for (name, metadata) in protocols {

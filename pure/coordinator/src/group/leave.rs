@@ -16,7 +16,7 @@ impl Group {
         if self.members().len() < members_before {
             self.rebalance_or_complete(step, "members left");
         } else {
-            // A member that never joined may be the last that was waited for.
+            // A pending member may have been the last one that the join phase was waiting for.
             self.complete_join_when_all_joined(step);
         }
         LeaveReply { error: ErrorCode::NONE, members }
@@ -38,7 +38,7 @@ impl Group {
     }
 }
 
-/// Nobody of an unknown group can leave it.
+/// Fails every member with UNKNOWN_MEMBER_ID.
 pub(super) fn from_unknown_group(leave: Leave) -> LeaveReply {
     let unknown = |leaver: Leaver| LeftMember {
         member: leaver.member,

@@ -51,7 +51,7 @@ use std::sync::Arc;
 use timers::{Timer, Timers};
 use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset, PartitionIndex, ProducerId, Rng, Text, Uuid};
 
-/// Time-outs that one `tick` ends before other work goes on.
+/// The most timers that one `tick` handles before it yields to other work.
 const TIMERS_PER_TICK_MAX: usize = 1_000;
 
 type Groups = BTreeMap<Text, Group>;
@@ -87,7 +87,7 @@ pub struct Coordinator {
     timers: Timers,
     rng: Rng,
     is_loaded: bool,
-    /// Records decided on and not yet replayed.
+    /// The number of records produced but not yet replayed.
     unreplayed: usize,
     expiry: Expiry,
     /// Groups with offsets of open transactions, by producer.
@@ -95,7 +95,7 @@ pub struct Coordinator {
 }
 
 impl Coordinator {
-    /// `rng` makes member ids: its seed must not be guessable.
+    /// `rng` generates member ids, so its seed must be unpredictable.
     #[must_use]
     pub fn new(config: Config, cluster: Arc<dyn Cluster>, rng: Rng) -> Coordinator {
         Coordinator {
@@ -116,7 +116,7 @@ impl Coordinator {
         }
     }
 
-    /// For what is decided from now on.
+    /// Applies to later decisions.
     pub fn configure(&mut self, config: Config) {
         self.config = config;
     }
@@ -126,13 +126,13 @@ impl Coordinator {
         self.metadata.update(cluster, change);
     }
 
-    /// The next moment at which `tick` has something to do.
+    /// When `tick` is next due.
     #[must_use]
     pub fn next_wake(&self) -> Option<Instant> {
         self.timers.next()
     }
 
-    /// All records are replayed: sessions of all members begin.
+    /// Called once all records are replayed. Starts the sessions of all members.
     pub fn loaded(&mut self, now: Now) -> Decision {
         assert!(!self.is_loaded, "loaded once");
         self.is_loaded = true;
@@ -154,7 +154,7 @@ impl Coordinator {
         })
     }
 
-    /// The partition went elsewhere: everybody who waits looks for the new coordinator.
+    /// Called when leadership of the partition is lost. Parked requests fail, so that clients find the new coordinator.
     pub fn unloaded(&mut self) -> Vec<(Token, Reply)> {
         let mut replies = self.share.unloaded();
         for group in self.groups.values_mut() {
@@ -174,7 +174,7 @@ impl Coordinator {
         self.run(now, |groups, step| decide::decide(groups, step, token, command))
     }
 
-    /// Ends what is due. Bounded work: where more is left, `next_wake` is not later than `now`.
+    /// Handles a bounded number of expired timers. If more remain, `next_wake` is not later than `now`.
     pub fn tick(&mut self, now: Now) -> Decision {
         let mut expiry = std::mem::take(&mut self.expiry);
         let decision = self.run(now, |groups, step| {
@@ -186,7 +186,7 @@ impl Coordinator {
                     Timer::Consumer { group, timer } => consumer::timer_expired(groups, step, &group, timer),
                     Timer::Share { group, timer } => share::timer_expired(groups, step, &group, timer),
                     Timer::Streams { group, timer } => streams::timer_expired(groups, step, &group, timer),
-                    // Deletes on replay alone, so nothing is decided after it before that.
+                    // Its deletions take effect only on replay, so no other timer may run before that.
                     Timer::Retention => return expiry::expire(groups, step, &mut expiry),
                     Timer::Join { group } => on(groups, &group, |group| group.join_timed_out(step)),
                     Timer::Sync { group } => on(groups, &group, |group| group.sync_timed_out(step)),
@@ -207,7 +207,7 @@ impl Coordinator {
         decision
     }
 
-    /// Offsets of topics that are gone.
+    /// Deletes the offsets of deleted topics.
     pub fn topics_deleted(&mut self, now: Now, topics: &[DeletedTopic]) -> Decision {
         self.run(now, |groups, step| {
             for group in groups.values() {
@@ -217,7 +217,7 @@ impl Coordinator {
         })
     }
 
-    /// The records of a decision could not be appended: what it changed is undone and its replies become refusals.
+    /// Handles a failed append: reverts the decision's changes and converts its replies to errors.
     #[must_use]
     pub fn failed(&mut self, now: Now, decision: Decision, append: ErrorCode) -> Decision {
         assert_eq!(self.unreplayed, decision.records.len(), "the appended records were replayed");
@@ -251,7 +251,7 @@ impl Coordinator {
         })
     }
 
-    /// What must hold between any two steps.
+    /// Asserts the invariants that hold between steps.
     #[cfg(test)]
     fn check(&self) {
         for group in self.groups.values() {
@@ -278,14 +278,14 @@ impl Coordinator {
         out
     }
 
-    /// The transaction of this producer has ended: its offsets count now, or never.
+    /// Applies or discards the producer's pending offsets when its transaction ends.
     pub fn end_transaction(&mut self, producer: ProducerId, commit: bool) {
         for id in self.transactions.remove(&producer).unwrap_or_default() {
             on(&mut self.groups, &id, |group| group.end_transaction(producer, commit));
         }
     }
 
-    /// Every committed offset, for the metric of lag.
+    /// All committed offsets, for lag metrics.
     pub fn offsets(&self) -> impl Iterator<Item = (&Text, &Text, PartitionIndex, Offset)> {
         self.groups.values().flat_map(|group| {
             group.offsets.iter().flat_map(move |(topic, partitions)| {
@@ -294,7 +294,7 @@ impl Coordinator {
         })
     }
 
-    /// The last groups whose offsets have expired while this coordinated them.
+    /// The groups whose offsets this coordinator expired most recently.
     pub fn expired(&self) -> impl Iterator<Item = &Expired> {
         self.expiry.remembered.iter()
     }

@@ -10,8 +10,8 @@ use super::{GroupType, Record, Step, records};
 use types::limits::{GROUP_TEXT_BYTES_MAX, TOPIC_NAME_BYTES_MAX};
 use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, Timestamp};
 
-/// Decides a commit. `group` is `None` where it does not exist: a commit without a generation then makes a group of
-/// offsets alone, for consumers that assign partitions themselves and for administrators.
+/// Handles OffsetCommit. If `group` does not exist, a commit without a generation creates a simple group with only
+/// offsets, for consumers with manual assignment and for administrators.
 pub(super) fn commit(step: &mut Step, group: Option<&mut Group>, commit: OffsetCommit) -> OffsetCommitReply {
     let allowed = match &group {
         Some(Group { modern: Some(modern), .. }) => match modern.validate_commit(step, &commit) {
@@ -24,12 +24,12 @@ pub(super) fn commit(step: &mut Step, group: Option<&mut Group>, commit: OffsetC
         None => Err(ErrorCode::ILLEGAL_GENERATION),
     };
     if let Err(error) = allowed {
-        return answer_all(&commit.topics, error);
+        return fail_all(&commit.topics, error);
     }
     if let Some(group) = group {
         let is_alive = matches!(group.state(), State::Stable | State::PreparingRebalance);
         if is_alive && group.member(&commit.member).is_some() {
-            group.hear(step, &commit.member);
+            group.confirm_generation(step, &commit.member);
         }
     }
     let expires_at = commit.retention_ms.map(|ms| Timestamp(step.now.wall.0.saturating_add(ms)));
@@ -37,7 +37,7 @@ pub(super) fn commit(step: &mut Step, group: Option<&mut Group>, commit: OffsetC
     let topics = commit.topics.iter().map(|topic| commit_topic(step, &commit.group, topic, expires_at, &mut committed));
     let reply = OffsetCommitReply { topics: topics.collect() };
     if !records::fit_one_batch(&committed, step.config.message_bytes_max) {
-        return answer_all(&commit.topics, ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
+        return fail_all(&commit.topics, ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
     }
     step.out.producer = commit.transaction;
     step.out.records.append(&mut committed);
@@ -74,7 +74,7 @@ fn commit_topic(
     TopicErrors { name: topic.name.clone(), id: topic.id, partitions }
 }
 
-pub(super) fn answer_all(topics: &[CommitTopic], error: ErrorCode) -> OffsetCommitReply {
+pub(super) fn fail_all(topics: &[CommitTopic], error: ErrorCode) -> OffsetCommitReply {
     let errors = |topic: &CommitTopic| TopicErrors {
         name: topic.name.clone(),
         id: topic.id,
@@ -83,7 +83,7 @@ pub(super) fn answer_all(topics: &[CommitTopic], error: ErrorCode) -> OffsetComm
     OffsetCommitReply { topics: topics.iter().map(errors).collect() }
 }
 
-/// What is committed; -1 where nothing is, be it that the group is unknown.
+/// Returns the committed offsets, or -1 for a partition without one, even if the group is unknown.
 pub(super) fn fetch(group: Option<&Group>, fetch: OffsetFetch) -> OffsetFetchReply {
     match group.and_then(|group| group.modern.as_ref()).map(|modern| modern.validate_fetch(&fetch)) {
         // Kafka treats a group that cannot have offsets like an unknown one.
@@ -135,7 +135,8 @@ fn fetched(partition: PartitionIndex, committed: Option<&Committed>) -> FetchedP
     }
 }
 
-/// Topics that members of a consumer group read keep their offsets; of another kind of group nobody can tell.
+/// Handles OffsetDelete. Subscribed topics keep their offsets. A non-empty group of another protocol type is rejected,
+/// because its subscriptions are unknown.
 pub(super) fn delete(step: &mut Step, group: Option<&Group>, delete: OffsetDelete) -> OffsetDeleteReply {
     let refused = |error| OffsetDeleteReply { error, topics: Vec::new() };
     let group = group.filter(|group| group.group_type() != GroupType::Share);
@@ -156,7 +157,7 @@ pub(super) fn delete(step: &mut Step, group: Option<&Group>, delete: OffsetDelet
 }
 
 impl Group {
-    /// Tombstones of all offsets, including those of open transactions.
+    /// Writes tombstones for all offsets, including those of open transactions.
     pub fn delete_offsets(&self, into: &mut Vec<Record>) {
         self.delete_offsets_where(into, |_, _, _| true);
         for (topic, partition) in self.pending_offsets.partitions() {
@@ -169,12 +170,12 @@ impl Group {
     pub fn delete_offsets_where(
         &self,
         into: &mut Vec<Record>,
-        doomed: impl Fn(&Text, PartitionIndex, &Committed) -> bool,
+        should_delete: impl Fn(&Text, PartitionIndex, &Committed) -> bool,
     ) -> bool {
         let mut all = true;
         for (topic, partitions) in &self.offsets {
             for (partition, committed) in partitions {
-                if doomed(topic, *partition, committed) {
+                if should_delete(topic, *partition, committed) {
                     into.push(records::offset_tombstone(&self.id, topic, *partition));
                 } else {
                     all = false;
@@ -184,15 +185,15 @@ impl Group {
         all
     }
 
-    /// Tombstones of the offsets of one deleted topic.
+    /// Writes tombstones for the offsets of a deleted topic.
     pub fn delete_topic(&self, topic: &super::DeletedTopic, into: &mut Vec<Record>) {
         let offsets = self.offsets.get(&topic.name).into_iter().flatten();
-        let gone = offsets.filter(|(_, committed)| !committed.is_of_other_topic(topic.id));
-        into.extend(gone.map(|(partition, _)| records::offset_tombstone(&self.id, &topic.name, *partition)));
+        let deleted = offsets.filter(|(_, committed)| !committed.is_of_other_topic(topic.id));
+        into.extend(deleted.map(|(partition, _)| records::offset_tombstone(&self.id, &topic.name, *partition)));
     }
 }
 
 /// Kafka counts UTF-16 units here, whatever the setting's name says.
-fn is_too_long(metadata: &str, most: usize) -> bool {
-    metadata.len() > GROUP_TEXT_BYTES_MAX || metadata.len() > most && metadata.encode_utf16().count() > most
+fn is_too_long(metadata: &str, max: usize) -> bool {
+    metadata.len() > GROUP_TEXT_BYTES_MAX || metadata.len() > max && metadata.encode_utf16().count() > max
 }

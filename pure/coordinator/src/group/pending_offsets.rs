@@ -9,16 +9,16 @@ type Place = (Text, PartitionIndex);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct PendingOffsets {
-    offsets: BTreeMap<Place, BTreeMap<ProducerId, Waiting>>,
-    /// How many were ever held, which gives them their order.
+    offsets: BTreeMap<Place, BTreeMap<ProducerId, PendingOffset>>,
+    /// The number of offsets ever held, which orders them.
     count: u64,
 }
 
 #[derive(Clone, Debug)]
-struct Waiting {
+struct PendingOffset {
     committed: Committed,
     order: u64,
-    /// Something newer counts already.
+    /// A newer offset has already taken effect.
     superseded: bool,
 }
 
@@ -37,37 +37,37 @@ impl PendingOffsets {
 
     /// Whether committing some transaction would still change an offset.
     pub fn can_take_effect(&self) -> bool {
-        self.offsets.values().flat_map(BTreeMap::values).any(|waiting| !waiting.superseded)
+        self.offsets.values().flat_map(BTreeMap::values).any(|pending| !pending.superseded)
     }
 
     pub fn hold(&mut self, producer: ProducerId, place: Place, committed: Committed) {
         self.count += 1;
-        let waiting = Waiting { committed, order: self.count, superseded: false };
-        self.offsets.entry(place).or_default().insert(producer, waiting);
+        let pending = PendingOffset { committed, order: self.count, superseded: false };
+        self.offsets.entry(place).or_default().insert(producer, pending);
     }
 
-    /// Something was stored for this partition that counts at once.
+    /// Called when a non-transactional commit or deletion takes effect for the partition.
     pub fn supersede(&mut self, topic: &Text, partition: PartitionIndex) {
         if self.has(topic, partition)
             && let Some(pending_offsets) = self.offsets.get_mut(&(topic.clone(), partition))
         {
-            pending_offsets.values_mut().for_each(|waiting| waiting.superseded = true);
+            pending_offsets.values_mut().for_each(|pending| pending.superseded = true);
         }
     }
 
-    /// Ends a producer's transaction; what counts from now on.
+    /// Ends a producer's transaction, and returns the offsets that take effect.
     pub fn end(&mut self, producer: ProducerId, commit: bool) -> Vec<(Place, Committed)> {
-        let mut counting = Vec::new();
+        let mut effective = Vec::new();
         self.offsets.retain(|place, pending_offsets| {
             if let Some(ended) = pending_offsets.remove(&producer)
                 && commit
                 && !ended.superseded
             {
                 pending_offsets.values_mut().for_each(|other| other.superseded |= other.order < ended.order);
-                counting.push((place.clone(), ended.committed));
+                effective.push((place.clone(), ended.committed));
             }
             !pending_offsets.is_empty()
         });
-        counting
+        effective
     }
 }

@@ -12,14 +12,14 @@ use bytes::Bytes;
 use types::codec::Reader;
 use types::{LeaderEpoch, Offset, PartitionIndex, Text, Timestamp};
 
-/// The version of a group's value; what it adds later needs no more.
+/// The version of the group metadata value. Later versions add nothing that is needed.
 const GROUP_VERSION: i16 = 3;
-/// Carries the topic's id.
+/// Includes the topic id.
 const OFFSET_VERSION: i16 = 4;
-/// The only one that carries an expiry of its own.
+/// The only version with an expiry timestamp.
 const EXPIRING_OFFSET_VERSION: i16 = 1;
 
-/// Whether these fit into one batch, so that they are stored together or not at all.
+/// Whether the records fit into one batch, so that they are stored atomically.
 pub(super) fn fit_one_batch(records: &[Record], message_bytes_max: usize) -> bool {
     records.iter().map(Record::size_bytes).sum::<usize>() + record::HEADER_BYTES <= message_bytes_max
 }
@@ -35,7 +35,7 @@ pub(super) enum Key {
         group: Text,
         record_type: RecordType,
     },
-    /// Of a type that Kafka has retired or added later.
+    /// A record type that Kafka has retired or added later.
     Other,
 }
 
@@ -91,7 +91,7 @@ pub(super) fn group_tombstone(group: &Text) -> Record {
     Record { key: group_key(group), value: None }
 }
 
-/// A group with its members, as it stands.
+/// The record of a group's current state and members.
 pub(super) fn group_metadata(group: &Group) -> Record {
     let member = |(id, member): (&Text, &Member)| MemberMetadata {
         member_id: id.clone(),
@@ -116,7 +116,7 @@ pub(super) fn group_metadata(group: &Group) -> Record {
     Record { key: group_key(&group.id), value: Some(encode!(GROUP_VERSION, value, GROUP_VERSION)) }
 }
 
-/// A group that somebody has asked to join: it has had no generation yet.
+/// The record of a group that its first JoinGroup has just created, before any generation.
 pub(super) fn new_group(group: &Text, now: Timestamp) -> Record {
     let value = GroupMetadataValue {
         protocol: None,
@@ -218,7 +218,7 @@ mod tests {
         digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
     }
 
-    /// What Kafka 4.3.1 itself writes for the same.
+    /// The expected bytes are the output of Kafka 4.3.1.
     #[test]
     fn records_are_kafkas_byte_for_byte() {
         let (group, topic, at) = ("g".into(), "t".into(), PartitionIndex(3));

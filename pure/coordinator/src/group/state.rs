@@ -13,14 +13,14 @@ use types::{Instant, LeaderEpoch, Offset, PartitionIndex, ProducerId, Text, Time
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
-    /// No members; perhaps offsets.
+    /// No members, but possibly offsets.
     Empty,
-    /// Members join until all have, or until time is up.
+    /// Waiting for all members to join, or for the rebalance timeout.
     PreparingRebalance,
-    /// The generation stands; its leader's assignment is awaited.
+    /// The generation is formed, and waits for its leader's assignment.
     CompletingRebalance,
     Stable,
-    /// What clients are told of a group that does not exist.
+    /// Reported for a group that does not exist.
     Dead,
 }
 
@@ -55,13 +55,13 @@ pub struct Member {
     pub rebalance_timeout_ms: i32,
     pub protocols: Vec<(Text, Bytes)>,
     pub assignment: Bytes,
-    /// The Join that waits for the phase to end.
+    /// The JoinGroup request that waits for the join phase to end.
     pub joining: Option<Token>,
-    /// The Sync that waits for the leader's assignment.
+    /// The SyncGroup request that waits for the leader's assignment.
     pub syncing: Option<Token>,
-    /// Has not been told its id yet, so it cannot send heartbeats and waiting does not keep it alive.
+    /// It has not received its id yet, so it cannot send heartbeats, and a parked request does not keep it alive.
     pub is_new: bool,
-    /// Has shown, by a heartbeat or a commit, that it knows the generation it was told last.
+    /// It has confirmed its latest generation with a heartbeat or an offset commit.
     pub knows_generation: bool,
 }
 
@@ -78,7 +78,7 @@ pub(super) struct Committed {
     pub leader_epoch: LeaderEpoch,
     pub metadata: Text,
     pub committed_at: Timestamp,
-    /// Set by the retention that old clients may ask for.
+    /// Set if an old client specified its own retention time.
     pub expires_at: Option<Timestamp>,
     pub topic: Uuid,
 }
@@ -93,10 +93,10 @@ impl Committed {
 /// How long the first rebalance of an empty group still waits for more members.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct InitialDelay {
-    /// The step that runs now.
+    /// The length of the current delay.
     pub step_ms: u64,
     pub remaining_ms: u64,
-    /// Somebody joined during the step, so another is worth while.
+    /// A member joined during the current delay, so it is extended.
     pub extend: bool,
 }
 
@@ -106,13 +106,13 @@ pub(super) struct Group {
     /// Set for a consumer, share or streams group, whose classic state is that of an empty group.
     pub modern: Option<Box<dyn Protocol>>,
     state: State,
-    /// When the state was entered; unknown for a group made of offsets alone.
+    /// When the state was entered; `None` for a group that has only offsets.
     pub since: Option<Timestamp>,
     pub generation: Generation,
     pub protocol_type: Option<Text>,
     pub protocol: Option<Text>,
     pub leader: Option<Text>,
-    /// The leader does not get to see its assignments, so the next generation has another where it can.
+    /// The leader keeps missing its assignments, so the next generation elects another if possible.
     pub leader_misses: bool,
     members: BTreeMap<Text, Member>,
     /// Member ids of static members by instance id.
@@ -121,12 +121,12 @@ pub(super) struct Group {
     support: BTreeMap<Text, usize>,
     /// How many members wait for the join phase to end.
     joining: usize,
-    /// Ids given out that have not joined yet.
+    /// Member ids that were issued but have not joined yet.
     pub pending: BTreeSet<Text>,
-    /// Members of this generation that have not asked for their assignment.
+    /// Members of this generation that have not sent SyncGroup.
     pub unsynced: BTreeSet<Text>,
     pub initial: Option<InitialDelay>,
-    /// Topics of all members, where they are known.
+    /// The topics that the members subscribe to, if known.
     pub subscribed: Option<BTreeSet<Text>>,
     pub offsets: BTreeMap<Text, BTreeMap<PartitionIndex, Committed>>,
     /// Offsets of open transactions.
@@ -158,7 +158,7 @@ impl Group {
         }
     }
 
-    /// Takes a member of the group's last record; false where it cannot be, beside those already there.
+    /// Adds a member from the group's record. Returns false if its member id or instance id is a duplicate.
     pub fn restore(&mut self, id: Text, member: Member) -> bool {
         let is_known = self.members.contains_key(&id);
         if is_known || member.instance.as_ref().is_some_and(|instance| self.instances.contains_key(instance)) {
@@ -188,7 +188,7 @@ impl Group {
         self.members.get(id)
     }
 
-    /// For what is not counted: protocols and waiting joins change through the methods below.
+    /// Protocols and parked joins are counted, so change them only through the methods below.
     pub fn members_mut(&mut self) -> &mut BTreeMap<Text, Member> {
         &mut self.members
     }
@@ -205,7 +205,7 @@ impl Group {
         self.joining
     }
 
-    pub fn has_everybody_joined(&self) -> bool {
+    pub fn have_all_joined(&self) -> bool {
         self.joining == self.members.len() && self.pending.is_empty()
     }
 
@@ -242,7 +242,7 @@ impl Group {
         Some(member)
     }
 
-    /// Lets a join wait and takes what it says; gives back the join that waited before.
+    /// Parks a JoinGroup request and applies its protocols and timeouts. Returns the previously parked one.
     pub fn update(
         &mut self,
         id: &Text,
@@ -267,7 +267,7 @@ impl Group {
         Some(token)
     }
 
-    /// Gives a static member a new id and keeps the rest; nobody may wait under the old one any more.
+    /// Gives a static member a new id. No request may still be parked under the old one.
     pub fn rename(&mut self, old: &Text, new: &Text) {
         let member = self.members.remove(old).expect("a static member is a member");
         assert!(member.joining.is_none() && member.syncing.is_none(), "who waits is answered first");
@@ -282,7 +282,7 @@ impl Group {
         }
     }
 
-    /// Takes `rename` back, and what the member said since.
+    /// Reverts `rename`, and the member's changes since.
     pub fn put_back(&mut self, new: &Text, old: &Text, member: Member) {
         self.rename(new, old);
         self.count_protocols(&member.protocols, true);
@@ -301,14 +301,14 @@ impl Group {
         }
     }
 
-    /// Whether all members could go on with one of these protocols.
+    /// Whether all members support one of these protocols.
     pub fn supports(&self, protocol_type: &Text, protocols: &[(Text, Bytes)]) -> bool {
         if self.state == State::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
-        let everybody = self.members.len();
+        let member_count = self.members.len();
         self.protocol_type.as_ref() == Some(protocol_type)
-            && protocols.iter().any(|(name, _)| self.support.get(name).copied().unwrap_or(0) == everybody)
+            && protocols.iter().any(|(name, _)| self.support.get(name).copied().unwrap_or(0) == member_count)
     }
 
     /// The protocol with the most votes; each member votes for the first of its own that all support.
@@ -324,8 +324,9 @@ impl Group {
         winner.expect("the maximum is one of them").0.clone()
     }
 
-    /// Keeps the leader where it joined, else takes the first that did. A leader that misses its assignments makes way
-    /// for the member that joined last, which waits for its answer now if any does. False where nobody joined.
+    /// Keeps the leader if it has rejoined, or else elects the first member that has. A leader that misses its
+    /// assignments yields to the last member to join, the most likely to be waiting for a response. Returns false if
+    /// none has joined.
     pub fn elect_leader(&mut self) -> bool {
         let joined = |id: &Text| self.members.get(id).is_some_and(|member| member.joining.is_some());
         if std::mem::take(&mut self.leader_misses) {
@@ -355,7 +356,7 @@ impl Group {
         self.protocol_type.as_deref() == Some(subscription::PROTOCOL_TYPE)
     }
 
-    /// Where the topics are not known, a consumer group counts as subscribed to all.
+    /// If its subscriptions are unknown, a consumer group counts as subscribed to every topic.
     pub fn is_subscribed(&self, topic: &Text) -> bool {
         if let Some(modern) = &self.modern {
             return modern.is_subscribed(topic);
@@ -363,7 +364,7 @@ impl Group {
         self.subscribed.as_ref().map_or(self.uses_consumer_protocol(), |topics| topics.contains(topic))
     }
 
-    /// Reads the members' topics anew; a subscription that cannot be read makes them unknown.
+    /// Recomputes the subscribed topics. An unparsable subscription makes them unknown.
     pub fn find_subscribed(&mut self) {
         self.subscribed = self.uses_consumer_protocol().then(|| self.read_subscriptions()).flatten();
     }
@@ -381,7 +382,7 @@ impl Group {
         self.offsets.entry(topic).or_default().insert(partition, committed);
     }
 
-    /// An offset that counts when the transaction of its producer is committed.
+    /// Holds an offset until its producer's transaction commits.
     pub fn hold_offset(&mut self, producer: ProducerId, topic: Text, partition: PartitionIndex, committed: Committed) {
         self.pending_offsets.hold(producer, (topic, partition), committed);
     }
@@ -401,7 +402,7 @@ impl Group {
         }
     }
 
-    /// Takes the classic state from `other`: what a metadata record replaces.
+    /// Takes the classic state, which a metadata record replaces, from `other`.
     pub fn replace_membership(&mut self, other: Group) {
         let (offsets, pending_offsets) = (std::mem::take(&mut self.offsets), std::mem::take(&mut self.pending_offsets));
         *self = Group { offsets, pending_offsets, modern: self.modern.take(), ..other };
@@ -422,7 +423,7 @@ impl Group {
         Timer::Session { group: self.id.clone(), member: member.clone() }
     }
 
-    /// What must always hold; cheap enough for tests after every step, too dear for every request.
+    /// Asserts the invariants. Cheap enough for every step of a test, but too expensive for every request.
     #[cfg(test)]
     pub fn check(&self) {
         assert_eq!(self.joining, self.members.values().filter(|member| member.joining.is_some()).count());
@@ -446,7 +447,7 @@ pub(super) struct Timeouts {
     pub rebalance_ms: i32,
 }
 
-/// A time-out from the wire; a negative one is over at once.
+/// Converts a timeout from a request. A negative one expires immediately.
 pub(super) fn milliseconds(timeout_ms: i32) -> u64 {
     u64::try_from(timeout_ms).unwrap_or(0)
 }

@@ -10,7 +10,7 @@ use types::{ErrorCode, Text};
 impl Group {
     pub fn sync(&mut self, step: &mut Step, token: Token, sync: Sync) {
         if let Err(error) = self.validate_sync(&sync) {
-            return step.answer(token, Reply::Sync(SyncReply::refused(error)));
+            return step.respond(token, Reply::Sync(SyncReply::refused(error)));
         }
         self.unsynced.remove(&sync.member);
         if self.unsynced.is_empty() {
@@ -20,7 +20,7 @@ impl Group {
             State::CompletingRebalance => {
                 let member = self.members_mut().get_mut(&sync.member).expect("a valid member is a member");
                 if let Some(superseded) = member.syncing.replace(token) {
-                    step.answer(superseded, Reply::Sync(SyncReply::refused(ErrorCode::REBALANCE_IN_PROGRESS)));
+                    step.respond(superseded, Reply::Sync(SyncReply::refused(ErrorCode::REBALANCE_IN_PROGRESS)));
                 }
                 if self.is_leader(&sync.member) {
                     self.assign(step, sync.assignments);
@@ -28,7 +28,7 @@ impl Group {
             }
             State::Stable => {
                 let reply = self.sync_reply(&sync.member);
-                step.answer_when_stored(token, Reply::Sync(reply));
+                step.respond_when_committed(token, Reply::Sync(reply));
                 self.touch(step, &sync.member);
             }
             State::Empty | State::PreparingRebalance | State::Dead => unreachable!("refused by the validation"),
@@ -49,7 +49,8 @@ impl Group {
         Ok(())
     }
 
-    /// The leader's assignment: stored, then told to all who asked. Who is not named in it gets an empty one.
+    /// Persists the leader's assignment, then sends it to the waiting members. A member that it omits gets an empty
+    /// one.
     fn assign(&mut self, step: &mut Step, assignments: Vec<(Text, Bytes)>) {
         let mut by_member: BTreeMap<Text, Bytes> = assignments.into_iter().collect();
         for (id, member) in self.members_mut() {
@@ -76,7 +77,7 @@ impl Group {
             let member = self.members_mut().get_mut(&id).expect("listed above");
             if let Some(token) = member.syncing.take() {
                 let reply = self.sync_reply(&id);
-                step.answer_when_stored(token, Reply::Sync(reply));
+                step.respond_when_committed(token, Reply::Sync(reply));
                 self.touch(step, &id);
             }
         }
@@ -91,27 +92,27 @@ impl Group {
         }
     }
 
-    /// No assignment comes in this generation.
+    /// Fails the parked SyncGroup requests: this generation will get no assignment.
     pub fn fail_syncs(&mut self, step: &mut Step, error: ErrorCode) {
         let ids: Vec<Text> = self.members().keys().cloned().collect();
         for id in ids {
             let member = self.members_mut().get_mut(&id).expect("listed above");
             member.assignment = Bytes::new();
             if let Some(token) = member.syncing.take() {
-                step.answer(token, Reply::Sync(SyncReply::refused(error)));
+                step.respond(token, Reply::Sync(SyncReply::refused(error)));
                 self.touch(step, &id);
             }
         }
     }
 
-    /// The assignment that was decided last could not be stored; those who wait for it are told by the caller.
+    /// Reverts an assignment that could not be persisted. The caller fails the waiting requests.
     pub fn unassign(&mut self, step: &mut Step) {
         assert_eq!(self.state(), State::Stable);
         self.members_mut().values_mut().for_each(|member| member.assignment = Bytes::new());
         self.prepare_rebalance(step, "the assignment could not be stored");
     }
 
-    /// Members that never asked for their assignment are gone.
+    /// Removes the members that never sent SyncGroup.
     pub fn sync_timed_out(&mut self, step: &mut Step) {
         if self.unsynced.is_empty() {
             return;
@@ -129,7 +130,7 @@ impl Group {
         if heartbeat.generation != self.generation {
             return ErrorCode::ILLEGAL_GENERATION;
         }
-        self.hear(step, &heartbeat.member);
+        self.confirm_generation(step, &heartbeat.member);
         match self.state() {
             State::PreparingRebalance => ErrorCode::REBALANCE_IN_PROGRESS,
             State::CompletingRebalance | State::Stable => ErrorCode::NONE,
@@ -137,8 +138,7 @@ impl Group {
         }
     }
 
-    /// A session ended. A member that waits for the group is alive as far as the group can tell; its session starts
-    /// anew with the answer.
+    /// A session has expired. A member with a parked request counts as alive; its session restarts with the response.
     pub fn session_timed_out(&mut self, step: &mut Step, id: &Text) {
         if self.member(id).is_some_and(|m| !m.is_new && (m.joining.is_some() || m.syncing.is_some())) {
             return;
@@ -152,8 +152,8 @@ impl Group {
         }
     }
 
-    /// Whether a request of this generation is allowed to commit. In a transaction it may do so while the group waits for
-    /// its assignment, and without a member's id, which old clients did not send.
+    /// Whether the request may commit offsets. A transactional commit is also allowed while the group awaits its
+    /// assignment, and without a member id, which old clients do not send.
     pub fn validate_commit(&self, commit: &OffsetCommit) -> Result<(), ErrorCode> {
         let OffsetCommit { member, instance, generation, .. } = commit;
         let (is_empty, in_transaction) = (self.state() == State::Empty, commit.transaction.is_some());
@@ -175,6 +175,6 @@ impl Group {
     }
 }
 
-fn differ(asked: &Option<Text>, current: &Option<Text>) -> bool {
-    matches!((asked, current), (Some(asked), Some(current)) if asked != current)
+fn differ(requested: &Option<Text>, current: &Option<Text>) -> bool {
+    matches!((requested, current), (Some(requested), Some(current)) if requested != current)
 }

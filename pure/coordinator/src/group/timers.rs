@@ -6,7 +6,7 @@ use types::{Instant, Text};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Timer {
-    /// The look for expired offsets and groups.
+    /// The scan for expired offsets and groups.
     Retention,
     /// The end of a group's join phase, or of one step of its initial delay.
     Join {
@@ -16,7 +16,7 @@ pub(super) enum Timer {
     Sync {
         group: Text,
     },
-    /// A member was not heard of, be it pending or joined.
+    /// The session timeout of a pending or joined member.
     Session {
         group: Text,
         member: Text,

@@ -31,7 +31,7 @@ impl<'a> GroupView<'a> {
         self.group.member_count()
     }
 
-    /// What it has committed.
+    /// The committed offsets.
     pub fn committed(&self) -> impl Iterator<Item = (&'a Text, PartitionIndex, Offset)> {
         let group = self.group;
         group.offsets.iter().flat_map(|(topic, partitions)| {

@@ -9,14 +9,14 @@ use types::{ErrorCode, Now, Text, Timestamp};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     pub ids: usize,
-    /// Begun, and not completed.
+    /// Transactions that have started but not completed.
     pub open: usize,
-    /// When the oldest of those began.
+    /// The start time of the oldest open transaction.
     pub oldest: Option<Timestamp>,
 }
 
 impl Coordinator {
-    /// Transactions that are begun and not completed, with when they began.
+    /// The transactions that have started but not completed, with their start times.
     pub fn open(&self) -> impl Iterator<Item = (&Text, Timestamp)> {
         let is_open = |metadata: &Metadata| metadata.state == State::Ongoing || metadata.state.is_decided();
         let open = self.transactions.iter().filter(move |(_, transaction)| is_open(&transaction.metadata));
@@ -48,16 +48,16 @@ impl Coordinator {
 
     pub(super) fn list(&self, now: Now, list: &List) -> Vec<Listed> {
         let is_long = |known: &Metadata| match list.longer_than_ms {
-            // As in Kafka, who has begun nothing has done so for ever.
+            // As in Kafka, an id without a transaction has the start time -1, so it passes any duration filter.
             Some(ms) => now.wall.0.saturating_sub(known.started_at.0) > ms,
             None => true,
         };
-        let is_asked_for = |known: &Metadata| {
+        let is_selected = |known: &Metadata| {
             (list.states.is_empty() || list.states.contains(&known.state))
                 && (list.producers.is_empty() || list.producers.contains(&known.producer.id))
                 && is_long(known)
         };
-        let all = self.transactions.iter().filter(|(_, known)| is_asked_for(&known.metadata));
+        let all = self.transactions.iter().filter(|(_, known)| is_selected(&known.metadata));
         let listed = |(id, known): (&Text, &Transaction)| Listed {
             id: id.clone(),
             producer: known.metadata.producer.id,

@@ -5,14 +5,14 @@ use crate::machine::{Producer, as_coordinator_error};
 use std::collections::BTreeSet;
 use types::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, Text, Timestamp};
 
-/// A partition by its topic's name, as the log of transactions has it.
+/// A topic name and partition, as stored in the transaction log.
 pub type Place = (Text, PartitionIndex);
 
 #[derive(Clone, Debug)]
 pub enum Command {
     Init(Init),
     AddPartitions(AddPartitions),
-    /// Whether partitions are in a transaction: a leader asks before it appends for an older client.
+    /// Checks that partitions are in a transaction. A leader sends it before appending for an older client.
     Verify(AddPartitions),
     End(End),
     Describe {
@@ -26,9 +26,9 @@ pub enum Reply {
     Init(Result<Producer, ErrorCode>),
     AddPartitions(ErrorCode),
     Verify(Result<Vec<(Place, ErrorCode)>, ErrorCode>),
-    /// The producer as it goes on.
+    /// The producer id and epoch to continue with.
     End(Result<Producer, ErrorCode>),
-    /// It wants a producer id that nobody else has: the command is to come again with one.
+    /// A new producer id is needed: the broker must repeat the command with one.
     WantsProducerId,
     Describe(Result<Described, ErrorCode>),
     List(Vec<Listed>),
@@ -38,10 +38,10 @@ pub enum Reply {
 pub struct Init {
     pub id: Text,
     pub timeout_ms: i32,
-    /// Who the producer is that goes on after an error (KIP-360).
+    /// The current id and epoch of a producer that is recovering from an error (KIP-360).
     pub expected: Option<Producer>,
     pub fresh: Option<ProducerId>,
-    /// For people: the client id and where it is.
+    /// The client id and address, for diagnostics.
     pub client: Text,
 }
 
@@ -52,7 +52,7 @@ pub struct AddPartitions {
     pub partitions: BTreeSet<Place>,
     /// As in `End`.
     pub bumps_epoch: bool,
-    /// The request may wait a little until the last transaction is completed.
+    /// The request may wait briefly for the previous transaction to complete.
     pub is_patient: bool,
 }
 
@@ -61,17 +61,17 @@ pub struct End {
     pub id: Text,
     pub producer: Producer,
     pub commit: bool,
-    /// The producer takes a new epoch with each transaction (KIP-890).
+    /// The producer's epoch is bumped with each transaction (KIP-890).
     pub bumps_epoch: bool,
     pub fresh: Option<ProducerId>,
 }
 
-/// An empty filter lets everything pass.
+/// An empty filter matches everything.
 #[derive(Clone, Debug, Default)]
 pub struct List {
     pub states: Vec<State>,
     pub producers: Vec<ProducerId>,
-    /// Only those that are open for longer.
+    /// Only transactions that have been running for longer than this.
     pub longer_than_ms: Option<i64>,
 }
 
@@ -86,16 +86,16 @@ pub struct Listed {
 pub struct Described {
     pub state: State,
     pub timeout_ms: i32,
-    /// -1 where none was begun.
+    /// -1 if no transaction was started.
     pub started_at: Timestamp,
     pub producer: Producer,
     pub partitions: Vec<Place>,
-    /// For people; empty where only an earlier coordinator knew.
+    /// For diagnostics. Empty if the producer initialized with an earlier coordinator.
     pub client: Text,
 }
 
 impl Command {
-    /// The same question with a producer id for whom it may be about.
+    /// The same command with a newly allocated producer id.
     #[must_use]
     pub fn with_producer_id(self, fresh: ProducerId) -> Command {
         match self {
@@ -105,7 +105,7 @@ impl Command {
         }
     }
 
-    /// The answer that refuses it.
+    /// The error reply to this command.
     #[must_use]
     pub fn refuse(&self, error: ErrorCode) -> Reply {
         match self {
@@ -120,7 +120,7 @@ impl Command {
 }
 
 impl Reply {
-    /// The same answer as a refusal, where its records could not be stored.
+    /// Converts the reply to an error, because its records could not be stored.
     #[must_use]
     pub fn refused(self, append: ErrorCode) -> Reply {
         let error = as_coordinator_error(append);
@@ -135,5 +135,5 @@ impl Reply {
     }
 }
 
-/// No epoch follows this one: it is left for fencing whoever had the one before.
+/// The last epoch that a producer can use. The one above it is reserved for fencing that producer.
 pub(super) const EPOCH_MAX: ProducerEpoch = ProducerEpoch(i16::MAX - 1);

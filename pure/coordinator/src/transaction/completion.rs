@@ -7,7 +7,7 @@ use crate::machine;
 use types::{ErrorCode, Now, ProducerEpoch, Text};
 
 impl Coordinator {
-    /// What was decided is committed: markers follow, or whoever waits for it.
+    /// A state change is committed: requests the markers, or resumes the waiting requests.
     pub(super) fn stored(&mut self, now: Now, id: &Text, out: &mut Decision) {
         let Some(known) = self.transactions.get_mut(id) else { return };
         known.uncommitted = known.uncommitted.saturating_sub(1);
@@ -43,12 +43,12 @@ impl Coordinator {
         out.undo.push(Undo::Completed(id.clone()));
     }
 
-    /// What was decided of a transactional id could not be stored.
+    /// A state change of this transactional id could not be appended.
     pub(super) fn on_append_failed(&mut self, id: &Text, append: ErrorCode, out: &mut Decision) {
         let Some(known) = self.transactions.get_mut(id) else { return };
         (known.next, known.uncommitted) = (None, known.uncommitted.saturating_sub(1));
         if known.metadata.state.is_decided() {
-            // Completing it is tried again, and whoever waits for that waits on.
+            // The completion is retried, and waiting requests keep waiting.
             return;
         }
         let error = machine::as_coordinator_error(append);

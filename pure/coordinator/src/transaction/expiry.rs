@@ -5,13 +5,13 @@ use super::{Coordinator, Decision, RETRY_MS, Timer, Transaction, records};
 use crate::machine::Note;
 use types::{Now, Text};
 
-/// Transactional ids that one look forgets at most.
+/// The most transactional ids that one scan expires.
 const EXPIRED_PER_SCAN_MAX: usize = 1_000;
-/// Transactions that one look aborts at most, whose records go into one batch.
+/// The most transactions that one scan aborts. Their records go into one batch.
 const ABORTED_PER_SCAN_MAX: usize = 50;
 
 impl Coordinator {
-    /// Aborts what is open for longer than its producer allowed.
+    /// Aborts the transactions that have exceeded their producer's timeout.
     pub(super) fn abort_timed_out(&mut self, now: Now, out: &mut Decision) {
         let is_late = |known: &Metadata| {
             known.state == State::Ongoing && now.wall.0.saturating_sub(known.started_at.0) > i64::from(known.timeout_ms)
@@ -34,12 +34,12 @@ impl Coordinator {
         }
     }
 
-    /// Forgets transactional ids that were not used for long.
+    /// Deletes the transactional ids that have been idle for `transactional.id.expiration.ms`.
     pub(super) fn expire(&mut self, now: Now, out: &mut Decision) {
         let is_unused = |known: &Transaction| {
-            let silent_ms = now.wall.0.saturating_sub(known.metadata.updated_at.0);
-            let rests = known.metadata.state != State::Ongoing && !known.metadata.state.is_decided();
-            rests && known.uncommitted == 0 && silent_ms >= self.config.expiration_ms
+            let idle_ms = now.wall.0.saturating_sub(known.metadata.updated_at.0);
+            let is_idle = known.metadata.state != State::Ongoing && !known.metadata.state.is_decided();
+            is_idle && known.uncommitted == 0 && idle_ms >= self.config.expiration_ms
         };
         let unused = self.transactions.iter().filter(|(_, known)| is_unused(known)).map(|(id, _)| id);
         let unused: Vec<&Text> = unused.take(EXPIRED_PER_SCAN_MAX).collect();

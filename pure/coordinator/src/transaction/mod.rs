@@ -31,7 +31,7 @@ use state::Metadata;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{ErrorCode, Instant, LeaderEpoch, Now, ProducerId, Text};
 
-/// How soon what could not be stored is tried again.
+/// The delay before a failed append is retried.
 const RETRY_MS: u64 = 100;
 
 pub type Decision = machine::Decision<Coordinator>;
@@ -39,7 +39,7 @@ pub type Decision = machine::Decision<Coordinator>;
 /// A continuation that runs after a commit or after markers are written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// Everything that was decided of this transactional id is committed.
+    /// A state change of this transactional id is committed.
     Stored(Text),
     /// The markers of this producer's transaction are in all its partitions.
     Marked(Text, Producer),
@@ -52,46 +52,46 @@ pub struct Marking {
     pub producer: Producer,
     pub commit: bool,
     pub coordinator_epoch: LeaderEpoch,
-    /// The producer had an older epoch in this transaction.
+    /// The transaction's records have an older producer epoch than the markers.
     pub bumped_epoch: bool,
     pub partitions: BTreeSet<Place>,
 }
 
-/// What a decision changed before its records were stored.
+/// An in-memory change to revert if the decision's records cannot be appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Undo {
     Changed(Text),
-    /// Nobody asks for this again, so the coordinator tries again itself.
+    /// No client retries this, so the coordinator does.
     Completed(Text),
 }
 
 struct Transaction {
     metadata: Metadata,
-    /// What it becomes with the record that is being stored.
+    /// The pending state, whose record is being appended.
     next: Option<Metadata>,
-    /// Records that are not committed yet.
+    /// The number of records that are not committed yet.
     uncommitted: usize,
     waiting: VecDeque<Waiting>,
-    /// Who its producer is, for people.
+    /// The producer's client id and address, for diagnostics.
     client: Text,
 }
 
 struct Waiting {
     token: Token,
     command: Command,
-    /// When it is told to come again.
+    /// When the request fails with CONCURRENT_TRANSACTIONS.
     until: Instant,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
-    /// The look for transactions that are open for too long.
+    /// The scan for timed-out transactions.
     TimedOut,
-    /// The look for transactional ids that nobody uses any more.
+    /// The scan for expired transactional ids.
     Expired,
-    /// Storing that a transaction is completed is tried again.
+    /// Retries appending a transaction's completion.
     Complete(Text),
-    /// A request has waited long enough.
+    /// A waiting request has timed out.
     WaitExpired(Text, Token),
 }
 
@@ -109,12 +109,12 @@ impl Coordinator {
         Coordinator { config, ..Coordinator::default() }
     }
 
-    /// For what is decided from now on.
+    /// Applies to later decisions.
     pub fn configure(&mut self, config: Config) {
         self.config = config;
     }
 
-    /// Has a transactional id become what was decided, once that is stored.
+    /// Writes the record of a state change, which takes effect on replay.
     fn change(&mut self, out: &mut Decision, id: &Text, next: Metadata) {
         out.records.push(records::record(id, &next, self.config.version > 0));
         out.next.push(Next::Stored(id.clone()));
@@ -168,7 +168,7 @@ impl Machine for Coordinator {
         self.timers.insert((now.at.plus_ms(self.config.abort_interval_ms), Timer::TimedOut));
         self.timers.insert((now.at.plus_ms(self.config.expiration_interval_ms), Timer::Expired));
         let mut out = Decision::default();
-        // The decisions that were read may not be committed yet.
+        // The replayed outcomes may not be committed yet.
         for (id, known) in self.transactions.iter_mut().filter(|(_, known)| known.metadata.state.is_decided()) {
             known.uncommitted = 1;
             out.next.push(Next::Stored(id.clone()));

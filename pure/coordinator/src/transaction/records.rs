@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use types::codec::Reader;
 use types::{PartitionIndex, ProducerEpoch, ProducerId, Text, Timestamp};
 
-/// The value's version, which says of a producer how its next transaction goes on.
+/// The value version with the tagged fields that determine how a producer continues after its transaction.
 const VERSION: i16 = 1;
-/// Before the feature `transaction.version` is on, the cluster may still go back to a version that reads only this.
+/// Written while `transaction.version` is 0, because a rollback to a release that reads only this is still possible.
 const OLD_VERSION: i16 = 0;
 
 fn key(id: &Text) -> Bytes {
@@ -41,7 +41,7 @@ pub(super) fn record(id: &Text, metadata: &Metadata, is_flexible: bool) -> Recor
         producer_epoch: metadata.producer.epoch.0,
         transaction_timeout_ms: metadata.timeout_ms,
         transaction_status: metadata.state.number(),
-        // Kafka writes none at all where nothing was begun.
+        // Kafka writes null in the Empty state.
         transaction_partitions: (metadata.state != State::Empty).then(|| topics.into_iter().map(partitions).collect()),
         transaction_last_update_timestamp_ms: metadata.updated_at.0,
         transaction_start_timestamp_ms: metadata.started_at.0,
@@ -52,7 +52,7 @@ pub(super) fn record(id: &Text, metadata: &Metadata, is_flexible: bool) -> Recor
     Record { key: key(id), value: Some(encode!(version, value, version)) }
 }
 
-/// The transactional id that a record is about; none where it is of a kind that this version does not know.
+/// The transactional id of a record, or `None` for a record type that this release does not know.
 pub(super) fn read_key(key: &Bytes) -> Result<Option<Text>, Corrupt> {
     let mut reader = Reader::new(key.clone());
     if reader.i16()? != TransactionLogKey::KEY {

@@ -7,9 +7,9 @@ use crate::machine::{Producer, Token};
 use std::collections::VecDeque;
 use types::{ErrorCode, Now, ProducerId, Text};
 
-/// How long a request waits until the last transaction is completed, before it is told to come again.
+/// How long a request waits for the previous transaction to complete before it fails with CONCURRENT_TRANSACTIONS.
 const WAIT_MS: u64 = 5_000;
-/// Requests that wait for one transactional id.
+/// The most requests that may wait for one transactional id.
 const WAITING_MAX: usize = 32;
 
 impl Coordinator {
@@ -38,7 +38,7 @@ impl Coordinator {
         }
     }
 
-    /// Whether the last thing that was decided of a transactional id is still under way.
+    /// Whether a state change or the completion of a transaction is still in progress for this transactional id.
     fn must_wait(&self, id: &Text, command: &Command) -> bool {
         let is_busy = |known: &Transaction| known.uncommitted > 0 || known.metadata.state.is_decided();
         !matches!(command, Command::Describe { .. }) && self.transactions.get(id).is_some_and(is_busy)
@@ -67,7 +67,8 @@ impl Coordinator {
         }
     }
 
-    /// A producer begins, or goes on after an error. What is open is aborted first.
+    /// Handles InitProducerId, from a new producer or one recovering from an error. An open transaction is aborted
+    /// first.
     fn init(&mut self, now: Now, token: Token, init: &Init, out: &mut Decision) {
         let mut refuse = |error| out.now_replies.push((token, Reply::Init(Err(error))));
         if init.timeout_ms <= 0 || init.timeout_ms > self.config.timeout_max_ms {
@@ -117,7 +118,7 @@ impl Coordinator {
         }
     }
 
-    /// The transactional id as this producer has it.
+    /// The metadata of the transactional id, if this producer id and epoch are current.
     fn of(&self, id: &Text, producer: Producer) -> Result<&Metadata, ErrorCode> {
         let known = self.transactions.get(id).map(|known| &known.metadata);
         let known = known.filter(|known| known.producer.id == producer.id);
@@ -154,20 +155,20 @@ impl Coordinator {
         Ok(verify.partitions.iter().map(|place| (place.clone(), error(place))).collect())
     }
 
-    /// Commits or aborts. Who asks once more, for the answer was lost, gets it again.
+    /// Handles EndTxn. A retry after a lost response gets the same response.
     fn end(&mut self, now: Now, token: Token, end: &End, out: &mut Decision) {
-        let answer = |result| (token, Reply::End(result));
+        let respond = |result| (token, Reply::End(result));
         match self.may_end(end) {
             Ok(()) => {}
             // A timeout used up the last epoch, and the timer had no producer id to continue with.
             Err(Ok(producer)) if end.bumps_epoch && !end.commit && producer.epoch > EPOCH_MAX => {
                 let Some(next_id) = end.fresh else { return out.now_replies.push((token, Reply::WantsProducerId)) };
                 let next = Metadata { next_id, ..self.transactions[&end.id].metadata.clone() }.completed(now.wall);
-                out.replies.push(answer(Ok(next.producer)));
+                out.replies.push(respond(Ok(next.producer)));
                 return self.change(out, &end.id, next);
             }
-            Err(told) => {
-                out.replies.push(answer(told));
+            Err(response) => {
+                out.replies.push(respond(response));
                 return self.confirm_leadership(out, &end.id);
             }
         }
@@ -178,11 +179,11 @@ impl Coordinator {
             (false, _) => ProducerId::NONE,
         };
         let next = known.decided(end.commit, end.bumps_epoch, next_id, now.wall);
-        out.replies.push(answer(Ok(next.producer_after())));
+        out.replies.push(respond(Ok(next.producer_after())));
         self.change(out, &end.id, next);
     }
 
-    /// Whether there is something to end, or what the producer is told where there is not.
+    /// `Ok` if there is a transaction to end. Otherwise the error holds the response to send.
     fn may_end(&self, end: &End) -> Result<(), Result<Producer, ErrorCode>> {
         let Some(known) = self.transactions.get(&end.id).map(|known| &known.metadata) else {
             return Err(Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
@@ -204,8 +205,8 @@ impl Coordinator {
                 };
                 return Err(result);
             }
-            // Nothing was begun. With an epoch for each transaction an abort takes the next one all the same: the producer may
-            // not know what became of its requests.
+            // No transaction is open. With an epoch per transaction, an abort still bumps it: the producer may not know
+            // the outcome of its requests.
             _ => end.bumps_epoch && !end.commit,
         };
         if ends { Ok(()) } else { Err(Err(ErrorCode::INVALID_TXN_STATE)) }

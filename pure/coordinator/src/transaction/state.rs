@@ -7,17 +7,17 @@ use types::{ErrorCode, ProducerEpoch, ProducerId, Text, Timestamp};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
-    /// A producer has come, and has begun nothing.
+    /// A producer has initialized, but has not started a transaction.
     Empty,
     Ongoing,
-    /// It is decided; markers are being written.
+    /// The outcome is decided, and markers are being written.
     PrepareCommit,
     PrepareAbort,
     CompleteCommit,
     CompleteAbort,
 }
 
-/// With the numbers and names that Kafka has for them.
+/// Each state with Kafka's id and name.
 const STATES: [(State, i8, &str); 6] = [
     (State::Empty, 0, "Empty"),
     (State::Ongoing, 1, "Ongoing"),
@@ -54,18 +54,18 @@ impl State {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Metadata {
     pub producer: Producer,
-    /// Whom the producer was before the last change: another where its epochs ran out.
+    /// The producer id before the last change. It differs if the epoch was exhausted.
     pub previous_id: ProducerId,
-    /// Whom it becomes once the transaction is completed, because its epochs have run out.
+    /// The producer id to switch to when the transaction completes, because the epoch is exhausted.
     pub next_id: ProducerId,
-    /// The epoch before the last change, by which a repeated request is known. It is not stored.
+    /// The epoch before the last change, which identifies retries. Not persisted.
     pub last_epoch: ProducerEpoch,
     pub timeout_ms: i32,
     pub state: State,
     pub partitions: BTreeSet<Place>,
     pub started_at: Timestamp,
     pub updated_at: Timestamp,
-    /// The last transaction was ended by a client that takes a new epoch with each (KIP-890).
+    /// The last transaction was ended by a client that bumps its epoch with each transaction (KIP-890).
     pub bumps_epoch: bool,
 }
 
@@ -74,7 +74,7 @@ fn next(epoch: ProducerEpoch) -> ProducerEpoch {
 }
 
 impl Metadata {
-    /// Of a transactional id that nobody has used yet.
+    /// The metadata of a new transactional id.
     pub fn new(id: ProducerId, now: Timestamp) -> Metadata {
         Metadata {
             producer: Producer { id, epoch: ProducerEpoch::NONE },
@@ -94,14 +94,14 @@ impl Metadata {
         self.producer.epoch >= EPOCH_MAX
     }
 
-    /// Whether a producer that says who it is may go on under this id.
+    /// Whether a producer with this id and epoch may continue under this transactional id.
     pub fn may_be(&self, expected: Producer) -> bool {
         self.producer.epoch == ProducerEpoch::NONE
             || expected.id == self.producer.id
             || (expected.id == self.previous_id && expected.epoch >= EPOCH_MAX)
     }
 
-    /// As a producer is when it begins; `fresh` is the id it gets where its epochs have run out.
+    /// The state after InitProducerId. `fresh` is the new producer id to use if the epoch is exhausted.
     pub fn initialized(
         &self,
         timeout_ms: i32,
@@ -110,7 +110,8 @@ impl Metadata {
         now: Timestamp,
     ) -> Result<Metadata, InitError> {
         let epoch = self.producer.epoch;
-        // Whoever was fenced at the last epoch, by a request that it repeats now, cannot go on with the one after it.
+        // A retry by a producer that was fenced at the last usable epoch cannot continue with the reserved one above
+        // it.
         let is_over = |expected: Producer| epoch > EPOCH_MAX && expected.epoch == self.last_epoch;
         let rotates =
             self.is_exhausted() && expected.is_none_or(|expected| expected.epoch == epoch || is_over(expected));
@@ -122,7 +123,7 @@ impl Metadata {
             let (epoch, last) = match expected {
                 None => (next(epoch), ProducerEpoch::NONE),
                 Some(expected) if epoch == ProducerEpoch::NONE || expected.epoch == epoch => (next(epoch), epoch),
-                // It was told so before, and did not hear it.
+                // A retry after a lost response.
                 Some(expected) if expected.epoch == self.last_epoch => (epoch, self.last_epoch),
                 Some(_) => return Err(InitError::Refused(ErrorCode::PRODUCER_FENCED)),
             };
@@ -155,7 +156,7 @@ impl Metadata {
         }
     }
 
-    /// The transaction as it is decided. `next_id` is the id that the producer goes on with, where its epochs run out.
+    /// The PrepareCommit or PrepareAbort state. `next_id` is the producer's next id, if its epoch is exhausted.
     pub fn decided(&self, commit: bool, bumps_epoch: bool, next_id: ProducerId, now: Timestamp) -> Metadata {
         let producer = if bumps_epoch { self.bumped() } else { self.producer };
         let last_epoch = if bumps_epoch { self.producer.epoch } else { self.last_epoch };
@@ -172,7 +173,7 @@ impl Metadata {
         }
     }
 
-    /// Aborted by somebody else than its producer, who is not let in any more.
+    /// Aborts the transaction and fences its producer.
     pub fn fenced(&self, now: Timestamp) -> Metadata {
         Metadata { last_epoch: ProducerEpoch::NONE, ..self.renewed(now) }
     }
@@ -183,7 +184,7 @@ impl Metadata {
         if transaction_version >= 2 { self.decided(false, true, ProducerId::NONE, now) } else { self.fenced(now) }
     }
 
-    /// Aborted by its producer, which goes on with the next epoch.
+    /// Aborts the transaction for its producer, which continues with the next epoch.
     pub fn renewed(&self, now: Timestamp) -> Metadata {
         let aborted = self.decided(false, false, ProducerId::NONE, now);
         Metadata { producer: self.bumped(), last_epoch: self.producer.epoch, ..aborted }
@@ -193,7 +194,7 @@ impl Metadata {
         Producer { epoch: next(self.producer.epoch), ..self.producer }
     }
 
-    /// All markers are written.
+    /// The state once all markers are written.
     pub fn completed(&self, now: Timestamp) -> Metadata {
         let rotates = self.next_id != ProducerId::NONE;
         Metadata {
@@ -208,7 +209,7 @@ impl Metadata {
         }
     }
 
-    /// Who the producer is when its transaction is completed.
+    /// The producer id and epoch after the transaction completes.
     pub fn producer_after(&self) -> Producer {
         match self.next_id {
             ProducerId::NONE => self.producer,
@@ -216,7 +217,7 @@ impl Metadata {
         }
     }
 
-    /// Whether this is the request that ended the last transaction, once more.
+    /// Whether this is a retry of the request that ended the last transaction.
     pub fn is_repeated_end(&self, by: Producer) -> bool {
         let bumped = by.id == self.producer.id && self.producer.epoch == next(by.epoch);
         let rotated = by.id == self.previous_id && by.epoch == EPOCH_MAX && self.producer.epoch == ProducerEpoch(0);
@@ -224,14 +225,14 @@ impl Metadata {
     }
 }
 
-/// Why a producer does not begin yet.
+/// Why InitProducerId cannot complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum InitError {
     WantsProducerId,
     Refused(ErrorCode),
 }
 
-/// What its producer is called where people are told of it.
+/// The producer's client, for log messages.
 pub(super) fn described(client: &Text) -> &str {
     if client.is_empty() { "an unknown client" } else { client }
 }

@@ -19,7 +19,7 @@ fn check(script: &str, expected: Expect) {
 
 fn run_script(world: &mut World, script: &str) -> String {
     script.lines().map(str::trim).filter(|line| !line.is_empty()).for_each(|line| world.run(line));
-    std::mem::take(&mut world.said)
+    std::mem::take(&mut world.output)
 }
 
 struct Client {
@@ -27,7 +27,7 @@ struct Client {
     producer: Producer,
 }
 
-/// What follows when records are committed.
+/// The replies and continuations that wait for a commit.
 type Held = (Vec<(Token, Reply)>, Vec<Next>);
 
 struct World {
@@ -36,14 +36,14 @@ struct World {
     epoch: LeaderEpoch,
     log: Vec<Record>,
     is_full: bool,
-    /// What is stored and not committed.
+    /// Decisions that are appended but not committed.
     slow: Option<VecDeque<Held>>,
     clients: BTreeMap<String, Client>,
-    asked: BTreeMap<Token, (String, Command)>,
+    in_flight: BTreeMap<Token, (String, Command)>,
     markings: Vec<Marking>,
     next_token: Token,
     next_id: i64,
-    said: String,
+    output: String,
 }
 
 fn start(now: i64) -> Now {
@@ -72,19 +72,19 @@ impl World {
             is_full: false,
             slow: None,
             clients: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             markings: Vec::new(),
             next_token: 0,
             next_id: 1000,
-            said: String::new(),
+            output: String::new(),
         };
         let decision = world.machine.loaded(world.now, world.epoch);
         world.carry_out(decision);
         world
     }
 
-    fn say(&mut self, line: std::fmt::Arguments<'_>) {
-        writeln!(self.said, "{line}").expect("a string takes all");
+    fn print(&mut self, line: std::fmt::Arguments<'_>) {
+        writeln!(self.output, "{line}").expect("a string takes all");
     }
 
     fn run(&mut self, line: &str) {
@@ -109,10 +109,10 @@ impl World {
                 for (replies, _) in self.slow.take().into_iter().flatten() {
                     let refuse =
                         |(token, reply)| (token, Coordinator::refused(reply, ErrorCode::NOT_LEADER_OR_FOLLOWER));
-                    self.answer(replies.into_iter().map(refuse).collect());
+                    self.receive(replies.into_iter().map(refuse).collect());
                 }
                 let waiting = self.machine.unloaded();
-                self.answer(waiting);
+                self.receive(waiting);
                 self.epoch = LeaderEpoch(self.epoch.0 + 1);
                 self.machine = Coordinator::new(Config::default());
                 for Record { key, value } in &self.log {
@@ -148,14 +148,14 @@ impl World {
                         format!("{} {}{}", it.state.name(), named(it.producer), places.concat())
                     },
                 );
-                self.say(format_args!("  {id}: {line}"));
+                self.print(format_args!("  {id}: {line}"));
             }
-            [client, verb, ref rest @ ..] => self.ask(client, verb, rest),
+            [client, verb, ref rest @ ..] => self.send(client, verb, rest),
             _ => panic!("what is {line}?"),
         }
     }
 
-    fn ask(&mut self, client: &str, verb: &str, rest: &[&str]) {
+    fn send(&mut self, client: &str, verb: &str, rest: &[&str]) {
         let option = |name: &str| rest.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
         let has = |flag: &str| rest.contains(&flag);
         let command = if verb == "init" {
@@ -192,7 +192,7 @@ impl World {
 
     fn decide(&mut self, client: String, command: Command) {
         self.next_token += 1;
-        self.asked.insert(self.next_token, (client, command.clone()));
+        self.in_flight.insert(self.next_token, (client, command.clone()));
         let decision = self.machine.decide(self.now, self.next_token, command);
         self.carry_out(decision);
     }
@@ -208,17 +208,17 @@ impl World {
             decision
         };
         for note in decision.notes {
-            self.say(format_args!("  note of {}: {}", note.of, note.what));
+            self.print(format_args!("  note of {}: {}", note.of, note.what));
         }
         for marking in decision.wishes {
             let places: Vec<String> =
                 marking.partitions.iter().map(|place| format!(" {}-{}", place.0, place.1)).collect();
             let how = if marking.commit { "commit" } else { "abort" };
             let (producer, epoch) = (named(marking.producer), marking.coordinator_epoch);
-            self.say(format_args!("  markers of {producer}, coordinator {epoch}: {how}{}", places.concat()));
+            self.print(format_args!("  markers of {producer}, coordinator {epoch}: {how}{}", places.concat()));
             self.markings.push(marking);
         }
-        self.answer(decision.now_replies);
+        self.receive(decision.now_replies);
         match &mut self.slow {
             Some(slow) => slow.push_back((decision.replies, decision.next)),
             None => self.committed(decision.replies, decision.next),
@@ -226,16 +226,16 @@ impl World {
     }
 
     fn committed(&mut self, replies: Vec<(Token, Reply)>, next: Vec<Next>) {
-        self.answer(replies);
+        self.receive(replies);
         for next in next {
             let decision = self.machine.go_on(self.now, next);
             self.carry_out(decision);
         }
     }
 
-    fn answer(&mut self, replies: Vec<(Token, Reply)>) {
+    fn receive(&mut self, replies: Vec<(Token, Reply)>) {
         for (token, reply) in replies {
-            let (client, command) = self.asked.remove(&token).expect("each is answered once");
+            let (client, command) = self.in_flight.remove(&token).expect("each is answered once");
             let result = |error: ErrorCode| if error.is_ok() { "done".to_owned() } else { error.to_string() };
             let line = match reply {
                 Reply::WantsProducerId => {
@@ -262,7 +262,7 @@ impl World {
                 }
                 other => format!("{other:?}"),
             };
-            self.say(format_args!("{client}: {line}"));
+            self.print(format_args!("{client}: {line}"));
         }
     }
 }
@@ -306,7 +306,7 @@ fn an_older_client_keeps_its_epoch_and_a_newer_one_takes_the_next() {
 }
 
 #[test]
-fn who_comes_next_ends_what_is_open_and_fences_who_had_it() {
+fn a_new_producer_aborts_the_open_transaction_and_fences_the_old_one() {
     check(
         "a init x
          a add t-0
@@ -334,7 +334,7 @@ fn who_comes_next_ends_what_is_open_and_fences_who_had_it() {
 }
 
 #[test]
-fn what_comes_while_markers_are_written_waits_for_them() {
+fn requests_wait_while_markers_are_written() {
     check(
         "a init x
          a add t-0
@@ -357,7 +357,7 @@ fn what_comes_while_markers_are_written_waits_for_them() {
 }
 
 #[test]
-fn who_waits_for_too_long_is_told_to_come_again() {
+fn a_request_that_waits_too_long_gets_concurrent_transactions() {
     check(
         "a init x
          a add t-0
@@ -484,7 +484,7 @@ fn a_timeout_in_the_last_epoch_leads_to_a_new_producer_id() {
 }
 
 #[test]
-fn a_repeated_end_gets_the_same_answer() {
+fn a_retried_end_txn_gets_the_same_response() {
     check(
         "a init x
          a add t-0 new
@@ -506,8 +506,8 @@ fn a_repeated_end_gets_the_same_answer() {
 }
 
 #[test]
-fn who_coordinates_no_more_says_nothing_of_a_transaction() {
-    // What it remembers is that the last transaction was committed; another coordinator knows of the next one.
+fn a_deposed_coordinator_does_not_reply_from_stale_state() {
+    // Its stale state says that the last transaction committed, but a newer coordinator may know of a later one.
     check(
         "a init x
          a add t-0
@@ -535,7 +535,7 @@ fn who_coordinates_no_more_says_nothing_of_a_transaction() {
 }
 
 #[test]
-fn a_decision_that_was_stored_is_carried_out_by_the_next_coordinator() {
+fn the_next_coordinator_completes_a_prepared_transaction() {
     check(
         "a init x
          a add t-0
@@ -555,7 +555,7 @@ fn a_decision_that_was_stored_is_carried_out_by_the_next_coordinator() {
 }
 
 #[test]
-fn nothing_is_decided_that_cannot_be_stored() {
+fn a_failed_append_changes_no_state() {
     check(
         "full
          a init x
@@ -588,7 +588,7 @@ fn nothing_is_decided_that_cannot_be_stored() {
 }
 
 #[test]
-fn a_partition_that_is_not_in_the_transaction_is_said_so() {
+fn verification_rejects_a_partition_outside_the_transaction() {
     check(
         "a init x
          a verify t-0
@@ -610,7 +610,7 @@ fn a_partition_that_is_not_in_the_transaction_is_said_so() {
 }
 
 #[test]
-fn epochs_that_run_out_bring_a_new_producer_id() {
+fn an_exhausted_epoch_leads_to_a_new_producer_id() {
     let mut world = World::new();
     world.run("a init x");
     let id = Text::from("x");
@@ -647,11 +647,11 @@ fn epochs_that_run_out_bring_a_new_producer_id() {
         a: 1001/1
         a: 1001/2
     "#]]
-    .assert_eq(&world.said);
+    .assert_eq(&world.output);
 }
 
 #[test]
-fn an_unused_transactional_id_is_forgotten() {
+fn an_idle_transactional_id_expires() {
     check(
         "a init x
          b init y
@@ -678,7 +678,7 @@ fn an_unused_transactional_id_is_forgotten() {
 }
 
 #[test]
-fn lists_are_by_state_producer_and_age() {
+fn transactions_are_listed_by_state_producer_and_duration() {
     let mut world = World::new();
     for line in ["a init x", "b init y", "b add t-0", "wait 2000"] {
         world.run(line);

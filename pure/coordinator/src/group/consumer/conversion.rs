@@ -123,10 +123,10 @@ fn release_waiting(classic: &mut classic::Group, step: &mut Step) {
     let error = ErrorCode::REBALANCE_IN_PROGRESS;
     for id in classic.members().keys().cloned().collect::<Vec<_>>() {
         if let Some(token) = classic.take_joining(&id) {
-            step.answer(token, Reply::Join(JoinReply::refused(id.clone(), error)));
+            step.respond(token, Reply::Join(JoinReply::refused(id.clone(), error)));
         }
         if let Some(token) = classic.members_mut().get_mut(&id).and_then(|member| member.syncing.take()) {
-            step.answer(token, Reply::Sync(SyncReply::refused(error)));
+            step.respond(token, Reply::Sync(SyncReply::refused(error)));
         }
         classic.touch(step, &id);
     }

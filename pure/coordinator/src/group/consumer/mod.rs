@@ -55,7 +55,7 @@ pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command
         Command::Heartbeat(request) => Reply::Heartbeat(heartbeat::handle(groups, step, &request)),
         Command::Describe(group) => Reply::Describe(describe::describe(groups, step, &group)),
     };
-    step.answer_when_stored(token, super::Reply::Consumer(reply));
+    step.respond_when_committed(token, super::Reply::Consumer(reply));
 }
 
 /// The group or member may no longer exist.

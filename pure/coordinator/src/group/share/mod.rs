@@ -67,7 +67,7 @@ pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command
         }
     };
     if let Some(reply) = reply.unwrap_or_else(|failure| Some(Reply::Failed(failure))) {
-        step.answer_when_stored(token, super::Reply::Share(reply));
+        step.respond_when_committed(token, super::Reply::Share(reply));
     }
 }
 
@@ -94,7 +94,7 @@ pub(super) fn delete_groups(groups: &mut Groups, step: &mut Step, token: Token, 
     };
     if let Err(failure) = started {
         let results = command.groups.into_iter().map(|id| (id, failure.code)).collect();
-        step.answer_when_stored(token, super::Reply::DeleteGroups(results));
+        step.respond_when_committed(token, super::Reply::DeleteGroups(results));
     }
 }
 
@@ -142,11 +142,11 @@ pub(super) fn topics_deleted(groups: &mut Groups, step: &mut Step, topics: &[Del
     let cluster = &*step.metadata.cluster;
     let deleted: BTreeSet<TopicId> = topics.iter().map(|topic| topic.id).collect();
     for group in groups.values().filter_map(|group| group.as_modern::<Group>()) {
-        let mut gone = group.ledger.topics();
-        gone.retain(|topic| deleted.contains(topic) || cluster.topic_by_id(*topic).is_none());
-        if !gone.is_empty() {
+        let mut removed = group.ledger.topics();
+        removed.retain(|topic| deleted.contains(topic) || cluster.topic_by_id(*topic).is_none());
+        if !removed.is_empty() {
             let mut ledger = group.ledger.clone();
-            ledger.remove(&gone);
+            ledger.remove(&removed);
             step.out.records.push(group.ledger_record(cluster, &ledger));
         }
     }

@@ -80,7 +80,7 @@ pub(super) fn delete_group(groups: &Groups, step: &mut Step, token: Token, id: &
 
 pub(super) fn group_state_deleted(groups: &Groups, step: &mut Step, token: Token, id: Text, results: Results) {
     match deletion_failures(results).next() {
-        Some((_, failure)) => step.answer(token, GroupReply::DeleteGroups(vec![(id, failure.code)])),
+        Some((_, failure)) => step.respond(token, GroupReply::DeleteGroups(vec![(id, failure.code)])),
         None => admin::delete_groups(groups, step, token, DeleteGroups { groups: vec![id] }),
     }
 }

@@ -168,11 +168,11 @@ fn complete(groups: &mut Groups, step: &mut Step, id: Text, replies: Vec<share_s
         (Kind::Initialize { .. } | Kind::Verify { .. }, None) => {}
         (Kind::Alter(token), group) => {
             let reply = offsets::altered(group.as_deref(), step, results);
-            step.answer_when_stored(token, GroupReply::Share(reply));
+            step.respond_when_committed(token, GroupReply::Share(reply));
         }
         (Kind::DeleteOffsets { token, unknown }, group) => {
             let reply = offsets::deleted(group.as_deref(), step, unknown, results);
-            step.answer_when_stored(token, GroupReply::Share(reply));
+            step.respond_when_committed(token, GroupReply::Share(reply));
         }
         (Kind::DeleteGroup(token), _) => offsets::group_state_deleted(groups, step, token, id, results),
     }

@@ -38,7 +38,7 @@ pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command
             Reply::Describe(modern::find::<Group>(groups, &id).map(|group| Box::new(group.describe())))
         }
     };
-    step.answer_when_stored(token, command::Reply::Streams(reply));
+    step.respond_when_committed(token, command::Reply::Streams(reply));
 }
 
 fn heartbeat(groups: &mut Groups, step: &mut Step, request: &Heartbeat) -> Result<HeartbeatReply, Failure> {

@@ -56,7 +56,7 @@ fn dynamic_members_get_an_id_first_then_form_a_group() {
 }
 
 #[test]
-fn the_first_rebalance_waits_while_members_come_up_to_the_rebalance_timeout() {
+fn the_initial_delay_is_extended_up_to_the_rebalance_timeout() {
     check(
         "
         a join g rebalance=8000
@@ -82,7 +82,7 @@ fn the_first_rebalance_waits_while_members_come_up_to_the_rebalance_timeout() {
 }
 
 #[test]
-fn joins_are_refused_before_anything_is_kept() {
+fn invalid_joins_are_rejected_without_creating_state() {
     check(
         "
         a join ''
@@ -171,7 +171,7 @@ fn a_joining_member_rebalances_a_stable_group() {
 }
 
 #[test]
-fn who_does_not_rejoin_in_time_is_out() {
+fn a_member_that_does_not_rejoin_in_time_is_removed() {
     check(
         "
         a join g rebalance=5000
@@ -200,7 +200,7 @@ fn who_does_not_rejoin_in_time_is_out() {
 }
 
 #[test]
-fn sessions_end_without_heartbeats() {
+fn sessions_expire_without_heartbeats() {
     check_stable(
         "
         wait 9000
@@ -245,7 +245,7 @@ fn sessions_end_without_heartbeats() {
 }
 
 #[test]
-fn who_does_not_sync_in_time_is_out() {
+fn a_member_that_does_not_sync_in_time_is_removed() {
     check(
         "
         a join g rebalance=20000 session=60000
@@ -365,7 +365,7 @@ fn a_commit_waits_for_the_rebalance_to_complete() {
 }
 
 #[test]
-fn a_leader_that_joins_again_before_it_says_anything_makes_way_for_who_joins_last() {
+fn a_leader_that_rejoins_without_a_heartbeat_or_commit_yields_to_the_last_joiner() {
     let second_generation = "
         a join g
         b join g
@@ -432,7 +432,7 @@ fn a_leader_that_rejoins_rebalances_and_a_follower_that_changes_nothing_does_not
 }
 
 #[test]
-fn a_repeated_join_or_sync_answers_the_one_before() {
+fn a_repeated_join_or_sync_fails_the_parked_one() {
     check(
         "
         a join g
@@ -460,7 +460,7 @@ fn a_repeated_join_or_sync_answers_the_one_before() {
 }
 
 #[test]
-fn protocols_are_negotiated_by_votes_among_what_all_support() {
+fn members_vote_among_the_protocols_that_all_support() {
     check(
         "
         a join g protocols=range:t,sticky:t
@@ -481,7 +481,7 @@ fn protocols_are_negotiated_by_votes_among_what_all_support() {
 }
 
 #[test]
-fn the_group_has_a_greatest_size() {
+fn group_max_size_is_enforced() {
     check(
         "
         set max_size=2
@@ -523,7 +523,7 @@ fn the_group_has_a_greatest_size() {
 }
 
 #[test]
-fn members_leave_one_by_one_or_many_at_once() {
+fn members_leave_individually_or_in_batches() {
     check_stable(
         "
         b leave reason=done
@@ -560,7 +560,7 @@ fn members_leave_one_by_one_or_many_at_once() {
 }
 
 #[test]
-fn a_member_that_leaves_while_it_waits_is_told() {
+fn removing_a_member_fails_its_parked_request() {
     check(
         "a join g\nb join g\nremove g members=\nwait 1000\nunload",
         expect![[r#"
@@ -624,7 +624,7 @@ fn offsets_are_committed_and_fetched() {
 }
 
 #[test]
-fn an_offset_of_a_deleted_topic_is_not_the_new_topics() {
+fn a_recreated_topic_does_not_inherit_offsets() {
     check(
         "
         x commit g t:0=5 id=1
@@ -651,7 +651,7 @@ fn an_offset_of_a_deleted_topic_is_not_the_new_topics() {
 }
 
 #[test]
-fn offsets_are_deleted_where_nobody_reads() {
+fn only_offsets_of_unsubscribed_topics_can_be_deleted() {
     check(
         "
         a join g protocols=range:t
@@ -757,7 +757,7 @@ fn groups_are_listed_by_state_and_type() {
 }
 
 #[test]
-fn offsets_of_an_empty_group_end_by_retention_and_the_group_with_them() {
+fn an_empty_group_expires_with_its_offsets() {
     check(
         "
         set retention=600000
@@ -806,7 +806,7 @@ fn offsets_of_an_empty_group_end_by_retention_and_the_group_with_them() {
 }
 
 #[test]
-fn a_subscribed_topic_keeps_its_offsets_and_others_end() {
+fn only_offsets_of_unsubscribed_topics_expire() {
     check(
         "
         set retention=100000
@@ -829,7 +829,7 @@ fn a_subscribed_topic_keeps_its_offsets_and_others_end() {
 }
 
 #[test]
-fn old_clients_choose_a_retention_of_their_own() {
+fn old_clients_can_set_the_retention_time() {
     check(
         "
         x commit g t:0=1 keep=100000
@@ -853,7 +853,7 @@ fn old_clients_choose_a_retention_of_their_own() {
 }
 
 #[test]
-fn a_restart_keeps_groups_and_begins_sessions_anew() {
+fn a_restart_keeps_groups_and_restarts_sessions() {
     check_stable(
         "
         a commit t:0=9
@@ -884,7 +884,7 @@ fn a_restart_keeps_groups_and_begins_sessions_anew() {
 }
 
 #[test]
-fn what_cannot_be_stored_is_undone_and_told() {
+fn a_failed_append_is_reverted_and_reported() {
     check(
         "
         fail
@@ -943,7 +943,7 @@ fn an_assignment_too_large_for_a_record_is_refused() {
 }
 
 #[test]
-fn who_waits_when_the_partition_is_lost_looks_for_the_new_coordinator() {
+fn unloading_fails_parked_requests_with_not_coordinator() {
     check(
         "a join g\nb join g\nwait 6000\nb sync\nc join h\nunload",
         expect![[r#"

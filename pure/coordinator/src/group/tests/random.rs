@@ -17,7 +17,7 @@ const STEPS: usize = 400;
 const GROUPS: [&str; 2] = ["g", "h"];
 const TOPICS: [&str; 2] = ["t", "u"];
 
-/// What a sane client does next.
+/// The next action of a well-behaved client.
 #[derive(Clone, Copy, Default)]
 enum Wants {
     #[default]
@@ -45,16 +45,16 @@ struct World {
     coordinator: Coordinator,
     log: Vec<Record>,
     clients: Vec<Client>,
-    /// Who waits, and the generation that the request named.
+    /// The client and generation of each outstanding request.
     waiting: BTreeMap<Token, (usize, Generation)>,
     next_token: Token,
-    /// What the leader of each generation decided, as its members heard it.
+    /// The assignment of each generation, as its members received it.
     assignments: BTreeMap<(Text, Generation), Bytes>,
     offsets: BTreeMap<(Text, Text, PartitionIndex), Offset>,
 }
 
 #[test]
-fn random_clients_crashes_and_failures_break_no_promise() {
+fn random_clients_crashes_and_append_failures_keep_the_invariants() {
     for seed in 0..SEEDS {
         let mut world = World::new(seed);
         for _ in 0..STEPS {
@@ -99,7 +99,7 @@ impl World {
     }
 
     fn step(&mut self) {
-        let who = usize::try_from(self.rng.below(10)).unwrap();
+        let client_index = usize::try_from(self.rng.below(10)).unwrap();
         match self.rng.below(100) {
             0 => self.crash(),
             1 => self.admin(),
@@ -107,7 +107,7 @@ impl World {
                 let ms = 1 << self.rng.below(14);
                 self.advance(ms);
             }
-            _ => self.client_step(who),
+            _ => self.client_step(client_index),
         }
         self.coordinator.check();
         self.compare_offsets();
@@ -124,11 +124,11 @@ impl World {
         }
     }
 
-    fn client_step(&mut self, who: usize) {
-        if self.waiting.values().any(|(waits, _)| *waits == who) && !self.rng.one_in(20) {
+    fn client_step(&mut self, client_index: usize) {
+        if self.waiting.values().any(|(waits, _)| *waits == client_index) && !self.rng.one_in(20) {
             return;
         }
-        let mut client = self.clients[who].clone();
+        let mut client = self.clients[client_index].clone();
         if self.rng.one_in(40) {
             client.generation.0 -= 1;
         }
@@ -145,11 +145,11 @@ impl World {
         };
         let action = if self.rng.one_in(8) { self.rng.below(20) } else { sane };
         let command = match action {
-            0..5 => Command::Join(self.join(client, who)),
+            0..5 => Command::Join(self.join(client, client_index)),
             5..11 => {
-                let what = Bytes::from(format!("{}", self.next_token));
-                let everybody = client.others.into_iter().map(|other| (other, what.clone()));
-                let assignments = if client.is_leader { everybody.collect() } else { Vec::new() };
+                let assignment = Bytes::from(format!("{}", self.next_token));
+                let all_members = client.others.into_iter().map(|other| (other, assignment.clone()));
+                let assignments = if client.is_leader { all_members.collect() } else { Vec::new() };
                 let (protocol_type, protocol) = (None, None);
                 Command::Sync(Sync { group, generation, member, instance, protocol_type, protocol, assignments })
             }
@@ -161,10 +161,10 @@ impl World {
             }
             _ => self.commit(client),
         };
-        self.send(who, generation, command);
+        self.send(client_index, generation, command);
     }
 
-    fn join(&mut self, client: Client, who: usize) -> Join {
+    fn join(&mut self, client: Client, client_index: usize) -> Join {
         let all = ["range", "sticky", "other"];
         let from = usize::try_from(self.rng.below(2)).unwrap();
         let protocols =
@@ -173,14 +173,14 @@ impl World {
             group: client.group,
             member: client.member,
             instance: client.instance,
-            client_id: format!("c{who}").into(),
+            client_id: format!("c{client_index}").into(),
             client_host: "/host".into(),
             session_timeout_ms: 10_000,
             rebalance_timeout_ms: 5_000 + i32::try_from(self.rng.below(20_000)).unwrap(),
             protocol_type: "consumer".into(),
             protocols: protocols.collect(),
             reason: None,
-            requires_known_member: who.is_multiple_of(2),
+            requires_known_member: client_index.is_multiple_of(2),
             can_skip_assignment: self.rng.one_in(2),
         }
     }
@@ -220,27 +220,27 @@ impl World {
         self.send(usize::MAX, Generation::NONE, command);
     }
 
-    fn send(&mut self, who: usize, generation: Generation, command: Command) {
+    fn send(&mut self, client_index: usize, generation: Generation, command: Command) {
         self.next_token += 1;
-        self.waiting.insert(self.next_token, (who, generation));
+        self.waiting.insert(self.next_token, (client_index, generation));
         let is_commit = matches!(command, Command::OffsetCommit(_));
         let decision = self.coordinator.decide(self.now, self.next_token, command);
         self.store(decision, is_commit);
     }
 
     fn store(&mut self, decision: Decision, is_commit: bool) {
-        self.hear_all(&decision.now_replies);
+        self.receive_all(&decision.now_replies);
         if !decision.records.is_empty() && self.rng.one_in(15) {
             let refused = self.coordinator.failed(self.now, decision, ErrorCode::KAFKA_STORAGE_ERROR);
             assert!(refused.records.is_empty() && refused.replies.is_empty());
-            return self.hear_all(&refused.now_replies);
+            return self.receive_all(&refused.now_replies);
         }
         for record in decision.records {
             self.coordinator.replay(&record.key, record.value.as_ref()).unwrap();
             self.remember(&record, is_commit);
             self.log.push(record);
         }
-        self.hear_all(&decision.replies);
+        self.receive_all(&decision.replies);
     }
 
     fn remember(&mut self, record: &Record, is_commit: bool) {
@@ -259,10 +259,10 @@ impl World {
         }
     }
 
-    fn hear_all(&mut self, replies: &[(Token, Reply)]) {
+    fn receive_all(&mut self, replies: &[(Token, Reply)]) {
         for (token, reply) in replies {
-            let (who, generation) = self.waiting.remove(token).expect("whoever asks is answered once");
-            let Some(client) = self.clients.get_mut(who) else { continue };
+            let (client_index, generation) = self.waiting.remove(token).expect("whoever asks is answered once");
+            let Some(client) = self.clients.get_mut(client_index) else { continue };
             match reply {
                 Reply::Join(reply) => match reply.error {
                     ErrorCode::NONE => {
@@ -308,7 +308,7 @@ impl World {
         coordinator
     }
 
-    /// The same groups from the whole log and from what compaction leaves of it, as they are where they rest.
+    /// Replaying the whole log and the compacted log must restore the live state of stable and empty groups.
     fn compare_replay(&self) {
         let whole = self.replayed(self.log.iter());
         let last: BTreeMap<&Bytes, usize> = self.log.iter().enumerate().map(|(at, record)| (&record.key, at)).collect();
@@ -344,7 +344,7 @@ impl World {
         self.store(decision, false);
     }
 
-    /// Left alone, every group ends, and everybody who waits is answered.
+    /// Without further requests, every group expires and every parked request gets a response.
     fn settle(&mut self) {
         self.compare_replay();
         for _ in 0..2_000 {

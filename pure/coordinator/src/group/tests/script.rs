@@ -19,13 +19,13 @@ pub(super) fn check(script: &str, expected: Expect) {
     check_after("", script, expected);
 }
 
-/// Expects what is said after a beginning that other tests are about.
-pub(super) fn check_after(beginning: &str, script: &str, expected: Expect) {
+/// Runs `setup`, then checks only the output of `script`.
+pub(super) fn check_after(setup: &str, script: &str, expected: Expect) {
     let mut world = World::new();
-    world.run(beginning);
-    world.said.clear();
+    world.run(setup);
+    world.output.clear();
     world.run(script);
-    expected.assert_eq(&world.said);
+    expected.assert_eq(&world.output);
 }
 
 #[derive(Default)]
@@ -48,7 +48,7 @@ struct World {
     waiting: BTreeMap<Token, String>,
     next_token: Token,
     aliases: BTreeMap<Text, String>,
-    said: String,
+    output: String,
 }
 
 struct Line<'a> {
@@ -94,7 +94,7 @@ impl World {
             waiting: BTreeMap::new(),
             next_token: 0,
             aliases: BTreeMap::new(),
-            said: String::new(),
+            output: String::new(),
         };
         let decision = world.coordinator.loaded(world.now);
         world.store(decision);
@@ -105,8 +105,8 @@ impl World {
         script.lines().map(str::trim).filter(|line| !line.is_empty()).for_each(|line| self.step(line));
     }
 
-    fn say(&mut self, line: impl AsRef<str>) {
-        writeln!(self.said, "{}", line.as_ref().trim_end()).unwrap();
+    fn print(&mut self, line: impl AsRef<str>) {
+        writeln!(self.output, "{}", line.as_ref().trim_end()).unwrap();
     }
 
     fn step(&mut self, text: &str) {
@@ -126,7 +126,7 @@ impl World {
             "crash" => self.crash(),
             "fail" => self.fails = true,
             "records" => self.print_records(),
-            "counts" => self.say(format!("{:?}", self.coordinator.counts())),
+            "counts" => self.print(format!("{:?}", self.coordinator.counts())),
             "set" => self.configure(&line),
             "topic-deleted" => {
                 let topic = DeletedTopic { name: line.words[1].into(), id: uuid(line.number("id", 0)) };
@@ -135,7 +135,7 @@ impl World {
             }
             "unload" => {
                 let replies = self.coordinator.unloaded();
-                replies.into_iter().for_each(|(token, reply)| self.hear(token, &reply));
+                replies.into_iter().for_each(|(token, reply)| self.receive(token, &reply));
             }
             "fetch" | "list" | "describe" | "delete" | "delete-offsets" | "remove" => {
                 let command = self.admin_command(&line);
@@ -179,7 +179,7 @@ impl World {
         self.coordinator.check();
         let replies: Vec<_> = decision.now_replies.iter().chain(&decision.replies).collect();
         replies.iter().for_each(|(token, reply)| self.learn(*token, reply));
-        replies.iter().for_each(|(token, reply)| self.hear(*token, reply));
+        replies.iter().for_each(|(token, reply)| self.receive(*token, reply));
     }
 
     fn wait(&mut self, ms: u64) {
@@ -208,7 +208,7 @@ impl World {
         self.store(decision);
     }
 
-    /// A member id as the script writes it.
+    /// Resolves a script's alias to a member id.
     fn member_id(&self, alias: &str) -> Text {
         let known = self.aliases.iter().find(|(_, name)| *name == alias);
         known.map_or_else(|| alias.into(), |(id, _)| id.clone())
@@ -302,7 +302,7 @@ impl World {
         }
     }
 
-    /// Remembers what a join is told, and names its member id.
+    /// Records a JoinGroup response, and gives its member id an alias.
     fn learn(&mut self, token: Token, reply: &Reply) {
         let Reply::Join(reply) = reply else { return };
         if !reply.error.is_ok() && reply.error != ErrorCode::MEMBER_ID_REQUIRED {
@@ -318,7 +318,7 @@ impl World {
         client.generation = reply.generation;
     }
 
-    fn hear(&mut self, token: Token, reply: &Reply) {
+    fn receive(&mut self, token: Token, reply: &Reply) {
         let name = self.waiting.remove(&token).expect("each request is answered once");
         let text = match reply {
             Reply::Consumer(_) | Reply::Share(_) | Reply::Streams(_) => unreachable!("scripts are classic"),
@@ -330,8 +330,8 @@ impl World {
             Reply::Heartbeat(error) => format!("heartbeat {}", text(*error)),
             Reply::Leave(reply) => {
                 let each = |left: &crate::group::command::LeftMember| {
-                    let who = if left.member.is_empty() { left.instance.clone() } else { Some(left.member.clone()) };
-                    format!("{} {}", self.alias(&who.unwrap_or_default()), text(left.error))
+                    let id = if left.member.is_empty() { left.instance.clone() } else { Some(left.member.clone()) };
+                    format!("{} {}", self.alias(&id.unwrap_or_default()), text(left.error))
                 };
                 let members: Vec<String> = reply.members.iter().map(each).collect();
                 format!("leave {} [{}]", text(reply.error), members.join(", "))
@@ -366,7 +366,7 @@ impl World {
                 format!("delete {}", each.collect::<Vec<_>>().join(", "))
             }
         };
-        self.say(format!("{name}: {text}"));
+        self.print(format!("{name}: {text}"));
     }
 
     fn joined(&self, reply: &JoinReply) -> String {
@@ -413,7 +413,7 @@ impl World {
                 (Key::Group(id), None) => format!("{id} deleted"),
                 (Key::Modern { .. } | Key::Other, _) => "other".to_owned(),
             };
-            self.say(format!("record {line}"));
+            self.print(format!("record {line}"));
             self.log.push(record);
         }
         self.printed = self.log.len();
@@ -443,7 +443,7 @@ fn join(name: &str, line: &Line, group: Text, member: Text, instance: Option<Tex
     }
 }
 
-/// `t:0=5` words as a commit.
+/// Parses `t:0=5` words into the topics of a commit.
 fn offsets(line: &Line) -> Vec<CommitTopic> {
     let given = line.options.iter().filter_map(|(name, value)| {
         let (topic, partition) = name.split_once(':')?;

@@ -53,7 +53,7 @@ fn a_static_member_returns_without_a_rebalance() {
 }
 
 #[test]
-fn a_static_member_whose_return_is_not_stored_stays_who_it_was() {
+fn a_static_member_keeps_its_old_id_if_the_append_fails() {
     check_static(
         "fail\na join g member= v9\na heartbeat\nb heartbeat\na join g member= v9\na heartbeat",
         expect![[r#"
@@ -67,7 +67,7 @@ fn a_static_member_whose_return_is_not_stored_stays_who_it_was() {
 }
 
 #[test]
-fn an_old_static_leader_is_told_its_former_id_as_leader() {
+fn an_old_static_leader_gets_its_former_id_as_the_leader_id() {
     check_static(
         "a join g member= v4\na sync\na join g\nb heartbeat",
         expect![[r#"
@@ -79,7 +79,7 @@ fn an_old_static_leader_is_told_its_former_id_as_leader() {
 }
 
 #[test]
-fn a_static_member_whose_protocol_changes_the_groups_rebalances() {
+fn a_static_member_that_changes_the_group_protocol_causes_a_rebalance() {
     check(
         "
         a join g instance=i protocols=range:t,sticky:t

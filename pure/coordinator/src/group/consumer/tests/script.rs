@@ -106,14 +106,18 @@ impl Script {
         fixture.configure();
     }
 
-    fn act(&mut self, who: &str, verb: &str, argument: Option<&str>, options: &Options) -> String {
+    fn act(&mut self, client_name: &str, verb: &str, argument: Option<&str>, options: &Options) -> String {
         let text = |option| options.get(option).map(|value| Text::from(*value));
-        let fresh = Client::new(who, argument.unwrap_or_default());
+        let fresh = Client::new(client_name, argument.unwrap_or_default());
         let mut client = match verb {
             "join" => Client { instance: text("instance"), assignor: text("assignor"), ..fresh },
             "classic" => Client { instance: text("instance"), ..fresh.classic() },
-            "subscribe" => Client { topics: fresh.topics, ..self.world.clients[who].clone() },
-            _ => self.world.clients.get(who).cloned().unwrap_or(Client { id: Text::default(), epoch: -1, ..fresh }),
+            "subscribe" => Client { topics: fresh.topics, ..self.world.clients[client_name].clone() },
+            _ => self.world.clients.get(client_name).cloned().unwrap_or(Client {
+                id: Text::default(),
+                epoch: -1,
+                ..fresh
+            }),
         };
         client.pattern = text("pattern").unwrap_or(client.pattern);
         let epoch = options.get("epoch").map_or(client.epoch, |epoch| epoch.parse().unwrap());
@@ -135,7 +139,7 @@ impl Script {
             }
             _ => panic!("{verb}"),
         };
-        self.world.clients.insert(who.into(), client);
+        self.world.clients.insert(client_name.into(), client);
         output
     }
 
