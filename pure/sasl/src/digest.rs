@@ -11,7 +11,7 @@ pub enum Digest {
 }
 
 impl Digest {
-    /// Bytes of a hash and of all that is made with it.
+    /// The length in bytes of a hash, and so of the keys and signatures.
     #[must_use]
     pub fn length(self) -> usize {
         match self {
@@ -36,7 +36,7 @@ impl Digest {
         }
     }
 
-    /// Costs as many rounds as are asked for.
+    /// `SaltedPassword` (PBKDF2). The cost is proportional to `rounds`.
     #[must_use]
     pub fn salted(self, password: &str, salt: &[u8], rounds: u32) -> Vec<u8> {
         let mut salted = vec![0; self.length()];
@@ -63,7 +63,7 @@ pub struct Credential {
     pub server_key: Vec<u8>,
 }
 
-/// It gets into no log.
+/// Keeps the keys out of logs.
 impl fmt::Debug for Credential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Credential(..)")
@@ -71,14 +71,14 @@ impl fmt::Debug for Credential {
 }
 
 impl Credential {
-    /// Of a password that its owner's tool has salted.
+    /// Derives the keys from a password that the client has already salted.
     #[must_use]
     pub fn of_salted(digest: Digest, salted: &[u8], salt: Vec<u8>, iterations: u32) -> Credential {
         let stored_key = digest.hash(&digest.mac(salted, b"Client Key"));
         Credential { salt, iterations, stored_key, server_key: digest.mac(salted, b"Server Key") }
     }
 
-    /// Costs as many rounds as there are iterations.
+    /// Salts a password and derives the keys. The cost is proportional to `iterations`.
     #[must_use]
     pub fn of_password(digest: Digest, password: &str, salt: Vec<u8>, iterations: u32) -> Credential {
         Credential::of_salted(digest, &digest.salted(password, &salt, iterations), salt, iterations)

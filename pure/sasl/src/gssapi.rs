@@ -51,7 +51,7 @@ pub trait Validation: fmt::Debug + Send {
     fn poll(&mut self, token: &[u8]) -> Poll<Result<Accepted, String>>;
 }
 
-/// What a client waits for.
+/// The message that a client expects next.
 pub enum Client {
     Proof(Arc<dyn SecurityContext>),
     Offer(Arc<dyn SecurityContext>),
@@ -80,7 +80,7 @@ impl Client {
     }
 }
 
-/// What a broker waits for.
+/// The message that a broker expects next.
 #[derive(Debug)]
 pub(crate) enum Server {
     Ticket(Box<dyn Validation>),

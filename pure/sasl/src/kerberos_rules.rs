@@ -5,7 +5,7 @@ use regex_lite::Regex;
 
 const SYNTAX: &str = "expected DEFAULT or RULE:[COUNT:FORMAT](PATTERN)s/FROM/TO/g/L, where all after ] is optional";
 
-/// The first rule that matches decides.
+/// The first matching rule applies.
 #[derive(Debug)]
 pub struct KerberosRules {
     default_realm: String,
@@ -36,7 +36,7 @@ struct Substitution {
 }
 
 impl KerberosRules {
-    /// Parses rules with commas between them.
+    /// Parses comma-separated rules.
     pub fn parse(text: &str, default_realm: &str) -> Result<KerberosRules, String> {
         let rules = text.split(',').map(str::trim).filter(|rule| !rule.is_empty()).map(|rule| match rule {
             "DEFAULT" => Ok(Rule::Default),

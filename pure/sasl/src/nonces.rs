@@ -18,7 +18,7 @@ impl fmt::Debug for Nonces {
 }
 
 impl Nonces {
-    /// `secret` is nobody else's: who shares it draws the same.
+    /// `secret` must be unique: generators that share it produce the same nonces.
     #[must_use]
     pub fn new(secret: Vec<u8>) -> Nonces {
         Nonces { secret, drawn: 0 }
@@ -29,7 +29,7 @@ impl Nonces {
         Digest::Sha256.mac(&self.secret, &self.drawn.to_be_bytes())
     }
 
-    /// Printable letters without a comma.
+    /// A nonce of printable characters, without commas.
     pub fn text(&mut self) -> String {
         Base64::encode_string(&self.bytes())
     }

@@ -3,22 +3,22 @@
 
 use regex_lite::Regex;
 
-/// The rules in their order; the first that fits decides.
+/// The mapping rules in order. The first match applies.
 #[derive(Debug)]
 pub struct Names(Vec<Rule>);
 
 #[derive(Debug)]
 enum Rule {
-    /// The name as it is.
+    /// The unchanged distinguished name.
     Default,
     Custom(Box<Custom>),
 }
 
 #[derive(Debug)]
 struct Custom {
-    /// Finds the name from its begin to its end.
+    /// The pattern, anchored to match the whole name.
     all: Regex,
-    /// Finds what is replaced.
+    /// The unanchored pattern, for the replacement.
     part: Regex,
     replacement: Vec<Piece>,
     case: Option<Case>,
@@ -54,7 +54,7 @@ pub(crate) enum UnknownGroup {
 }
 
 impl Names {
-    /// Reads `RULE:pattern/replacement/[LU]` and `DEFAULT`, with commas between them.
+    /// Parses a comma-separated list of `RULE:pattern/replacement/[LU]` and `DEFAULT`.
     pub fn parse(text: &str) -> Result<Names, String> {
         let (mut rules, mut rest) = (Vec::new(), text.trim());
         while !rest.is_empty() {
@@ -85,7 +85,7 @@ impl Names {
     pub fn user(&self, name: &str) -> Option<String> {
         self.0.iter().find_map(|rule| match rule {
             Rule::Default => Some(name.to_owned()),
-            Rule::Custom(made) => made.all.is_match(name).then(|| made.apply(name)),
+            Rule::Custom(custom) => custom.all.is_match(name).then(|| custom.apply(name)),
         })
     }
 }
@@ -93,7 +93,7 @@ impl Names {
 const SYNTAX: &str =
     "expected DEFAULT or RULE:pattern/replacement/, optionally followed by L (lower case) or U (upper case)";
 
-/// Reads a rule from behind its first word, and what comes after it.
+/// Parses a rule after its `RULE:` prefix, and returns the remaining input too.
 fn parse_rule(body: &str) -> Result<(Option<Rule>, &str), String> {
     let (pattern, body) = until_slash(body).ok_or(SYNTAX)?;
     let (replacement, after) = until_slash(body).ok_or(SYNTAX)?;
@@ -134,26 +134,26 @@ fn from_java(mut pattern: &str) -> String {
     rewritten + pattern
 }
 
-/// What is before the next slash that has no backslash before it, and what is after it.
+/// Splits at the first unescaped slash.
 fn until_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
-    let at = text.find(|letter| {
-        let is_end = letter == '/' && !is_escaped;
-        is_escaped = letter == '\\' && !is_escaped;
+    let at = text.find(|character| {
+        let is_end = character == '/' && !is_escaped;
+        is_escaped = character == '\\' && !is_escaped;
         is_end
     })?;
     Some((&text[..at], &text[at + 1..]))
 }
 
-/// Reads a replacement as Java does: `$1` is a group, and a backslash takes the meaning from what is after it.
+/// Parses a replacement as Java does: `$1` is a group, and a backslash escapes the next character.
 pub(crate) fn pieces(text: &str, groups: usize, unknown: UnknownGroup) -> Result<Vec<Piece>, String> {
-    let (mut pieces, mut letters) = (Vec::new(), text.chars().peekable());
-    while let Some(letter) = letters.next() {
-        let digit = |letter: &char| letter.to_digit(10).map(|digit| digit as usize);
-        pieces.push(match letter {
-            '\\' => Piece::Text(letters.next().ok_or("the replacement ends with an unescaped backslash")?),
+    let (mut pieces, mut characters) = (Vec::new(), text.chars().peekable());
+    while let Some(character) = characters.next() {
+        let digit = |character: &char| character.to_digit(10).map(|digit| digit as usize);
+        pieces.push(match character {
+            '\\' => Piece::Text(characters.next().ok_or("the replacement ends with an unescaped backslash")?),
             '$' => {
-                let first = letters
+                let first = characters
                     .peek()
                     .and_then(digit)
                     .ok_or("a $ in the replacement must be followed by a group number")?;
@@ -164,17 +164,17 @@ pub(crate) fn pieces(text: &str, groups: usize, unknown: UnknownGroup) -> Result
                     return Err(format!("the replacement refers to ${first}, but the pattern has fewer groups"));
                 }
                 if first > groups {
-                    // Kafka takes that as it is written.
+                    // Kafka keeps it as literal text.
                     pieces.push(Piece::Text('$'));
                     continue;
                 }
-                letters.next();
+                characters.next();
                 let mut group = first;
-                while let Some(longer) = letters.peek().and_then(digit).map(|digit| group * 10 + digit)
+                while let Some(longer) = characters.peek().and_then(digit).map(|digit| group * 10 + digit)
                     && longer <= groups
                 {
                     group = longer;
-                    letters.next();
+                    characters.next();
                 }
                 Piece::Group(group)
             }
@@ -192,17 +192,17 @@ impl Custom {
 
 /// Replaces up to `count` matches. As in Java, an empty match may follow a non-empty one.
 pub(crate) fn replace(name: &str, pattern: &Regex, replacement: &[Piece], mut count: usize) -> String {
-    let (mut made, mut copied, mut from) = (String::new(), 0, 0);
+    let (mut replaced, mut copied, mut from) = (String::new(), 0, 0);
     while count > 0
         && from <= name.len()
         && let Some(groups) = pattern.captures_at(name, from)
         && let Some(whole) = groups.get(0)
     {
-        made.push_str(&name[copied..whole.start()]);
+        replaced.push_str(&name[copied..whole.start()]);
         for piece in replacement {
             match piece {
-                Piece::Text(letter) => made.push(*letter),
-                Piece::Group(group) => made.push_str(groups.get(*group).map_or("", |group| group.as_str())),
+                Piece::Text(character) => replaced.push(*character),
+                Piece::Group(group) => replaced.push_str(groups.get(*group).map_or("", |group| group.as_str())),
             }
         }
         count -= 1;
@@ -210,6 +210,6 @@ pub(crate) fn replace(name: &str, pattern: &Regex, replacement: &[Piece], mut co
         let next = name[copied..].chars().next().map_or(1, char::len_utf8);
         from = if whole.is_empty() { copied + next } else { copied };
     }
-    made.push_str(&name[copied..]);
-    made
+    replaced.push_str(&name[copied..]);
+    replaced
 }

@@ -15,16 +15,16 @@ pub enum Credentials {
         password: String,
         /// Unpredictable printable characters, without a comma.
         nonce: String,
-        /// They are a delegation token's id and HMAC (KIP-48).
+        /// The username and password are a delegation token's id and HMAC (KIP-48).
         is_delegation_token: bool,
     },
-    /// For OAUTHBEARER; with what else the broker is to know (KIP-342).
+    /// For OAUTHBEARER, with SASL extensions (KIP-342).
     Token { token: String, extensions: Vec<(String, String)> },
     /// For GSSAPI.
     Kerberos(gssapi::Initiated),
 }
 
-/// Secrets get into no log.
+/// Keeps secrets out of logs.
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Credentials(..)")

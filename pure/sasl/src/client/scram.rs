@@ -3,9 +3,9 @@
 use crate::digest::Digest;
 use base64ct::{Base64, Encoding};
 
-/// What a broker may ask of the client's CPU; fewer rounds than the least are worth nothing (as in Kafka).
+/// The maximum bounds the CPU time that a broker can demand. The minimum is Kafka's: fewer iterations are insecure.
 const ITERATIONS: std::ops::RangeInclusive<u32> = 4096..=1_000_000;
-/// Longest salt that is taken, as base64.
+/// The maximum length of the Base64-encoded salt.
 const SALT_LENGTH_MAX: usize = 4096;
 
 pub struct Scram {
@@ -16,9 +16,9 @@ pub struct Scram {
 }
 
 enum Step {
-    /// The first message without its header.
+    /// Holds `client-first-message-bare`.
     First(String),
-    /// What the broker has to prove that it knows.
+    /// Holds the expected server signature.
     Final(Vec<u8>),
     Done,
 }
@@ -32,8 +32,9 @@ impl Scram {
     }
 
     pub fn next(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
-        let said = std::str::from_utf8(challenge).map_err(|_| "the broker's SCRAM message is not valid UTF-8")?;
-        let part = |name: &str| said.split(',').find_map(|part| part.strip_prefix(name));
+        let server_message =
+            std::str::from_utf8(challenge).map_err(|_| "the broker's SCRAM message is not valid UTF-8")?;
+        let part = |name: &str| server_message.split(',').find_map(|part| part.strip_prefix(name));
         if let Some(error) = part("e=") {
             return Err(format!("the broker returned SCRAM error `{error}`"));
         }
@@ -47,15 +48,15 @@ impl Scram {
                     .ok_or("the broker's SCRAM salt is missing, too long or not valid Base64")?;
                 let rounds = part("i=").and_then(|rounds| rounds.parse().ok()).filter(|i| ITERATIONS.contains(i));
                 let rounds = rounds.ok_or_else(|| {
-                    let (least, most) = ITERATIONS.into_inner();
+                    let (min, max) = ITERATIONS.into_inner();
                     format!(
-                        "the broker's SCRAM iteration count is not between {least} and {most}: recreate the user's \
+                        "the broker's SCRAM iteration count is not between {min} and {max}: recreate the user's \
                      credential"
                     )
                 })?;
-                // "biws" is the header "n,,": no channel is bound.
+                // "biws" is the Base64 of the GS2 header "n,,": no channel binding.
                 let without_proof = format!("c=biws,r={nonce}");
-                let signed = format!("{bare},{said},{without_proof}");
+                let signed = format!("{bare},{server_message},{without_proof}");
                 let salted = self.digest.salted(&self.password, &salt, rounds);
                 let client_key = self.digest.mac(&salted, b"Client Key");
                 let signature = self.digest.mac(&self.digest.hash(&client_key), signed.as_bytes());

@@ -30,13 +30,13 @@ pub trait Directory {
     fn acceptor(&self) -> Option<&dyn Acceptor> {
         None
     }
-    /// Makes the salt of a user that does not exist, always the same one.
+    /// A deterministic salt for a user that does not exist.
     fn decoy_salt(&self, user: &str) -> Vec<u8>;
 }
 
 /// Validates the tokens of an identity provider.
 pub trait TokenValidator: fmt::Debug + Send + Sync {
-    /// The error is for the operator, and has nothing of the token in it.
+    /// The error is for the operator, and never quotes the token.
     fn judge(&self, token: &str) -> Result<ValidatedToken, String>;
 }
 
@@ -44,7 +44,7 @@ pub trait TokenValidator: fmt::Debug + Send + Sync {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidatedToken {
     pub name: String,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub expires_at_ms: i64,
 }
 
@@ -60,7 +60,7 @@ pub struct TokenUser {
 pub struct Authenticated {
     pub name: String,
     pub by_delegation_token: bool,
-    /// When the credential expires, in milliseconds since 1970.
+    /// When the credential expires, in milliseconds since the Unix epoch.
     pub expires_at_ms: Option<i64>,
 }
 
@@ -73,7 +73,7 @@ pub struct Refusal {
     pub why: String,
 }
 
-/// What follows a client's message.
+/// The server's reaction to a client message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ServerStep {
     /// The message is being validated on another thread: pass it in again later.
@@ -83,7 +83,7 @@ pub enum ServerStep {
     Refused(Refusal),
 }
 
-/// For who logs in as one and wants to be another.
+/// Kafka's error for a client that tries to act as another user.
 const AUTHORIZATION_ID_MISMATCH: &str =
     "Authentication failed: Client requested an authorization id that is different from username";
 
@@ -99,7 +99,7 @@ enum Stage {
     Begun,
     Scram(Box<Scram>),
     Gssapi(gssapi::Server),
-    /// The client acknowledges that its token was refused, and is refused then.
+    /// Authentication fails once the client has acknowledged the token error.
     TokenRefused(Refusal),
     Over,
 }
@@ -115,19 +115,24 @@ impl Login {
         self.mechanism
     }
 
-    /// Takes the client's next message.
+    /// Handles the client's next message.
     pub fn hear(&mut self, message: &[u8], directory: &dyn Directory, nonces: &mut Nonces) -> ServerStep {
-        let heard = match std::mem::replace(&mut self.stage, Stage::Over) {
-            Stage::Begun => self.begun(message, directory, nonces),
+        let result = match std::mem::replace(&mut self.stage, Stage::Over) {
+            Stage::Begun => self.first_message(message, directory, nonces),
             Stage::Scram(scram) => scram.finish(message),
             Stage::Gssapi(server) => self.gssapi(server, message),
             Stage::TokenRefused(refusal) => return ServerStep::Refused(refusal),
             Stage::Over => Err("the client sent data after its final SASL message".to_owned()),
         };
-        heard.unwrap_or_else(|why| ServerStep::Refused(self.refusal(why)))
+        result.unwrap_or_else(|why| ServerStep::Refused(self.refusal(why)))
     }
 
-    fn begun(&mut self, message: &[u8], directory: &dyn Directory, nonces: &mut Nonces) -> Result<ServerStep, String> {
+    fn first_message(
+        &mut self,
+        message: &[u8],
+        directory: &dyn Directory,
+        nonces: &mut Nonces,
+    ) -> Result<ServerStep, String> {
         let Some(digest) = self.mechanism.digest() else {
             return Ok(match self.mechanism {
                 SaslMechanism::OAuthBearer => self.bearer(message, directory)?,
@@ -150,7 +155,7 @@ impl Login {
     }
 
     fn gssapi(&mut self, server: gssapi::Server, message: &[u8]) -> Result<ServerStep, String> {
-        let (server, said) = match server.next(message)? {
+        let (server, step) = match server.next(message)? {
             Progress::Pending(server) => (server, ServerStep::Pending),
             Progress::Challenge(server, challenge) => (server, ServerStep::More(challenge)),
             // As in Kafka, a session outlives its ticket unless `connections.max.reauth.ms` ends it.
@@ -162,22 +167,22 @@ impl Login {
             }
         };
         self.stage = Stage::Gssapi(server);
-        Ok(said)
+        Ok(step)
     }
 
     fn bearer(&mut self, message: &[u8], directory: &dyn Directory) -> Result<ServerStep, String> {
-        let judge = directory.judge().ok_or("this listener has no OAUTHBEARER token validator")?;
+        let validator = directory.judge().ok_or("this listener has no OAUTHBEARER token validator")?;
         let (authorization, token) = oauthbearer::read(message)?;
-        let judged = judge.judge(token).and_then(|judged| match authorization {
-            Some(other) if other != judged.name => {
-                Err(format!("the token's subject {} differs from the authorization id {other}", judged.name))
+        let validated = validator.judge(token).and_then(|validated| match authorization {
+            Some(other) if other != validated.name => {
+                Err(format!("the token's subject {} differs from the authorization id {other}", validated.name))
             }
-            Some(_) | None => Ok(judged),
+            Some(_) | None => Ok(validated),
         });
-        Ok(match judged {
+        Ok(match validated {
             Ok(ValidatedToken { name, expires_at_ms }) => {
-                let who = Authenticated { name, by_delegation_token: false, expires_at_ms: Some(expires_at_ms) };
-                ServerStep::Welcome(Vec::new(), who)
+                let user = Authenticated { name, by_delegation_token: false, expires_at_ms: Some(expires_at_ms) };
+                ServerStep::Welcome(Vec::new(), user)
             }
             Err(why) => {
                 let told = oauthbearer::REFUSAL.to_owned();
@@ -187,7 +192,7 @@ impl Login {
         })
     }
 
-    /// As Kafka says it, whatever the reason.
+    /// Gives the client Kafka's generic message, whatever the cause.
     fn refusal(&self, why: String) -> Refusal {
         let name = self.mechanism.name();
         let told = format!(

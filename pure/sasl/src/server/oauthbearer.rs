@@ -1,9 +1,9 @@
 //! Parses the client's OAUTHBEARER message (RFC 7628).
 
-/// What a client is told whose token is refused.
+/// The error challenge for a rejected token.
 pub const REFUSAL: &str = r#"{"status":"invalid_token"}"#;
 
-/// Whom the client wants to be, where it says so, and its token.
+/// Returns the authorization id, if any, and the token.
 pub fn read(message: &[u8]) -> Result<(Option<&str>, &str), String> {
     let malformed = || "malformed OAUTHBEARER message".to_owned();
     let text = std::str::from_utf8(message).map_err(|_| malformed())?;

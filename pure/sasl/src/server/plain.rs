@@ -6,8 +6,9 @@ pub fn hear(message: &[u8], directory: &dyn Directory) -> ServerStep {
     let text = String::from_utf8_lossy(message);
     match read(&text) {
         Ok((user, password)) if directory.knows_password(user, password) => {
-            let who = Authenticated { name: user.to_owned(), by_delegation_token: false, expires_at_ms: None };
-            ServerStep::Welcome(Vec::new(), who)
+            let authenticated =
+                Authenticated { name: user.to_owned(), by_delegation_token: false, expires_at_ms: None };
+            ServerStep::Welcome(Vec::new(), authenticated)
         }
         Ok((user, _)) => refused(
             "Authentication failed: Invalid username or password",
@@ -21,7 +22,7 @@ fn refused(told: &str, why: String) -> ServerStep {
     ServerStep::Refused(Refusal { told: told.to_owned(), why })
 }
 
-/// The user and the password; what is wrong is said in Kafka's words.
+/// Parses the username and password. Errors use Kafka's wording.
 fn read(text: &str) -> Result<(&str, &str), String> {
     let parts: Vec<&str> = text.split('\0').collect();
     let [authorization, user, password] = parts[..] else {

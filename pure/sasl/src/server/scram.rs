@@ -6,28 +6,28 @@ use super::{Authenticated, Directory, ServerStep, TokenUser};
 use crate::digest::{Credential, Digest, is_same};
 use base64ct::{Base64, Encoding};
 
-/// What is asked of a user that does not exist, as of most that do.
+/// The iteration count sent for an unknown user. It is that of most real users.
 const ITERATIONS: u32 = 4096;
-/// Of a delegation token's id and HMAC (KIP-48).
+/// The extension that marks a delegation token's id and HMAC (KIP-48).
 const BY_TOKEN: &str = "tokenauth";
 
 #[derive(Debug)]
 pub struct Scram {
     digest: Digest,
-    /// The client's first message up to what it says of itself, and the rest.
+    /// The GS2 header of the client's first message. `first` is the rest.
     header: String,
     first: String,
     client_nonce: String,
     nonce: String,
     server_first: String,
     credential: Credential,
-    /// None where there is no such user.
-    who: Option<Authenticated>,
+    /// `None` if the user does not exist.
+    authenticated: Option<Authenticated>,
     user: String,
 }
 
 impl Scram {
-    /// Takes the first message; the answer to it is the second part.
+    /// Handles the client's first message, and returns the server's first message.
     pub fn begin(
         digest: Digest,
         message: &[u8],
@@ -38,29 +38,33 @@ impl Scram {
         let First { header, bare, user, nonce: client_nonce, by_token, .. } = First::read(text)?;
         let found = match by_token {
             true => directory.token(digest, &user).map(|TokenUser { owner, credential, expires_at_ms }| {
-                let who = Authenticated { name: owner, by_delegation_token: true, expires_at_ms: Some(expires_at_ms) };
-                (credential, who)
+                let authenticated =
+                    Authenticated { name: owner, by_delegation_token: true, expires_at_ms: Some(expires_at_ms) };
+                (credential, authenticated)
             }),
             false => directory.credential(digest, &user).map(|credential| {
                 (credential, Authenticated { name: user.clone(), by_delegation_token: false, expires_at_ms: None })
             }),
         };
-        let (credential, who) = found.map_or_else(
+        let (credential, authenticated) = found.map_or_else(
             || {
                 let (salt, keys) = (directory.decoy_salt(&user), Vec::new());
                 (Credential { salt, iterations: ITERATIONS, stored_key: keys.clone(), server_key: keys }, None)
             },
-            |(credential, who)| (credential, Some(who)),
+            |(credential, authenticated)| (credential, Some(authenticated)),
         );
         let nonce = format!("{client_nonce}{server_nonce}");
         let salt = Base64::encode_string(&credential.salt);
         let server_first = format!("r={nonce},s={salt},i={}", credential.iterations);
-        let answer = server_first.clone().into_bytes();
+        let challenge = server_first.clone().into_bytes();
         let (header, first, client_nonce) = (header.to_owned(), bare.to_owned(), client_nonce.to_owned());
-        Ok((Scram { digest, header, first, client_nonce, nonce, server_first, credential, who, user }, answer))
+        Ok((
+            Scram { digest, header, first, client_nonce, nonce, server_first, credential, authenticated, user },
+            challenge,
+        ))
     }
 
-    /// Takes the client's proof.
+    /// Verifies the client's proof.
     pub fn finish(self, message: &[u8]) -> Result<ServerStep, String> {
         let text = std::str::from_utf8(message).map_err(|_| "the final SCRAM message is not valid UTF-8")?;
         let (without_proof, proof) = text.rsplit_once(",p=").ok_or("the final SCRAM message has no proof")?;
@@ -69,13 +73,13 @@ impl Scram {
         if channel.as_deref() != Some(self.header.as_bytes()) {
             return Err("SCRAM channel binding is not supported".to_owned());
         }
-        // librdkafka before 2.6.1 puts its own nonce there once more.
+        // librdkafka before 2.6.1 prepends its own nonce a second time.
         let nonce = part("r=").unwrap_or_default();
         if nonce != self.nonce && nonce.strip_prefix(&*self.client_nonce) != Some(&self.nonce) {
             return Err("the final SCRAM message has the wrong nonce".to_owned());
         }
         let proof = Base64::decode_vec(proof).map_err(|_| "the SCRAM proof is not valid Base64")?;
-        let Some(who) = self.who else { return Err(format!("unknown user {:?}", self.user)) };
+        let Some(authenticated) = self.authenticated else { return Err(format!("unknown user {:?}", self.user)) };
         let signed = format!("{},{},{without_proof}", self.first, self.server_first);
         let Credential { stored_key, server_key, .. } = &self.credential;
         let signature = self.digest.mac(stored_key, signed.as_bytes());
@@ -83,18 +87,18 @@ impl Scram {
         if proof.len() != signature.len() || !is_same(&self.digest.hash(&key), stored_key) {
             return Err(format!("wrong password for user {:?}", self.user));
         }
-        let proven = Base64::encode_string(&self.digest.mac(server_key, signed.as_bytes()));
-        Ok(ServerStep::Welcome(format!("v={proven}").into_bytes(), who))
+        let server_signature = Base64::encode_string(&self.digest.mac(server_key, signed.as_bytes()));
+        Ok(ServerStep::Welcome(format!("v={server_signature}").into_bytes(), authenticated))
     }
 }
 
-/// Who a client wants to be by its first message, where it is one.
+/// The username in a client's first message, unless that is invalid or uses a delegation token.
 #[must_use]
 pub fn user_of_scram(message: &[u8]) -> Option<String> {
     First::read(std::str::from_utf8(message).ok()?).ok().filter(|first| !first.by_token).map(|first| first.user)
 }
 
-/// The user of a first message that asks for the rights of somebody else.
+/// The username in a first message whose authorization id names a different user.
 pub fn mismatched_authorization_id(message: &[u8]) -> Option<String> {
     let first = First::read(std::str::from_utf8(message).ok()?).ok()?;
     first.authorization.as_ref().is_some_and(|other| *other != first.user).then_some(first.user)
@@ -124,11 +128,11 @@ impl First<'_> {
             other => Some(other.strip_prefix("a=").and_then(unescaped).ok_or_else(malformed)?),
         };
         let mut parts = bare.split(',');
-        // What must be understood (`m=`) comes first, and nothing is.
+        // No mandatory extension (`m=`) is supported. It would come first, and so is rejected here.
         let user = parts.next().and_then(|part| part.strip_prefix("n=")).and_then(unescaped);
         let nonce = parts.next().and_then(|part| part.strip_prefix("r="));
         let (user, nonce) = (user.ok_or_else(malformed)?, nonce.ok_or_else(malformed)?);
-        if user.is_empty() || nonce.is_empty() || !nonce.bytes().all(|letter| letter.is_ascii_graphic()) {
+        if user.is_empty() || nonce.is_empty() || !nonce.bytes().all(|character| character.is_ascii_graphic()) {
             return Err(malformed());
         }
         let by_token = parts
@@ -139,13 +143,13 @@ impl First<'_> {
     }
 }
 
-/// A name as it was before `=2C` and `=3D` were written for a comma and an equals sign.
+/// Decodes a `saslname`: `=2C` is a comma and `=3D` an equals sign.
 fn unescaped(name: &str) -> Option<String> {
     let mut parts = name.split('=');
     let mut whole = parts.next()?.to_owned();
     for part in parts {
-        let (letter, rest) = part.split_at_checked(2)?;
-        whole.push(match letter {
+        let (character, rest) = part.split_at_checked(2)?;
+        whole.push(match character {
             "2C" => ',',
             "3D" => '=',
             _ => return None,

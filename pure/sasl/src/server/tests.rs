@@ -54,8 +54,8 @@ fn password(user: &str, password: &str, is_delegation_token: bool) -> Credential
     Credentials::Password { username, password, nonce, is_delegation_token }
 }
 
-/// Both sides until one of them has enough.
-fn shake(mechanism: SaslMechanism, credentials: Credentials) -> Result<Authenticated, Refusal> {
+/// Runs an exchange between client and server until it succeeds or fails.
+fn authenticate(mechanism: SaslMechanism, credentials: Credentials) -> Result<Authenticated, Refusal> {
     let (mut client, mut message) = Exchange::begin(mechanism, credentials).expect("they go together");
     let (mut server, mut nonces, users) = (Login::begin(mechanism), Nonces::new(b"secret".to_vec()), users());
     for _ in 0..4 {
@@ -64,9 +64,9 @@ fn shake(mechanism: SaslMechanism, credentials: Credentials) -> Result<Authentic
             ServerStep::More(challenge) => {
                 message = client.next(&challenge).expect("it is right").expect("the broker wants more");
             }
-            ServerStep::Welcome(last, who) => {
+            ServerStep::Welcome(last, authenticated) => {
                 assert_eq!(client.next(&last), Ok(None));
-                return Ok(who);
+                return Ok(authenticated);
             }
             ServerStep::Refused(refusal) => return Err(refusal),
         }
@@ -75,33 +75,40 @@ fn shake(mechanism: SaslMechanism, credentials: Credentials) -> Result<Authentic
 }
 
 #[test]
-fn who_knows_the_password_is_let_in() {
+fn only_the_correct_password_authenticates() {
     for mechanism in [SaslMechanism::Plain, SaslMechanism::ScramSha256, SaslMechanism::ScramSha512] {
         for (user, secret) in [("alice", "pencil"), ("a=b,c", "pen")] {
-            let who = shake(mechanism, password(user, secret, false)).expect("it is right");
-            assert_eq!(who, Authenticated { name: user.to_owned(), by_delegation_token: false, expires_at_ms: None });
+            let authenticated = authenticate(mechanism, password(user, secret, false)).expect("it is right");
+            assert_eq!(
+                authenticated,
+                Authenticated { name: user.to_owned(), by_delegation_token: false, expires_at_ms: None }
+            );
         }
-        let wrong = shake(mechanism, password("alice", "pen", false)).expect_err("it is wrong");
-        let nobody = shake(mechanism, password("nobody", "pen", false)).expect_err("there is none");
-        assert_eq!(wrong.told, nobody.told, "a client does not learn who exists");
-        assert_ne!(wrong.why, nobody.why);
+        let wrong = authenticate(mechanism, password("alice", "pen", false)).expect_err("it is wrong");
+        let unknown = authenticate(mechanism, password("nobody", "pen", false)).expect_err("there is none");
+        assert_eq!(wrong.told, unknown.told, "a client does not learn who exists");
+        assert_ne!(wrong.why, unknown.why);
         assert!(!format!("{wrong:?}").contains("pen\""), "{wrong:?}");
     }
 }
 
 #[test]
-fn a_delegation_token_stands_for_its_owner() {
-    let who = shake(SaslMechanism::ScramSha256, password("alice", "pencil", true)).expect("it is right");
-    assert_eq!(who, Authenticated { name: "owner".to_owned(), by_delegation_token: true, expires_at_ms: Some(9) });
-    assert!(shake(SaslMechanism::ScramSha256, password("nobody", "pencil", true)).is_err());
+fn a_delegation_token_authenticates_as_its_owner() {
+    let authenticated =
+        authenticate(SaslMechanism::ScramSha256, password("alice", "pencil", true)).expect("it is right");
+    assert_eq!(
+        authenticated,
+        Authenticated { name: "owner".to_owned(), by_delegation_token: true, expires_at_ms: Some(9) }
+    );
+    assert!(authenticate(SaslMechanism::ScramSha256, password("nobody", "pencil", true)).is_err());
 }
 
 #[test]
-fn a_token_is_taken_or_refused_with_its_status() {
+fn oauthbearer_tokens_are_accepted_or_rejected_with_a_status() {
     let token = |token: &str| Credentials::Token { token: token.to_owned(), extensions: Vec::new() };
-    let who = shake(SaslMechanism::OAuthBearer, token("token.of.alice")).expect("it is right");
-    assert_eq!((who.name.as_str(), who.expires_at_ms), ("alice", Some(7)));
-    let refusal = shake(SaslMechanism::OAuthBearer, token("forged")).expect_err("it is wrong");
+    let authenticated = authenticate(SaslMechanism::OAuthBearer, token("token.of.alice")).expect("it is right");
+    assert_eq!((authenticated.name.as_str(), authenticated.expires_at_ms), ("alice", Some(7)));
+    let refusal = authenticate(SaslMechanism::OAuthBearer, token("forged")).expect_err("it is wrong");
     assert_eq!(refusal.told, r#"{"status":"invalid_token"}"#);
     let (users, mut nonces) = (users(), Nonces::default());
     let mut hear =
@@ -114,9 +121,9 @@ fn a_token_is_taken_or_refused_with_its_status() {
     }
 }
 
-/// RFC 7677's exchange, with what the server keeps of its password.
+/// The example exchange of RFC 7677, with a credential derived from its password.
 #[test]
-fn the_server_of_rfc_7677_says_the_same() {
+fn the_scram_server_matches_rfc_7677() {
     struct Example;
     impl Directory for Example {
         fn knows_password(&self, _: &str, _: &str) -> bool {
@@ -138,30 +145,30 @@ fn the_server_of_rfc_7677_says_the_same() {
         }
     }
     let first = b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO";
-    let (scram, said) =
+    let (scram, response) =
         Scram::begin(Digest::Sha256, first, &Example, "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0").expect("it is right");
     let expected = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
-    assert_eq!(String::from_utf8_lossy(&said), expected);
+    assert_eq!(String::from_utf8_lossy(&response), expected);
     let last = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
                 p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
-    let Ok(ServerStep::Welcome(proof, who)) = scram.finish(last.as_bytes()) else { panic!("it is right") };
+    let Ok(ServerStep::Welcome(proof, authenticated)) = scram.finish(last.as_bytes()) else { panic!("it is right") };
     assert_eq!(String::from_utf8_lossy(&proof), "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
-    assert_eq!(who.name, "user");
+    assert_eq!(authenticated.name, "user");
 }
 
-/// librdkafka before 2.6.1 has its nonce twice in its last message, and signs it so.
+/// librdkafka before 2.6.1 repeats its nonce in the final message, and signs the message that way.
 #[test]
-fn an_older_librdkafka_is_let_in() {
+fn the_repeated_nonce_of_older_librdkafka_is_accepted() {
     let users = users();
     let first = "n=alice,r=fyko";
-    let (scram, said) =
+    let (scram, response) =
         Scram::begin(Digest::Sha512, format!("n,,{first}").as_bytes(), &users, "server").expect("right");
-    let said = String::from_utf8(said).expect("text");
+    let response = String::from_utf8(response).expect("text");
     let last = |nonce: &str| {
         let without_proof = format!("c=biws,r={nonce}");
         let salted = Digest::Sha512.salted("pencil", b"salt", ITERATIONS);
         let key = Digest::Sha512.mac(&salted, b"Client Key");
-        let signed = format!("{first},{said},{without_proof}");
+        let signed = format!("{first},{response},{without_proof}");
         let signature = Digest::Sha512.mac(&Digest::Sha512.hash(&key), signed.as_bytes());
         let proof: Vec<u8> = key.iter().zip(&signature).map(|(key, signature)| key ^ signature).collect();
         format!("{without_proof},p={}", <base64ct::Base64 as base64ct::Encoding>::encode_string(&proof))
@@ -175,7 +182,7 @@ fn an_older_librdkafka_is_let_in() {
 }
 
 #[test]
-fn nonsense_is_refused() {
+fn malformed_messages_are_rejected() {
     let (users, mut nonces) = (users(), Nonces::default());
     for first in [
         "",
@@ -192,8 +199,8 @@ fn nonsense_is_refused() {
         "n,,n=alice,r=\u{7f}",
         "n,,n=a=é,r=x",
     ] {
-        let said = Login::begin(SaslMechanism::ScramSha256).hear(first.as_bytes(), &users, &mut nonces);
-        assert!(matches!(said, ServerStep::Refused(_)), "{first:?}: {said:?}");
+        let response = Login::begin(SaslMechanism::ScramSha256).hear(first.as_bytes(), &users, &mut nonces);
+        assert!(matches!(response, ServerStep::Refused(_)), "{first:?}: {response:?}");
     }
     for last in ["", "c=biws", "c=biws,r=x,p=%", "c=eSws,r=x,p=AA==", ",p="] {
         let mut login = Login::begin(SaslMechanism::ScramSha256);
