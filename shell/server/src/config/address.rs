@@ -9,13 +9,13 @@ pub struct Address {
 
 impl Address {
     pub fn parse(text: &str) -> Result<Address, String> {
-        let wrong = || format!("`{text}` is not HOST:PORT");
-        let (host, port) = text.trim().rsplit_once(':').ok_or_else(wrong)?;
+        let invalid = || format!("`{text}` is not HOST:PORT");
+        let (host, port) = text.trim().rsplit_once(':').ok_or_else(invalid)?;
         let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         if bare.is_none() && host.contains(':') {
             return Err(format!("`{text}` is not HOST:PORT; an IPv6 address goes in brackets, as in [::1]:9092"));
         }
-        let port = port.parse().map_err(|_| wrong())?;
+        let port = port.parse().map_err(|_| invalid())?;
         Ok(Address { host: bare.unwrap_or(host).to_owned(), port })
     }
 }
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_every_shape() {
+    fn parses_addresses_listeners_and_voters() {
         let shown = |text| Address::parse(text).map(|address| address.to_string());
         assert_eq!(shown("localhost:9092"), Ok("localhost:9092".into()));
         assert_eq!(shown(":0"), Ok(":0".into()));

@@ -1,6 +1,6 @@
 //! The settings of the web console, and the choice of the listener through which it reaches the cluster.
 //!
-//! The console never gets this node's credentials or key store: it acts as the user who signs in, or as nobody.
+//! The console never gets this node's credentials or key store: it acts as the signed-in user, or anonymously.
 
 use super::Listener;
 use super::address::parse_listener;
@@ -30,7 +30,7 @@ pub struct Console {
     /// The host names that requests may use.
     pub hosts: Vec<String>,
     pub session_lifetime: Duration,
-    /// Or why no listener is usable.
+    /// The error says why no listener is usable.
     pub listener: Result<ConsoleListener, String>,
 }
 

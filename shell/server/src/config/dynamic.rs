@@ -56,7 +56,7 @@ impl SecuritySnapshot {
     }
 }
 
-/// The overrides hold passwords.
+/// Omits the overrides, which contain passwords.
 impl fmt::Debug for DynamicSecurity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DynamicSecurity").field("own", &self.own).finish_non_exhaustive()
@@ -97,7 +97,7 @@ impl DynamicSecurity {
         self.current().outward.link_tls.get(&side).cloned()
     }
 
-    /// Notes settings for `apply`, without blocking.
+    /// Queues settings for `apply`, without blocking.
     pub fn submit(&self, settings: Settings) {
         *lock(&self.pending) = Some(settings);
     }
@@ -171,9 +171,9 @@ pub fn limits(settings: &Settings) -> Result<ConnectionLimits, String> {
     let pairs = settings.text(name).map_or("", |text| text.as_str()).split(',').map(str::trim);
     let mut overrides = Vec::new();
     for pair in pairs.filter(|pair| !pair.is_empty()) {
-        let wrong = || format!("{name}: `{pair}` is not ADDRESS:COUNT");
-        let (host, count) = pair.rsplit_once(':').ok_or_else(wrong)?;
-        let count = count.parse().map_err(|_| wrong())?;
+        let invalid = || format!("{name}: `{pair}` is not ADDRESS:COUNT");
+        let (host, count) = pair.rsplit_once(':').ok_or_else(invalid)?;
+        let count = count.parse().map_err(|_| invalid())?;
         let addresses = std::net::ToSocketAddrs::to_socket_addrs(&(host, 0))
             .map_err(|error| format!("{name}: cannot resolve {host}: {error}"))?;
         overrides.extend(addresses.map(|address| (address.ip().to_canonical(), count)));

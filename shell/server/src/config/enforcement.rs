@@ -20,7 +20,7 @@ const PRINCIPAL_BUILDER: Plugin = ("principal.builder.class", &["authenticator.D
 const ENGINE_FACTORY: Plugin = ("ssl.engine.factory.class", &["ssl.DefaultSslEngineFactory"]);
 const PROVIDERS: Plugin = ("security.providers", &[]);
 const TRUST_MANAGER: Plugin = ("ssl.trustmanager.algorithm", &[]);
-/// Those that come with a JVM.
+/// The trust manager algorithms that come with a JVM.
 const TRUST_MANAGERS: [&str; 7] = ["PKIX", "SunPKIX", "X509", "X.509", "SunX509", "IbmPKIX", "IbmX509"];
 const JWT_VALIDATOR: Plugin =
     ("sasl.oauthbearer.jwt.validator.class", &["oauthbearer.DefaultJwtValidator", "oauthbearer.BrokerJwtValidator"]);
@@ -46,16 +46,16 @@ fn check_plugin((setting, built_in): Plugin, class: Option<String>) -> Result<()
     }
 }
 
-pub fn check_listener(seen: &ListenerSettings<'_>, protocol: SecurityProtocol) -> Result<(), String> {
-    check_plugin(PRINCIPAL_BUILDER, seen.text(PRINCIPAL_BUILDER.0))?;
+pub fn check_listener(settings: &ListenerSettings<'_>, protocol: SecurityProtocol) -> Result<(), String> {
+    check_plugin(PRINCIPAL_BUILDER, settings.text(PRINCIPAL_BUILDER.0))?;
     // A provider takes precedence over the JVM's trust managers and SASL servers.
-    check_plugin(PROVIDERS, seen.text(PROVIDERS.0).filter(|_| protocol != SecurityProtocol::Plaintext))?;
+    check_plugin(PROVIDERS, settings.text(PROVIDERS.0).filter(|_| protocol != SecurityProtocol::Plaintext))?;
     if protocol.is_tls() {
         let is_standard = |name: &str| TRUST_MANAGERS.iter().any(|known| known.eq_ignore_ascii_case(name));
-        check_plugin(TRUST_MANAGER, seen.text(TRUST_MANAGER.0).filter(|name| !is_standard(name)))?;
-        return check_plugin(ENGINE_FACTORY, seen.text(ENGINE_FACTORY.0));
+        check_plugin(TRUST_MANAGER, settings.text(TRUST_MANAGER.0).filter(|name| !is_standard(name)))?;
+        return check_plugin(ENGINE_FACTORY, settings.text(ENGINE_FACTORY.0));
     }
-    match seen.of(None, "ssl.client.auth").as_deref() {
+    match settings.of(None, "ssl.client.auth").as_deref() {
         Some("required") => {
             Err(format!("ssl.client.auth=required needs TLS, but its protocol in {MAP} is {}", protocol.name()))
         }
@@ -63,17 +63,17 @@ pub fn check_listener(seen: &ListenerSettings<'_>, protocol: SecurityProtocol) -
     }
 }
 
-pub fn check_sasl_classes(seen: &ListenerSettings<'_>, mechanism: SaslMechanism) -> Result<(), String> {
-    check_plugin(CALLBACK_HANDLER, seen.of_mechanism(mechanism, CALLBACK_HANDLER.0))?;
+pub fn check_sasl_classes(settings: &ListenerSettings<'_>, mechanism: SaslMechanism) -> Result<(), String> {
+    check_plugin(CALLBACK_HANDLER, settings.of_mechanism(mechanism, CALLBACK_HANDLER.0))?;
     check_plugin(
         JWT_VALIDATOR,
-        seen.of_mechanism(mechanism, JWT_VALIDATOR.0).filter(|_| mechanism == SaslMechanism::OAuthBearer),
+        settings.of_mechanism(mechanism, JWT_VALIDATOR.0).filter(|_| mechanism == SaslMechanism::OAuthBearer),
     )
 }
 
 /// For the mechanism that this node itself authenticates with.
-pub fn check_login_class(seen: &ListenerSettings<'_>, mechanism: SaslMechanism) -> Result<(), String> {
-    check_plugin(LOGIN_HANDLER, seen.of(Some(mechanism), LOGIN_HANDLER.0))
+pub fn check_login_class(settings: &ListenerSettings<'_>, mechanism: SaslMechanism) -> Result<(), String> {
+    check_plugin(LOGIN_HANDLER, settings.of(Some(mechanism), LOGIN_HANDLER.0))
 }
 
 pub fn has_secured_listener(settings: &Settings) -> bool {
@@ -107,8 +107,9 @@ pub fn check_prefix(settings: &Settings, listeners: &[&Listener], setting: &str)
     }
 }
 
-/// As in Kafka, whoever may connect to a dedicated controller listener is a node. On other listeners only the nodes' own SASL users
-/// and `super.users` are, unless nodes use the listener without SASL and so cannot be told from its clients.
+/// As in Kafka, any client of a dedicated controller listener counts as a node. On other listeners only the nodes' own
+/// SASL users and `super.users` do, unless nodes use the listener without SASL and so are indistinguishable from its
+/// clients.
 pub fn assign_policies(
     settings: &Settings,
     listeners: &mut [Listener],

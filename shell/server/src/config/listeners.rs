@@ -8,12 +8,12 @@ use broker::config::Settings;
 const PROTOCOLS: &[&str] = &["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 const ADVERTISED: &str = "advertised.listeners";
 
-/// A listener's name as it is compared: Kafka's are the same in capitals.
+/// Normalizes a listener name to upper case, as Kafka does.
 pub fn normal(name: &str) -> String {
     name.trim().to_ascii_uppercase()
 }
 
-/// The name, host and port of each entry of a setting that is one. What has another shape is told by who reads it.
+/// The name, host and port of each valid entry of a setting. Malformed entries are reported where they are used.
 fn entries(settings: &Settings, name: &str) -> Vec<(String, String, u16)> {
     let parsed = settings.list(name).iter().filter_map(|entry| parse_listener(entry).ok());
     parsed.map(|(name, address)| (normal(&name), address.host, address.port)).collect()
@@ -26,7 +26,7 @@ fn names(settings: &Settings, name: &str) -> Vec<String> {
 pub fn problems(settings: &Settings) -> Vec<String> {
     let listeners = entries(settings, "listeners");
     let mut problems = protocols(settings);
-    problems.extend(twice("listeners", &listeners));
+    problems.extend(duplicate_name("listeners", &listeners));
     for (at, (name, host, port)) in listeners.iter().enumerate().filter(|(_, (_, _, port))| *port != 0) {
         let same = listeners[..at].iter().find(|(_, other, known)| other == host && known == port);
         problems.extend(same.map(|(other, ..)| {
@@ -47,28 +47,28 @@ pub fn problems(settings: &Settings) -> Vec<String> {
 fn protocols(settings: &Settings) -> Vec<String> {
     let name = "listener.security.protocol.map";
     let map = settings.text(name).map_or("", |map| map.as_str());
-    let wrong = map.split(',').map(str::trim).filter(|pair| {
+    let invalid = map.split(',').map(str::trim).filter(|pair| {
         let protocol = pair.rsplit_once(':').map(|(_, protocol)| protocol.trim());
         !pair.is_empty() && !protocol.is_some_and(|protocol| PROTOCOLS.contains(&protocol))
     });
-    wrong.map(|pair| format!("{name}: `{pair}` is not NAME:PROTOCOL with one of {}", PROTOCOLS.join(", "))).collect()
+    invalid.map(|pair| format!("{name}: `{pair}` is not NAME:PROTOCOL with one of {}", PROTOCOLS.join(", "))).collect()
 }
 
-fn twice(setting: &str, entries: &[(String, String, u16)]) -> Option<String> {
-    let again =
+fn duplicate_name(setting: &str, entries: &[(String, String, u16)]) -> Option<String> {
+    let is_duplicate =
         |(at, (name, ..)): &(usize, &(String, String, u16))| entries[..*at].iter().any(|(known, ..)| known == name);
-    let (_, (name, ..)) = entries.iter().enumerate().find(again)?;
+    let (_, (name, ..)) = entries.iter().enumerate().find(is_duplicate)?;
     Some(format!("{setting} contains {name} twice; give each listener a unique name (listener.security.protocol.map)"))
 }
 
 fn advertised(settings: &Settings, listeners: &[(String, String, u16)], is_broker: bool) -> Vec<String> {
     let controllers = names(settings, "controller.listener.names");
     let list = settings.list(ADVERTISED);
-    let wrong = list.iter().filter_map(|entry| parse_listener(entry).err());
-    let mut problems: Vec<String> = wrong.map(|wrong| format!("{ADVERTISED}: {wrong}")).collect();
-    let told = entries(settings, ADVERTISED);
-    problems.extend(twice(ADVERTISED, &told));
-    for (name, host, port) in &told {
+    let error = list.iter().filter_map(|entry| parse_listener(entry).err());
+    let mut problems: Vec<String> = error.map(|error| format!("{ADVERTISED}: {error}")).collect();
+    let advertised_entries = entries(settings, ADVERTISED);
+    problems.extend(duplicate_name(ADVERTISED, &advertised_entries));
+    for (name, host, port) in &advertised_entries {
         if host == "0.0.0.0" {
             problems.push(format!(
                 "{ADVERTISED}: {name}://{host}:{port} is not routable; use a host name or address that clients can \
@@ -80,13 +80,16 @@ fn advertised(settings: &Settings, listeners: &[(String, String, u16)], is_broke
             problems.push(format!("{ADVERTISED} contains {name}, but listeners defines only {}", known.join(", ")));
         }
     }
-    if is_broker && !told.is_empty() && told.iter().all(|(name, ..)| controllers.contains(name)) {
+    if is_broker
+        && !advertised_entries.is_empty()
+        && advertised_entries.iter().all(|(name, ..)| controllers.contains(name))
+    {
         problems.push(format!("{ADVERTISED} has no broker listener; add one that is not in controller.listener.names"));
     }
     problems
 }
 
-/// The listener that brokers use among themselves.
+/// Validates `inter.broker.listener.name`.
 fn between_brokers(settings: &Settings, listeners: &[(String, String, u16)]) -> Option<String> {
     let (setting, other) = ("inter.broker.listener.name", "security.inter.broker.protocol");
     let name = normal(settings.text(setting)?);
@@ -94,6 +97,6 @@ fn between_brokers(settings: &Settings, listeners: &[(String, String, u16)]) -> 
         return Some(format!("{setting} and {other} are mutually exclusive; set only one"));
     }
     let is_controllers = names(settings, "controller.listener.names").contains(&name);
-    let is_there = !is_controllers && listeners.iter().any(|(known, ..)| *known == name);
-    (!is_there).then(|| format!("{setting}={name} must be in listeners and not in controller.listener.names"))
+    let is_broker_listener = !is_controllers && listeners.iter().any(|(known, ..)| *known == name);
+    (!is_broker_listener).then(|| format!("{setting}={name} must be in listeners and not in controller.listener.names"))
 }

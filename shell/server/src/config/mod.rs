@@ -41,8 +41,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use vltava_client::stores::Secret;
 
-/// How far above the port of the first listener metrics are served where nothing else is set: several brokers on one
-/// machine then do not get in each other's way.
+/// The default HTTP port is the first listener's port plus this, so that brokers on one host do not conflict.
 const HTTP_PORT_STEP: u16 = 10_000;
 
 /// The command-line options, all optional.
@@ -96,7 +95,7 @@ pub struct Config {
     pub request_bytes_max: usize,
     pub queued_bytes_max: usize,
     pub idle_max: Option<Duration>,
-    /// One for each core where it is not set.
+    /// Defaults to one per core.
     pub shards: Option<u16>,
     /// Whether SIGTERM and SIGINT stop the broker.
     pub signals: bool,
@@ -116,8 +115,8 @@ pub struct Listener {
 impl Listener {
     pub fn bound(&self, address: SocketAddr) -> broker::Listener {
         let host = &self.address.host;
-        let is_every = host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
-        let host = if is_every { primary_address().to_string() } else { host.clone() };
+        let is_wildcard = host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+        let host = if is_wildcard { primary_address().to_string() } else { host.clone() };
         let (name, port) = (self.name.as_str().into(), address.port());
         broker::Listener { name, host: host.into(), port, socket: Some(address), protocol: self.protocol }
     }
@@ -153,15 +152,15 @@ impl Config {
         let (mut listeners, mut controllers) = listeners(&settings).map_err(|problem| vec![problem])?;
         let has_none_for_clients =
             listeners.is_empty() || !settings.is_set("listeners") && options.peer_listen.is_some();
-        let is_told_so = quorum::is_controller_alone(&settings);
-        let is_controller_alone = is_told_so && has_none_for_clients;
+        let has_only_controller_role = quorum::is_controller_alone(&settings);
+        let is_controller_alone = has_only_controller_role && has_none_for_clients;
         if is_controller_alone {
             listeners = std::mem::take(&mut controllers);
         } else if listeners.is_empty() {
             return Err(vec![
                 "listeners has no broker listener; add one that is not in controller.listener.names".to_owned(),
             ]);
-        } else if is_told_so {
+        } else if has_only_controller_role {
             notes.push(format!(
                 "process.roles is `controller`, but {} is a broker listener, so this node is also a broker; for a \
                  dedicated controller, keep only controller.listener.names in listeners, or pass --peer-listen \
@@ -169,10 +168,11 @@ impl Config {
                 listeners[0].name
             ));
         }
-        // Nodes speak among themselves as brokers do, unless the map says otherwise.
-        let of_brokers = security::between_brokers(&settings, &listeners).map(|listener| listener.protocol);
-        let of_nodes = |name: &str| security::mapped(&settings, name).or(of_brokers).unwrap_or_default();
-        let mut peer = quorum::peer(options, controllers, of_nodes).map_err(|problem| vec![problem])?;
+        // The controller listener uses the inter-broker protocol, unless the protocol map has an entry for it.
+        let inter_broker_protocol = security::between_brokers(&settings, &listeners).map(|listener| listener.protocol);
+        let peer_protocol =
+            |name: &str| security::mapped(&settings, name).or(inter_broker_protocol).unwrap_or_default();
+        let mut peer = quorum::peer(options, controllers, peer_protocol).map_err(|problem| vec![problem])?;
         if listeners.is_empty() {
             listeners.extend(peer.take());
         }
@@ -232,8 +232,8 @@ impl Config {
         })
     }
 
-    /// The listeners as other nodes find them: at the ports they really have, and at this machine's primary address
-    /// where they listen at every address.
+    /// The listeners as other nodes reach them: with their bound ports, and with this host's primary address in place
+    /// of a wildcard address.
     #[must_use]
     pub fn bound(&self, addresses: &[SocketAddr]) -> Vec<broker::Listener> {
         self.listeners.iter().zip(addresses).map(|(listener, address)| listener.bound(*address)).collect()
@@ -265,10 +265,10 @@ fn settings(
     read(&given)
 }
 
-/// Why what belongs to an authorizer does nothing.
+/// Why the authorizer's settings have no effect.
 const NO_AUTHORIZER: &str = "authorizer.class.name is not set";
 
-/// Why the system does not seal what clients read.
+/// Why kernel TLS is unavailable.
 const NO_TLS_IN_KERNEL: &str = "the kernel does not support TLS 1.3, or needs `modprobe tls`";
 
 /// One warning for all settings that have no effect, grouped by reason: a typical Kafka file has a dozen.
@@ -302,7 +302,7 @@ fn ignored_settings(settings: &Settings, foreign: &[sources::Foreign]) -> Option
 fn listeners(settings: &Settings) -> Result<(Vec<Listener>, Vec<Listener>), String> {
     let (mut clients, mut controllers) = (Vec::new(), Vec::new());
     for entry in settings.list("listeners") {
-        let (name, address) = address::parse_listener(entry).map_err(|wrong| format!("listeners: {wrong}"))?;
+        let (name, address) = address::parse_listener(entry).map_err(|error| format!("listeners: {error}"))?;
         let name = listeners::normal(&name);
         let is_controller =
             settings.list("controller.listener.names").iter().any(|controller| listeners::normal(controller) == name);
@@ -313,7 +313,7 @@ fn listeners(settings: &Settings) -> Result<(Vec<Listener>, Vec<Listener>), Stri
     Ok((clients, controllers))
 }
 
-/// What comes before an address that is served over TLS.
+/// The prefix of an address that is served over TLS.
 const HTTPS: &str = "https://";
 
 fn http(
@@ -328,17 +328,17 @@ fn http(
     match settings.text("vltava.http.listen").map(|text| text.as_str()) {
         Some("none") => Ok(None),
         Some(text) => {
-            let wrong = |wrong| format!("vltava.http.listen: {wrong}");
-            let sealed = text.strip_prefix(HTTPS);
-            let address = Address::parse(sealed.unwrap_or(text)).map_err(wrong)?;
-            let door = sealed.map(|_| {
+            let error = |error| format!("vltava.http.listen: {error}");
+            let https_address = text.strip_prefix(HTTPS);
+            let address = Address::parse(https_address.unwrap_or(text)).map_err(error)?;
+            let access = https_address.map(|_| {
                 security::door(
                     &security::ListenerSettings::new(settings, own, "HTTP"),
                     SecurityProtocol::Ssl,
                     &ListenerAccess::default(),
                 )
             });
-            let tls = door.transpose().map_err(wrong)?.and_then(|door| door.tls);
+            let tls = access.transpose().map_err(error)?.and_then(|access| access.tls);
             Ok(Some(Http { address, is_set: true, tls, password }))
         }
         None => {
@@ -353,7 +353,7 @@ fn http(
     }
 }
 
-/// The data directories, and whether the first of them has the metadata log alone.
+/// The data directories, and whether the first one holds only the metadata log.
 fn data_dirs(settings: &Settings, environment: &[(String, String)]) -> Result<(Vec<PathBuf>, bool), String> {
     let mut directories = replica_dirs(settings, environment)?;
     let metadata = settings.text("metadata.log.dir").filter(|path| !path.is_empty());
@@ -363,7 +363,8 @@ fn data_dirs(settings: &Settings, environment: &[(String, String)]) -> Result<(V
     Ok((directories, is_apart))
 }
 
-/// The directories for replicas: as set, or the one where this system keeps data of services and users. Never under /tmp.
+/// The log directories: the configured ones, or the platform's default for service or user data. The default is never
+/// under /tmp.
 fn replica_dirs(settings: &Settings, environment: &[(String, String)]) -> Result<Vec<PathBuf>, String> {
     let set = [settings.list("log.dirs"), settings.list("log.dir")].into_iter().find(|list| !list.is_empty());
     if let Some(set) = set {
@@ -389,10 +390,10 @@ fn sockets(settings: &Settings) -> SocketOptions {
 
 fn log_format(settings: &Settings) -> Result<Format, String> {
     let text = settings.text("vltava.log.format").map_or("text", |text| text.as_str());
-    text.parse().map_err(|wrong| format!("vltava.log.format: {wrong}"))
+    text.parse().map_err(|error| format!("vltava.log.format: {error}"))
 }
 
-/// A count that is not negative; -1 stands for no limit.
+/// Reads a non-negative limit. `None` for -1, which means unlimited.
 fn bytes(settings: &Settings, name: &str) -> Option<usize> {
     usize::try_from(settings.i64(name)).ok()
 }

@@ -9,16 +9,16 @@ use std::net::IpAddr;
 const VOTERS: &str = "--voters (controller.quorum.voters)";
 const JOIN: &str = "--join (controller.quorum.bootstrap.servers)";
 
-/// The listener for other nodes: the flag's, or else the controller's of a configuration as Kafka has it.
+/// The controller listener: from `--peer-listen`, or else from `controller.listener.names`.
 ///
-/// What the flag's speaks is said by `protocol`.
+/// `protocol` gives the security protocol of the `--peer-listen` listener.
 pub fn peer(
     options: &Options,
     controllers: Vec<Listener>,
     protocol: impl Fn(&str) -> SecurityProtocol,
 ) -> Result<Option<Listener>, String> {
     if let Some(text) = options.peer_listen.as_deref() {
-        let address = Address::parse(text).map_err(|wrong| format!("--peer-listen: {wrong}"))?;
+        let address = Address::parse(text).map_err(|error| format!("--peer-listen: {error}"))?;
         let name = controllers.into_iter().next().map_or_else(|| "CONTROLLER".to_owned(), |listener| listener.name);
         let protocol = protocol(&name);
         return Ok(Some(Listener { name, address, protocol, door: ListenerAccess::default() }));
@@ -33,12 +33,12 @@ pub fn peer(
     }
 }
 
-/// Whether a node is told to be a controller and no broker.
+/// Whether `process.roles` is only `controller`.
 pub fn is_controller_alone(settings: &Settings) -> bool {
     matches!(settings.list("process.roles"), [role] if *role == "controller")
 }
 
-/// Whether a node is told to be a broker and no controller.
+/// Whether `process.roles` is only `broker`.
 fn is_broker_alone(settings: &Settings) -> bool {
     matches!(settings.list("process.roles"), [role] if *role == "broker")
 }
@@ -52,7 +52,7 @@ pub fn role_warning(settings: &Settings) -> Option<String> {
     })
 }
 
-/// The nodes that a new cluster begins with.
+/// The initial voters of a new cluster.
 pub fn voters(settings: &Settings) -> Result<Vec<(i32, Address)>, Vec<String>> {
     let mut problems = Vec::new();
     let mut voters: Vec<(i32, Address)> = Vec::new();
@@ -68,7 +68,7 @@ pub fn voters(settings: &Settings) -> Result<Vec<(i32, Address)>, Vec<String>> {
                 }
                 voters.push((id, address));
             }
-            Err(wrong) => problems.push(format!("{VOTERS}: {wrong}")),
+            Err(error) => problems.push(format!("{VOTERS}: {error}")),
         }
     }
     let NodeId(me) = settings.node_id();
@@ -86,7 +86,7 @@ pub fn voters(settings: &Settings) -> Result<Vec<(i32, Address)>, Vec<String>> {
     if problems.is_empty() { Ok(voters) } else { Err(problems) }
 }
 
-/// Nodes of a cluster that runs.
+/// The bootstrap servers of a running cluster.
 pub fn join(settings: &Settings) -> Result<Vec<Address>, Vec<String>> {
     let entries = settings.list("controller.quorum.bootstrap.servers");
     let mut problems = Vec::new();
@@ -94,26 +94,25 @@ pub fn join(settings: &Settings) -> Result<Vec<Address>, Vec<String>> {
     for entry in entries {
         match Address::parse(entry).and_then(|address| reachable(&address, entry).map(|()| address)) {
             Ok(address) => join.push(address),
-            Err(wrong) => problems.push(format!("{JOIN}: {wrong}")),
+            Err(error) => problems.push(format!("{JOIN}: {error}")),
         }
     }
     if problems.is_empty() { Ok(join) } else { Err(problems) }
 }
 
-/// Whether an address can be dialed at all.
+/// Rejects an address that cannot be connected to: port 0, or an empty or wildcard host.
 fn reachable(address: &Address, entry: &str) -> Result<(), String> {
     if address.port == 0 {
         return Err(format!("`{entry}` has port 0; use the port that the node listens on"));
     }
-    let is_every = address.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
-    if address.host.is_empty() || is_every {
+    let is_wildcard = address.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+    if address.host.is_empty() || is_wildcard {
         return Err(format!("`{entry}` has no routable host; use one that other nodes can reach"));
     }
     Ok(())
 }
 
-/// Says where the voters' address of this node is at a port that it does not listen at: right only behind something that
-/// forwards it.
+/// A warning if this node's voter address has a port that it does not listen on, which works only with port forwarding.
 pub fn misplaced<'a>(
     settings: &Settings,
     voters: &[(i32, Address)],

@@ -77,9 +77,9 @@ fn listener_problems(settings: &Settings, overrides: &ListenerOverrides) -> Resu
     let all: Vec<&Listener> = brokers.iter().chain(&peer).collect();
     let mut problems = Vec::new();
     for listener in &all {
-        let seen = ListenerSettings::new(settings, overrides, &listener.name);
-        let sasl = listener.protocol.is_sasl().then(|| seen.enabled_mechanisms().err()).flatten();
-        let found = enforcement::check_listener(&seen, listener.protocol).err().into_iter().chain(sasl);
+        let listener_settings = ListenerSettings::new(settings, overrides, &listener.name);
+        let sasl = listener.protocol.is_sasl().then(|| listener_settings.enabled_mechanisms().err()).flatten();
+        let found = enforcement::check_listener(&listener_settings, listener.protocol).err().into_iter().chain(sasl);
         problems.extend(found.map(|why| format!("listener {}: {why}", listener.name)));
     }
     let between_brokers = security::between_brokers(settings, &brokers).map(|at| (at.name.clone(), at.protocol));

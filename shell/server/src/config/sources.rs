@@ -9,7 +9,7 @@ use std::path::Path;
 use vltava_client::sources::{Providers, is_setting_name, parse_properties, read_properties_text};
 
 const PREFIX: &str = "VLTAVA_";
-/// Settings of our own carry this before a name that Kafka does not know.
+/// The prefix of Vltava's own settings, which Kafka does not have.
 const OWN: &str = "vltava.";
 
 /// An unvalidated setting and its source.
@@ -26,16 +26,16 @@ pub type Foreign = (String, &'static str);
 /// The settings from all sources.
 #[derive(Debug, Default)]
 pub struct Gathered {
-    /// Weakest first.
+    /// In order of increasing precedence.
     pub settings: Vec<RawSetting>,
     pub of_listeners: ListenerOverrides,
     pub providers: Providers,
     pub foreign: Vec<Foreign>,
-    /// Where the metadata is, or was until now.
+    /// The ZooKeeper ensemble that holds the metadata, or held it before a migration.
     pub zookeeper: Option<ZooKeeper>,
 }
 
-/// All that was given, or every problem found.
+/// Returns the settings from all sources, or every problem found.
 pub fn gather(
     options: &Options,
     of_image: Vec<RawSetting>,
@@ -52,12 +52,12 @@ pub fn gather(
         || given.iter().map(|given| &given.value).chain(&options.set).chain(environment.iter().map(|(_, value)| value));
     let mut variables = environment.to_vec();
     variables.retain(|(variable, _)| !values().any(|value| value.contains(&format!(":{variable}}}"))));
-    let mut elsewhere = from_environment(&variables);
-    elsewhere.extend(from_flags(options));
-    elsewhere.extend(from_sets(options, &mut problems));
-    let all = given.iter().chain(&elsewhere).map(|given| (given.name.as_str(), given.value.as_str()));
+    let mut overrides = from_environment(&variables);
+    overrides.extend(from_flags(options));
+    overrides.extend(from_sets(options, &mut problems));
+    let all = given.iter().chain(&overrides).map(|given| (given.name.as_str(), given.value.as_str()));
     let providers = Providers::new(all, environment.iter().cloned());
-    for settings in [&mut given, &mut elsewhere] {
+    for settings in [&mut given, &mut overrides] {
         settings.retain(|given| given.name == "config.providers" || !Providers::owns(&given.name));
         settings.retain_mut(|given| {
             let is_taken = ["listener.name.", "zookeeper.", OWN].iter().any(|start| given.name.starts_with(start));
@@ -68,17 +68,17 @@ pub fn gather(
             resolved.map_err(|why| problems.push(format!("{}: {}: {why}", given.place, given.name))).is_ok()
         });
     }
-    let jaas = security::jaas_file(&given, &elsewhere, environment);
-    let zookeeper = zookeeper::take(&mut given, &mut elsewhere, &jaas).unwrap_or_else(|problem| {
+    let jaas = security::jaas_file(&given, &overrides, environment);
+    let zookeeper = zookeeper::take(&mut given, &mut overrides, &jaas).unwrap_or_else(|problem| {
         problems.push(problem);
         None
     });
-    let of_listeners = security::take(&mut given, &mut elsewhere, &jaas).unwrap_or_else(|wrong| {
-        problems.extend(wrong);
+    let of_listeners = security::take(&mut given, &mut overrides, &jaas).unwrap_or_else(|errors| {
+        problems.extend(errors);
         ListenerOverrides::default()
     });
-    problems.extend(plugin_encryption(&given, &elsewhere));
-    // Kafka's own files have names that are of its plug-ins or of older versions.
+    problems.extend(plugin_encryption(&given, &overrides));
+    // Kafka's configuration files may contain settings of plugins and of older versions.
     let mut foreign = Vec::new();
     given.retain(|given| match ignore_reason(given) {
         Some(why) => {
@@ -90,7 +90,7 @@ pub fn gather(
         }
         None => true,
     });
-    given.extend(elsewhere);
+    given.extend(overrides);
     problems.extend(given.iter().filter_map(validation_error));
     if problems.is_empty() {
         Ok(Gathered { settings: given, of_listeners, providers, foreign, zookeeper })
@@ -129,7 +129,7 @@ fn ignore_reason(given: &RawSetting) -> Option<&'static str> {
     foreign(name).or_else(unknown)
 }
 
-/// Why a setting cannot be taken, with its place.
+/// Why a setting is invalid, prefixed with its source.
 fn validation_error(given: &RawSetting) -> Option<String> {
     let RawSetting { name, value, place } = given;
     if let Some(definition) = find(ResourceKind::Broker, name) {
@@ -170,8 +170,8 @@ fn from_environment(environment: &[(String, String)]) -> Vec<RawSetting> {
     given.collect()
 }
 
-/// Variables with our prefix that are not settings: the log level, where clients connect, and what Kubernetes tells
-/// every container of a pod about services called `vltava` or `vltava-SOMETHING`.
+/// Whether a variable has our prefix but is not a setting: the log level, the clients' bootstrap servers, or one that
+/// Kubernetes injects for a service named `vltava` or `vltava-SOMETHING`.
 fn is_foreign(variable: &str, value: &str) -> bool {
     let name = &variable[PREFIX.len()..];
     is_service_link(variable, value)

@@ -8,15 +8,15 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-/// What a connection that has not yet proven itself may reserve for one request before its bytes arrive.
+/// How much a connection without earlier large requests may reserve for a request before its bytes arrive.
 const FIRST_STEP_BYTES: usize = 64 << 10;
-/// Buffers from this size on are kept for the next request.
+/// The smallest buffer that is pooled for reuse.
 const POOLED_BYTES_MIN: usize = 4 << 10;
-/// Larger ones go back to the system.
+/// Larger buffers are freed.
 const POOLED_BYTES_MAX: usize = 1 << 20;
-/// Most bytes that one thread keeps.
+/// The capacity of each thread's pool.
 const POOL_BYTES_MAX: usize = 4 << 20;
-/// Sizes in the pool: the powers of two from the smallest to the largest.
+/// The number of size classes: the powers of two from the smallest to the largest pooled size.
 const CLASSES: usize = (POOLED_BYTES_MAX / POOLED_BYTES_MIN).ilog2() as usize + 1;
 
 /// Buffers above this size cannot use the reserve for ordinary requests. A default producer sends at most 1 MiB.
@@ -28,11 +28,11 @@ pub struct RequestMemory {
     held: AtomicUsize,
     /// The part of `held` that is for requests and unsent responses above `ORDINARY_BYTES_MAX`.
     large: AtomicUsize,
-    /// The part of `large` that is not still arriving.
+    /// The part of `large` that is not for partially received requests.
     large_received: AtomicUsize,
     max: usize,
-    /// The one connection that may overdraw the account to finish its request, so that requests which hold it full
-    /// between them cannot wait for each other for ever; 0 where there is none.
+    /// The one connection that may exceed the limit to finish its request, so that partial requests that together
+    /// exhaust the memory cannot deadlock. 0 if there is none.
     finisher: AtomicU64,
 }
 
@@ -72,7 +72,8 @@ impl RequestMemory {
     /// Whether a connection may read more of `incoming`, or the start of its next request.
     pub fn may_read(&self, connection: u64, incoming: Option<&PartialFrame>) -> bool {
         if let Some(large) = incoming.filter(|incoming| incoming.buffer.is_large) {
-            // Requests that finish in turn and then wait, as fetches do, must not overdraw the account again and again.
+            // Requests that complete one after another and then wait, as fetches do, must not exceed the limit
+            // repeatedly.
             let may_overdraw =
                 self.large_received.load(Ordering::Relaxed) < self.max / 4 || self.finisher() == Some(connection);
             return self.has_room_for(large.next_size() - large.buffer.bytes.len())
@@ -83,7 +84,7 @@ impl RequestMemory {
             || incoming.is_some() && self.may_finish(connection)
     }
 
-    /// True where this connection may go on although the account is exhausted. Connection numbers start at 1.
+    /// Whether this connection may continue reading although the memory is exhausted. Connection ids start at 1.
     pub fn may_finish(&self, connection: u64) -> bool {
         let claimed = self.finisher.compare_exchange(0, connection, Ordering::Relaxed, Ordering::Relaxed);
         claimed.is_ok() || claimed == Err(connection)
@@ -94,9 +95,9 @@ impl RequestMemory {
         Some(self.finisher.load(Ordering::Relaxed)).filter(|connection| *connection > 0)
     }
 
-    /// Lets the next one finish.
+    /// Releases this connection's claim to exceed the limit, if it has one.
     pub fn finished(&self, connection: u64) {
-        // Nearly always somebody else's or nobody's: look before writing to a line that all threads share.
+        // The claim is rarely this connection's, so read before writing to a cache line that all threads share.
         if self.finisher.load(Ordering::Relaxed) == connection {
             self.finisher.store(0, Ordering::Relaxed);
         }
@@ -131,14 +132,14 @@ pub struct PartialFrame {
 }
 
 impl PartialFrame {
-    /// `proven` is the size of a request that this connection sent before: it may reserve as much again at once.
+    /// `proven` is the size of an earlier request on this connection, which may reserve that much again up front.
     #[must_use]
     pub fn new(length: usize, proven: usize, memory: &Arc<RequestMemory>) -> PartialFrame {
         let first = length.min(FIRST_STEP_BYTES.max(proven));
         PartialFrame { buffer: Buffer::new(first, length > ORDINARY_BYTES_MAX, memory), length, filled: 0 }
     }
 
-    /// Takes what it still lacks from the front of `bytes`; the number of bytes taken.
+    /// Copies the missing bytes from the front of `bytes`, and returns how many it copied.
     pub fn take(&mut self, bytes: &[u8]) -> usize {
         let taken = bytes.len().min(self.length - self.filled);
         while self.buffer.bytes.len() < self.filled + taken {
@@ -154,13 +155,13 @@ impl PartialFrame {
         self.filled == self.length
     }
 
-    /// What is still to come.
+    /// The number of bytes still missing.
     #[must_use]
     pub fn lacks(&self) -> usize {
         self.length - self.filled
     }
 
-    /// True where the buffer must grow before more can be received.
+    /// Whether the buffer must grow before more can be received.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.filled == self.buffer.bytes.len() && !self.is_whole()
@@ -185,13 +186,13 @@ impl PartialFrame {
         self.buffer = larger;
     }
 
-    /// Where the next bytes go: never past the end of this request.
+    /// The free space for the next bytes. It never extends past the end of this request.
     pub fn space(&mut self) -> &mut [u8] {
         let end = self.buffer.bytes.len().min(self.length);
         &mut self.buffer.bytes[self.filled..end]
     }
 
-    /// True where the space ends with the request.
+    /// Whether the free space reaches the end of the request.
     #[must_use]
     pub fn space_is_all(&self) -> bool {
         self.buffer.bytes.len() >= self.length
@@ -213,7 +214,7 @@ impl PartialFrame {
     }
 }
 
-/// A request that arrived in one piece.
+/// Copies a request that arrived in one piece into an accounted buffer.
 #[must_use]
 pub fn copied(bytes: &[u8], memory: &Arc<RequestMemory>) -> Bytes {
     let mut buffer = Buffer::new(bytes.len(), false, memory);
@@ -232,7 +233,7 @@ struct Buffer {
 }
 
 impl Buffer {
-    /// At least `size` bytes, whose content means nothing.
+    /// A buffer of at least `size` bytes, with unspecified content.
     fn new(size: usize, is_large: bool, memory: &Arc<RequestMemory>) -> Buffer {
         let bytes = match class(size) {
             Some(class) => pooled(class).unwrap_or_else(|| vec![0; POOLED_BYTES_MIN << class]),
@@ -264,11 +265,11 @@ impl Drop for Buffer {
             self.memory.large.fetch_sub(self.bytes.len(), Ordering::Relaxed);
             self.memory.large_received.fetch_sub(self.used, Ordering::Relaxed);
         }
-        give_back(std::mem::take(&mut self.bytes));
+        return_to_pool(std::mem::take(&mut self.bytes));
     }
 }
 
-/// The class whose buffers hold `size` bytes; none for those too small or too large to be worth keeping.
+/// The size class for `size` bytes. `None` if that is too small or too large to pool.
 fn class(size: usize) -> Option<usize> {
     (POOLED_BYTES_MIN..=POOLED_BYTES_MAX)
         .contains(&size)
@@ -293,9 +294,9 @@ fn pooled(class: usize) -> Option<Vec<u8>> {
     })
 }
 
-fn give_back(buffer: Vec<u8>) {
+fn return_to_pool(buffer: Vec<u8>) {
     let Some(class) = class(buffer.len()) else { return };
-    // A thread that is ending has no pool any more: then the buffer is simply freed.
+    // An exiting thread may have destroyed its pool, in which case the buffer is freed.
     let _ = POOL.try_with(|pool| {
         let mut pool = pool.borrow_mut();
         if pool.bytes + buffer.len() <= POOL_BYTES_MAX {
@@ -345,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn one_connection_at_a_time_may_overdraw() {
+    fn one_connection_at_a_time_may_exceed_the_limit() {
         let memory = RequestMemory::new(1);
         memory.charge(1);
         assert!(!memory.has_room());

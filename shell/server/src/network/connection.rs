@@ -30,25 +30,25 @@ pub struct Connection {
     pub id: ConnId,
     pub peer: SocketAddr,
     stream: TcpStream,
-    /// Where it is over TLS.
+    /// Set if the connection uses TLS.
     session: Option<RefCell<Session>>,
     reader: RefCell<FrameReader>,
     outgoing: RefCell<SendQueue>,
-    /// Bytes of `outgoing` that are charged to the memory of the process.
+    /// The bytes of `outgoing` that are charged to `RequestMemory`.
     charged: Cell<usize>,
     waker: TaskWaker,
-    /// The core wants no further request for now.
+    /// The core has paused reading from this connection.
     paused: Cell<bool>,
-    /// To be closed once everything has left.
+    /// Close once all queued responses are sent.
     closing: Cell<bool>,
     end: RefCell<Option<End>>,
     last_active: Cell<Instant>,
     _permit: Permit,
 }
 
-/// What follows one turn of a connection.
+/// The outcome of one scheduling turn of a connection.
 enum Turn {
-    /// There is more to read, after the others.
+    /// More work remains, after yielding to other connections.
     Again,
     End(End),
 }
@@ -57,17 +57,17 @@ impl Connection {
     pub fn new(
         (id, peer): (ConnId, SocketAddr),
         stream: TcpStream,
-        greeted: Option<Established>,
+        established: Option<Established>,
         permit: Permit,
         memory: &Arc<RequestMemory>,
     ) -> Rc<Connection> {
-        let early = greeted.as_ref().map_or(&[][..], |greeted| &greeted.early);
+        let early = established.as_ref().map_or(&[][..], |established| &established.early);
         Rc::new(Connection {
             id,
             peer,
             stream,
             reader: RefCell::new(FrameReader::after(early, memory)),
-            session: greeted.map(|greeted| RefCell::new(greeted.session)),
+            session: established.map(|established| RefCell::new(established.session)),
             outgoing: RefCell::default(),
             charged: Cell::new(0),
             waker: TaskWaker::default(),
@@ -91,10 +91,10 @@ impl Connection {
             && self.outgoing.borrow().is_empty()
         {
             let mut session = session.borrow_mut();
-            // Who has gone needs no goodbye.
+            // `close_notify` is best effort: the peer may have disconnected.
             let _ = match session.uses_ktls() {
                 true => platform::send_close_notify(&self.stream),
-                false => self.stream.try_write(&session.goodbye()).map(|_| ()),
+                false => self.stream.try_write(&session.close_notify_alert()).map(|_| ()),
             };
         }
         driver.memory.recharge_unsent(self.charged.take(), 0);
@@ -113,14 +113,14 @@ impl Connection {
         }
     }
 
-    /// Closes once what was pushed has left.
+    /// Closes once the queued responses are sent.
     pub fn close(&self, reason: Option<String>) {
         self.closing.set(true);
         self.end.borrow_mut().get_or_insert(End(reason));
         self.wake();
     }
 
-    /// Closes at once; what waits to leave is dropped.
+    /// Closes immediately and drops the queued responses.
     pub fn abort(&self, reason: Option<String>) {
         *self.outgoing.borrow_mut() = SendQueue::default();
         self.close(reason);
@@ -134,12 +134,12 @@ impl Connection {
         self.last_active.get()
     }
 
-    /// True where a request has arrived in part only.
+    /// Whether a request is partially received.
     pub fn is_mid_request(&self) -> bool {
         self.reader.borrow().is_mid_frame()
     }
 
-    /// Sends what the socket takes; the task of the connection sees to the rest.
+    /// Sends as much as the socket accepts. The connection's task sends the rest.
     pub fn flush(&self, driver: &ShardDriver) {
         let mut outgoing = self.outgoing.borrow_mut();
         if outgoing.is_empty() {
@@ -149,7 +149,7 @@ impl Connection {
         if let Err(error) = outgoing.send(&self.stream, self.session.as_ref()) {
             *outgoing = SendQueue::default();
             self.closing.set(true);
-            // A peer that is gone is no news.
+            // A peer's disconnect is not worth logging.
             let reason = (!is_peer_gone(&error)).then(|| format!("sending failed: {error}"));
             self.end.borrow_mut().get_or_insert(End(reason));
         }
@@ -168,7 +168,7 @@ impl Connection {
                 Poll::Ready(Err(error)) => return Poll::Ready(Turn::End(lost(&error))),
                 Poll::Pending => break,
             }
-            // Sealing takes its time, in which others wait.
+            // Encryption is slow, so yield to other connections.
             if self.session.is_some() && !self.outgoing.borrow().is_empty() {
                 return Poll::Ready(Turn::Again);
             }
@@ -182,14 +182,14 @@ impl Connection {
             driver.stall(self.id);
         }
         if self.closing.get() {
-            let all_left = self.outgoing.borrow().is_empty();
-            return if all_left { self.ended() } else { Poll::Pending };
+            let all_sent = self.outgoing.borrow().is_empty();
+            return if all_sent { self.ended() } else { Poll::Pending };
         }
         let read = self.reader.borrow_mut().read(context, &RequestSink { connection: self, driver });
         driver.flush();
         match read {
             Poll::Ready(Err(end)) => Poll::Ready(Turn::End(end)),
-            // What kept it from reading may just have left.
+            // The responses that blocked reading may just have been sent.
             Poll::Ready(Ok(())) if self.may_read() => Poll::Ready(Turn::Again),
             Poll::Ready(Ok(())) | Poll::Pending => Poll::Pending,
         }
@@ -259,7 +259,7 @@ impl FrameSink for RequestSink<'_> {
                 }
                 Ok(length)
             }
-            // What a handshake of TLS begins with.
+            // The first bytes of a TLS handshake record.
             Ok(_) if announced >> 8 == 0x16_03_01 || announced >> 8 == 0x16_03_03 => Err(End(Some(
                 "TLS handshake on a listener without TLS: the client needs security.protocol=PLAINTEXT or \
                  SASL_PLAINTEXT"
@@ -273,7 +273,8 @@ impl FrameSink for RequestSink<'_> {
         }
     }
 
-    /// As much as it has proven to send. An unauthenticated request is charged in full, for `checked_length` to see it.
+    /// The size of the connection's previous request. An unauthenticated request is charged in full, so that
+    /// `checked_length` sees it.
     fn trusted_bytes(&self, length: usize, last_length: usize) -> usize {
         let bytes = self.driver.unauthenticated_bytes_max(self.connection.id).map_or(last_length, |_| length);
         if self.driver.memory.has_room_for(bytes) { bytes } else { 0 }

@@ -8,14 +8,14 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// What the settings allow.
+/// The configured connection limits.
 #[derive(Clone, Debug)]
 pub struct ConnectionLimits {
     pub total: usize,
     pub per_ip: usize,
     /// `max.connections.per.ip.overrides`
     pub overrides: Vec<(IpAddr, usize)>,
-    /// `listener.name.NAME.max.connections`, by the listener's name in capitals.
+    /// `listener.name.NAME.max.connections`, by upper-case listener name.
     pub per_listener: HashMap<String, usize>,
     /// `listener.name.NAME.max.connection.creation.rate`
     pub rates: HashMap<String, usize>,
@@ -71,7 +71,8 @@ impl ConnectionLimiter {
         })
     }
 
-    /// From now on there may be so many. Those above that stay; no new ones come until there are fewer.
+    /// Replaces the limits. Connections above a new limit stay open, but no new ones are accepted until there are
+    /// fewer.
     pub fn set_limits(&self, limits: ConnectionLimits) {
         *self.limits.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(limits);
         self.one_closed.notify_waiters();
@@ -94,17 +95,17 @@ impl ConnectionLimiter {
         window.count += 1;
     }
 
-    /// Waits until there may be one more. True where it had to wait.
+    /// Waits until the limits allow another connection. Returns whether it had to wait.
     pub async fn room(&self, listener: &Endpoint) -> bool {
         let mut waited = false;
         loop {
-            // Asked for before looking, so that a close in between is not missed.
+            // Register before checking, so that a close in between is not missed.
             let closed = self.one_closed.notified();
             let limits = self.limits();
             let (all, own) =
                 self.with(|open| (open.total, open.per_listener.get(&listener.name).copied().unwrap_or(0)));
             let counted = if listener.is_protected { own } else { all };
-            if counted < limits.total && limits.per_listener.get(&*listener.name).is_none_or(|most| own < *most) {
+            if counted < limits.total && limits.per_listener.get(&*listener.name).is_none_or(|max| own < *max) {
                 return waited;
             }
             waited = true;
@@ -112,15 +113,15 @@ impl ConnectionLimiter {
         }
     }
 
-    /// Admits a connection, or says how many its address may have.
+    /// Admits a connection, or returns the limit of its IP address.
     pub fn admit(self: &Arc<ConnectionLimiter>, ip: IpAddr, listener: &Endpoint) -> Result<Permit, usize> {
         let limits = self.limits();
-        let special = limits.overrides.iter().find(|(address, _)| *address == ip);
-        let most = special.map_or(limits.per_ip, |(_, most)| *most);
+        let overridden = limits.overrides.iter().find(|(address, _)| *address == ip);
+        let max = overridden.map_or(limits.per_ip, |(_, max)| *max);
         self.with(|open| {
             let count = open.per_ip.get(&ip).copied().unwrap_or(0);
-            if count >= most {
-                return Err(most);
+            if count >= max {
+                return Err(max);
             }
             open.total += 1;
             *open.per_listener.entry(listener.name.clone()).or_default() += 1;
@@ -162,22 +163,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_has_its_own_bound_and_gets_it_back() {
-        let [owner, guest] = [IpAddr::from([127, 0, 0, 1]), IpAddr::from([10, 0, 0, 9])];
+    fn per_ip_limit_is_enforced_and_released() {
+        let [local, blocked] = [IpAddr::from([127, 0, 0, 1]), IpAddr::from([10, 0, 0, 9])];
         let limits = ConnectionLimits {
             total: 9,
             per_ip: 2,
-            overrides: vec![(guest, 0)],
+            overrides: vec![(blocked, 0)],
             per_listener: HashMap::new(),
             rates: HashMap::new(),
         };
         let listener = Endpoint { name: "A".into(), is_protected: false };
         let connections = ConnectionLimiter::new(limits);
-        let first = connections.admit(owner, &listener).expect("one of two");
-        let _second = connections.admit(owner, &listener).expect("two of two");
-        assert_eq!(connections.admit(owner, &listener).err(), Some(2));
-        assert_eq!(connections.admit(guest, &listener).err(), Some(0));
+        let first = connections.admit(local, &listener).expect("one of two");
+        let _second = connections.admit(local, &listener).expect("two of two");
+        assert_eq!(connections.admit(local, &listener).err(), Some(2));
+        assert_eq!(connections.admit(blocked, &listener).err(), Some(0));
         drop(first);
-        assert!(connections.admit(owner, &listener).is_ok());
+        assert!(connections.admit(local, &listener).is_ok());
     }
 }

@@ -14,18 +14,18 @@ use vltava_client::stores::Secret;
 use vltava_client::{AdminConfig, Client, NodeVersions, Resource};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Between rounds in which nobody answered.
+/// The delay after a round in which no node responded.
 const PAUSE: Duration = Duration::from_millis(500);
 /// How long a new node waits for the cluster that it joins.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 const NEW_CLUSTER: &str = "Bootstrap servers only locate a running cluster. To create one, set \
     controller.quorum.voters=ID@HOST:PORT,... (--voters) on all of its controllers";
-const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// A name server that takes longer is not asked about this machine.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+/// The timeout of checks that must not delay startup, such as the DNS lookup of whether an address is this host's.
 const LOOKUP_MAX: Duration = Duration::from_secs(1);
 
-/// Those of the nodes that are not this one, which listens at `own`. A configuration of Kafka's names the node itself
-/// where it is the only one of its cluster: then there is nobody to join.
+/// `nodes` without this node, which listens on `own`. A single-node Kafka configuration lists the node itself, which
+/// leaves no node to join.
 pub fn others(nodes: &[Address], own: &[SocketAddr]) -> Vec<Address> {
     nodes.iter().filter(|node| !is_own(node, own)).cloned().collect()
 }
@@ -35,22 +35,22 @@ fn is_own(node: &Address, own: &[SocketAddr]) -> bool {
     if same_port.is_empty() {
         return false;
     }
-    let (tell, found) = mpsc::channel();
+    let (sender, found) = mpsc::channel();
     let (host, port) = (node.host.clone(), node.port);
-    // It ends by itself, whether anybody still listens or not.
-    thread::spawn(move || tell.send((host.as_str(), port).to_socket_addrs().map(Vec::from_iter)));
+    // The thread exits when the lookup ends, even if the receiver has timed out.
+    thread::spawn(move || sender.send((host.as_str(), port).to_socket_addrs().map(Vec::from_iter)));
     let Ok(Ok(addresses)) = found.recv_timeout(LOOKUP_MAX) else { return false };
-    let is_here = |address: &SocketAddr| {
+    let is_local = |address: &SocketAddr| {
         let ip = address.ip().to_canonical();
         let listens = same_port.iter().any(|socket| socket.ip().is_unspecified() || socket.ip().to_canonical() == ip);
         // Only an address of this machine can be bound.
         listens && UdpSocket::bind((ip, 0)).is_ok()
     };
-    addresses.iter().any(is_here)
+    addresses.iter().any(is_local)
 }
 
-/// The cluster's id, from the first node that tells it; waits for one to come up. `security` has the options of a client
-/// that is let in; none where nobody is asked for anything.
+/// The cluster id from the first node that responds. Waits for one to start. `security` has the client options for TLS
+/// and authentication, and is empty if neither is needed.
 pub fn cluster_id(nodes: &[Address], security: &[(String, Secret)]) -> Result<Text, String> {
     wait_for_cluster_id(nodes, security, NEW_CLUSTER)
 }
@@ -62,7 +62,7 @@ fn wait_for_cluster_id(nodes: &[Address], security: &[(String, Secret)], advice:
     while Instant::now() < deadline {
         for node in nodes {
             let is_first = last.is_empty();
-            match ask(node, security) {
+            match request_cluster_id(node, security) {
                 Ok(id) => return Ok(id),
                 Err(why) => last = format!("{node}: {why}"),
             }
@@ -91,12 +91,14 @@ pub fn running_cluster_id(config: &Config) -> Result<Option<Text>, String> {
     if has_metadata_log(config) {
         // Only a check, which must not delay a restart.
         let nodes = if config.must_join { config.join.clone() } else { Vec::new() };
-        return Ok(in_parallel(nodes, LOOKUP_MAX, move |node| ask(node, &security).ok()).pop());
+        return Ok(in_parallel(nodes, LOOKUP_MAX, move |node| request_cluster_id(node, &security).ok()).pop());
     }
     if config.voters.len() < 2 {
         return Ok(None);
     }
-    let found = in_parallel(peers(config), 2 * TIMEOUT, move |node| Some((node.clone(), ask(node, &security).ok()?)));
+    let found = in_parallel(peers(config), 2 * TIMEOUT, move |node| {
+        Some((node.clone(), request_cluster_id(node, &security).ok()?))
+    });
     let Some((first, id)) = found.first() else { return Ok(None) };
     match found.iter().find(|(_, other)| other != id) {
         // A node that joins does not vote until it has caught up, so the first voters must not join each other.
@@ -225,7 +227,7 @@ fn with_client<T>(
     })
 }
 
-fn ask(node: &Address, security: &[(String, Secret)]) -> Result<Text, String> {
+fn request_cluster_id(node: &Address, security: &[(String, Secret)]) -> Result<Text, String> {
     // A client would retry a refused connection until its timeout.
     let mut stream = connect(node)?;
     if security.is_empty() {
@@ -258,10 +260,10 @@ fn exchange(stream: &mut TcpStream, request: &[u8]) -> Result<Bytes, String> {
         _ => error.to_string(),
     })?;
     let length = usize::try_from(i32::from_be_bytes(length)).unwrap_or(usize::MAX);
-    if length > ANSWER_BYTES_MAX {
+    if length > RESPONSE_BYTES_MAX {
         return Err("the response is not in the Kafka protocol; check the port and security protocol".to_owned());
     }
-    let mut answer = vec![0; length];
-    stream.read_exact(&mut answer).map_err(text)?;
-    Ok(Bytes::from(answer))
+    let mut response = vec![0; length];
+    stream.read_exact(&mut response).map_err(text)?;
+    Ok(Bytes::from(response))
 }

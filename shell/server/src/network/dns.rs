@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use tokio::sync::oneshot;
 
-/// Lookups that may wait at a time in this process; the system ends each by itself after a while.
+/// The maximum number of pending lookups in this process. The system's resolver times out each of them.
 const LOOKUPS_MAX: usize = 16;
 
 static LOOKUPS: AtomicUsize = AtomicUsize::new(0);
@@ -18,17 +18,17 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         return Ok(vec![SocketAddr::new(ip, port)]);
     }
     let lookup = Lookup::begin(&LOOKUPS).ok_or_else(|| io::Error::other("too many pending DNS lookups"))?;
-    let (tell, found) = oneshot::channel();
+    let (sender, found) = oneshot::channel();
     let host = host.to_owned();
     thread::Builder::new().name("resolver".to_owned()).spawn(move || {
         let _lookup = lookup;
-        // Who asked may have given up.
-        let _ = tell.send((host.as_str(), port).to_socket_addrs().map(Iterator::collect));
+        // The caller may have timed out.
+        let _ = sender.send((host.as_str(), port).to_socket_addrs().map(Iterator::collect));
     })?;
     found.await.unwrap_or_else(|_| Err(io::Error::other("the DNS lookup was aborted")))
 }
 
-/// One of the lookups that may wait.
+/// The slot of one pending lookup, released on drop.
 struct Lookup(&'static AtomicUsize);
 
 impl Lookup {

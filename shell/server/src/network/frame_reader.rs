@@ -16,16 +16,16 @@ use std::task::{Context, Poll};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-/// A stream whose last frame was at least this long is expected to bring such a one again.
+/// After a frame of at least this size, the next one is expected to be large too.
 const LARGE_BYTES: usize = 16 << 10;
-/// What is read of an expected large frame before its length is known.
+/// How much of an expected large frame is read before its length is known.
 const PEEK_BYTES: usize = 1 << 10;
-/// What one stream may read before others have their turn.
+/// How much one stream may read before it yields to the others.
 const TURN_BYTES: usize = 1 << 20;
-/// The system wakes a stream once this much is there, where a frame lacks more. Who writes through TLS writes 16 KiB at
-/// a time, and a waking for each would cost more than opening them.
+/// The largest receive low watermark, for a frame that is missing more bytes. TLS peers write 16 KiB records, and a
+/// wakeup for each would cost more than decrypting it.
 const WAKE_BYTES_MAX: usize = 128 << 10;
-/// For less than this there is no need to tell the system.
+/// A smaller low watermark is not worth the system call.
 const WAKE_BYTES_MIN: usize = 8 << 10;
 pub const PREFIX_BYTES: usize = 4;
 
@@ -39,53 +39,54 @@ pub trait FrameSink {
     const FRAME: &'static str;
 
     fn stream(&self) -> &TcpStream;
-    /// Where TLS is spoken on the stream.
+    /// The TLS session, if the stream uses TLS.
     fn session(&self) -> Option<&RefCell<Session>>;
     fn memory(&self) -> &Arc<RequestMemory>;
     fn scratch(&self) -> &RefCell<Vec<u8>>;
     /// Whether the next frame is wanted now.
     fn may_read(&self) -> bool;
-    /// Whether there is memory to read on; where not, the taker sees to it that the stream is looked at again.
+    /// Whether there is memory to continue reading. If not, the sink must arrange for the stream to be polled again.
     fn has_memory(&self, incoming: Option<&PartialFrame>) -> bool;
     /// Checks an announced length before anything is allocated for it.
     fn checked_length(&self, announced: i32) -> Result<usize, End>;
-    /// How much of a frame is allocated before its bytes arrive, where the last one was `last_length` long.
+    /// How much of a frame is allocated before its bytes arrive, given the length of the previous frame.
     fn trusted_bytes(&self, length: usize, last_length: usize) -> usize;
     fn take(&self, frame: Bytes);
-    /// Bytes have come.
+    /// Called when bytes arrive.
     fn on_activity(&self);
 }
 
 #[derive(Default)]
 pub struct FrameReader {
-    /// A frame of which a part has arrived.
+    /// A partially received frame.
     incoming: Option<PartialFrame>,
-    /// What was received and not yet cut: part of a length, or frames that came while none was wanted.
+    /// Bytes that are not split into frames yet: part of a length prefix, or frames that arrived while reading was
+    /// paused.
     rest: Bytes,
     /// Length of the last frame.
     last_length: usize,
-    /// How many bytes the system waits for before it says that some are there; 0 where it was never told.
-    wakes_from: usize,
+    /// The socket's receive low watermark, or 0 if it was never set.
+    low_watermark: usize,
 }
 
 impl FrameReader {
-    /// Goes on behind a handshake, with what came together with its last part.
+    /// A reader that starts with the bytes that arrived together with the end of the TLS handshake.
     pub fn after(early: &[u8], memory: &Arc<RequestMemory>) -> FrameReader {
         let rest = if early.is_empty() { Bytes::new() } else { copied(early, memory) };
         FrameReader { rest, ..FrameReader::default() }
     }
 
-    /// True where a frame has arrived in part only.
+    /// Whether a frame is partially received.
     pub fn is_mid_frame(&self) -> bool {
         self.incoming.is_some() || !self.rest.is_empty()
     }
 
-    /// Reads and hands on: pending where nothing is there or memory is short, ready where the stream has had its turn
-    /// or may not read on.
+    /// Reads frames and passes them to the sink. Pending if there is no data or no memory, ready if the turn is used up
+    /// or the sink wants no more frames.
     pub fn read<T: FrameSink>(&mut self, context: &mut Context<'_>, sink: &T) -> Poll<Result<(), End>> {
         if self.rest.len() >= PREFIX_BYTES {
             let mut rest = std::mem::take(&mut self.rest);
-            let used = self.cut(&rest, sink)?;
+            let used = self.split(&rest, sink)?;
             rest.advance(used);
             self.rest = rest;
         }
@@ -95,7 +96,7 @@ impl FrameReader {
                 return Poll::Pending;
             }
             let Poll::Ready(ready) = sink.stream().poll_read_ready(context) else {
-                self.sleep_for_enough(sink);
+                self.update_low_watermark(sink);
                 return Poll::Pending;
             };
             ready.map_err(|error| lost(&error))?;
@@ -108,18 +109,18 @@ impl FrameReader {
         Poll::Ready(Ok(()))
     }
 
-    /// Has the system wake this stream when there is something worth it. Never for more than what must still come.
-    fn sleep_for_enough<T: FrameSink>(&mut self, sink: &T) {
+    /// Sets the receive low watermark to avoid needless wakeups. It never exceeds the bytes that are still missing.
+    fn update_low_watermark<T: FrameSink>(&mut self, sink: &T) {
         let held = sink.session().map_or(0, |session| session.borrow().held_bytes());
-        let lacks = self.incoming.as_ref().map_or(0, PartialFrame::lacks).saturating_sub(held);
-        let enough = if lacks < WAKE_BYTES_MIN { 1 } else { lacks.min(WAKE_BYTES_MAX) };
-        // Where the system does not do it, it wakes for every byte as before.
-        if enough != self.wakes_from.max(1) && platform::set_receive_low_watermark(sink.stream(), enough).is_ok() {
-            self.wakes_from = enough;
+        let missing = self.incoming.as_ref().map_or(0, PartialFrame::lacks).saturating_sub(held);
+        let enough = if missing < WAKE_BYTES_MIN { 1 } else { missing.min(WAKE_BYTES_MAX) };
+        // If this fails, the kernel keeps the previous watermark.
+        if enough != self.low_watermark.max(1) && platform::set_receive_low_watermark(sink.stream(), enough).is_ok() {
+            self.low_watermark = enough;
         }
     }
 
-    /// Receives through the scratch and cuts what came.
+    /// Receives into the scratch buffer and splits the bytes into frames.
     fn receive_next<T: FrameSink>(&mut self, sink: &T) -> Result<usize, End> {
         let scratch = &mut *sink.scratch().borrow_mut();
         let held = self.rest.len();
@@ -127,11 +128,11 @@ impl FrameReader {
         self.rest = Bytes::new();
         let want = if self.last_length >= LARGE_BYTES { PEEK_BYTES } else { scratch.len() };
         let received = receive(sink, &mut [IoSliceMut::new(&mut scratch[held..want])], held > 0)?;
-        self.cut_and_keep(&scratch[..held + received], sink)?;
+        self.split_and_keep(&scratch[..held + received], sink)?;
         Ok(received)
     }
 
-    /// Receives the rest of a frame where it belongs, and with the same call what the next one begins with.
+    /// Receives the rest of a frame into its own buffer and, in the same call, the start of the next frame.
     fn receive_more<T: FrameSink>(&mut self, sink: &T) -> Result<usize, End> {
         let incoming = self.incoming.as_mut().expect("the caller saw it");
         if incoming.is_full() {
@@ -150,26 +151,24 @@ impl FrameReader {
             let frame = incoming.finish();
             self.last_length = frame.len();
             sink.take(frame);
-            self.cut_and_keep(&scratch[..received - wanted], sink)?;
+            self.split_and_keep(&scratch[..received - wanted], sink)?;
         }
         Ok(received)
     }
 
-    /// Receives through TLS, which hands on pieces of its own length.
+    /// Receives through TLS, whose record boundaries are independent of the frames.
     fn receive_tls<T: FrameSink>(&mut self, session: &mut Session, sink: &T) -> Result<usize, End> {
         let is_mid_frame = self.is_mid_frame();
-        let received = session.open(
-            |space| receive(sink, &mut [IoSliceMut::new(space)], is_mid_frame),
-            |piece| self.take_on(piece, sink),
-        )?;
+        let received = session
+            .open(|space| receive(sink, &mut [IoSliceMut::new(space)], is_mid_frame), |piece| self.feed(piece, sink))?;
         if session.is_over() {
             return Err(ended::<T>(self.is_mid_frame()));
         }
         Ok(received)
     }
 
-    /// Goes on with what came elsewhere: the rest of a frame first, and then more of them.
-    pub fn take_on<T: FrameSink>(&mut self, mut piece: &[u8], sink: &T) -> Result<(), End> {
+    /// Consumes bytes that were received elsewhere: first the rest of the current frame, then further frames.
+    pub fn feed<T: FrameSink>(&mut self, mut piece: &[u8], sink: &T) -> Result<(), End> {
         if let Some(mut incoming) = self.incoming.take() {
             let used = incoming.take(piece);
             if !incoming.is_whole() {
@@ -182,23 +181,24 @@ impl FrameReader {
             piece = &piece[used..];
         }
         if self.rest.is_empty() {
-            return self.cut_and_keep(piece, sink);
+            return self.split_and_keep(piece, sink);
         }
         let joined = [&std::mem::take(&mut self.rest), piece].concat();
-        self.cut_and_keep(&joined, sink)
+        self.split_and_keep(&joined, sink)
     }
 
-    /// Cuts what came through the scratch, and keeps what cannot be cut yet.
-    fn cut_and_keep<T: FrameSink>(&mut self, came: &[u8], sink: &T) -> Result<(), End> {
-        let used = self.cut(came, sink)?;
-        if used < came.len() {
-            self.rest = copied(&came[used..], sink.memory());
+    /// Splits `received` into frames, and keeps what cannot be split yet.
+    fn split_and_keep<T: FrameSink>(&mut self, received: &[u8], sink: &T) -> Result<(), End> {
+        let used = self.split(received, sink)?;
+        if used < received.len() {
+            self.rest = copied(&received[used..], sink.memory());
         }
         Ok(())
     }
 
-    /// Hands on the whole frames at the front of `bytes`, and begins one that is there in part; the bytes used.
-    fn cut<T: FrameSink>(&mut self, bytes: &[u8], sink: &T) -> Result<usize, End> {
+    /// Passes the complete frames at the front of `bytes` to the sink, and starts a partial one. Returns the number of
+    /// bytes consumed.
+    fn split<T: FrameSink>(&mut self, bytes: &[u8], sink: &T) -> Result<usize, End> {
         let mut left = bytes;
         while sink.may_read()
             && let Some((prefix, after)) = left.split_first_chunk::<PREFIX_BYTES>()
@@ -220,8 +220,8 @@ impl FrameReader {
     }
 }
 
-/// One receive call: the bytes that came, 0 where none were there. A short one emptied the socket, so that the next
-/// attempt waits for the system's word instead of finding out by a call.
+/// One receive call. Returns the number of bytes, or 0 if none were available. A short read has drained the socket, so
+/// it clears the readiness, which saves a call that would fail with `WouldBlock`.
 fn receive<T: FrameSink>(sink: &T, into: &mut [IoSliceMut<'_>], is_mid_frame: bool) -> Result<usize, End> {
     let stream = sink.stream();
     let size = into.iter().map(|slice| slice.len()).sum();
@@ -240,17 +240,17 @@ fn receive<T: FrameSink>(sink: &T, into: &mut [IoSliceMut<'_>], is_mid_frame: bo
             sink.on_activity();
             Ok(count)
         }
-        (None, Err(error)) if !is_no_answer(&error) => Err(lost(&error)),
+        (None, Err(error)) if !is_retryable(&error) => Err(lost(&error)),
         (None, _) => Ok(0),
     }
 }
 
-/// The other end sends nothing more.
+/// The peer has closed its side of the connection.
 fn ended<T: FrameSink>(is_mid_frame: bool) -> End {
     End(is_mid_frame.then(|| format!("disconnected in the middle of a {}", T::FRAME)))
 }
 
-fn is_no_answer(error: &io::Error) -> bool {
+fn is_retryable(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted)
 }
 

@@ -14,12 +14,12 @@ use std::ops::ControlFlow;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-/// Pieces that leave in one call.
+/// The most buffers in one vectored write.
 const PIECES_PER_CALL: usize = 32;
-/// File ranges up to this size are copied and leave together with what surrounds them: one call instead of two, and
-/// cheaper than setting up a transfer from the page cache.
+/// File ranges up to this size are copied and sent with the surrounding bytes: one call instead of two, and cheaper
+/// than setting up a transfer from the page cache.
 const COPIED_FILE_BYTES_MAX: u32 = 8 << 10;
-/// Most bytes of a file that one call takes.
+/// The most bytes of a file that one call sends.
 const FILE_CALL_BYTES_MAX: u32 = 1 << 20;
 /// The bytes encrypted for one connection before it yields. Encryption takes far longer than sending file ranges.
 const ENCRYPTED_TURN_BYTES: usize = 1 << 20;
@@ -29,9 +29,9 @@ const KEPT_QUEUE: usize = 8;
 #[derive(Default)]
 pub struct SendQueue {
     queue: VecDeque<Part<LocalFile>>,
-    /// All bytes that wait, those in files too.
+    /// All queued bytes, including file ranges.
     unsent: u64,
-    /// Those of them that are held in memory.
+    /// The part of `unsent` that is in memory.
     in_memory: usize,
     /// Encrypted bytes that the socket has not accepted yet. They are sent before the queue.
     encrypted: Bytes,
@@ -60,7 +60,7 @@ impl SendQueue {
     fn push_file(&mut self, file: LocalFile, position: u64, length: u32) {
         if length <= COPIED_FILE_BYTES_MAX {
             let mut copy = vec![0; length as usize];
-            // A range that cannot be read whole fails below, where it is to be sent.
+            // A range that cannot be read completely is queued as a file range, and fails when it is sent.
             if file.read_at(position, &mut copy) == Ok(copy.len()) {
                 return self.push_bytes(copy.into());
             }
@@ -98,7 +98,7 @@ impl SendQueue {
                 Part::Bytes(_) => self.flush_bytes(stream)?,
                 Part::File { file, position, length } => {
                     let want = (*length).min(FILE_CALL_BYTES_MAX) as usize;
-                    // A short transfer is no sign of a full socket here: the file may have ended.
+                    // A short transfer does not mean that the socket is full: the file may have ended.
                     let call = || platform::send_file(stream, file.raw(), *position, want);
                     let sent = attempt(stream, 0, call).inspect_err(|error| {
                         if !is_peer_gone(error) {
@@ -138,7 +138,7 @@ impl SendQueue {
         if session.uses_ktls() {
             let before = self.unsent;
             self.flush(stream)?;
-            session.has_left(before - self.unsent).map_err(io::Error::other)?;
+            session.count_sent(before - self.unsent).map_err(io::Error::other)?;
         }
         Ok(())
     }
@@ -148,7 +148,7 @@ impl SendQueue {
         let mut turn = 0;
         while !self.is_empty() && turn < ENCRYPTED_TURN_BYTES {
             if self.encrypted.is_empty() {
-                self.encrypted = session.seal(
+                self.encrypted = session.encrypt_and_send(
                     |space| self.move_into(space).map_err(Failure::Connection),
                     |encrypted| {
                         turn += encrypted.len();
@@ -169,7 +169,7 @@ impl SendQueue {
         Ok(())
     }
 
-    /// Moves what waits to where it is sealed, from files as well. The number of bytes.
+    /// Moves queued data, including file ranges, into the plaintext buffer `space`. Returns the number of bytes.
     fn move_into(&mut self, space: &mut [u8]) -> io::Result<usize> {
         let mut filled = 0;
         while filled < space.len()
@@ -193,7 +193,7 @@ impl SendQueue {
                     let read = read.map_err(|error| io::Error::other(error.to_string()))?;
                     let read = u32::try_from(read).expect("no more is read than was asked for");
                     if read == 0 {
-                        return Err(cut());
+                        return Err(truncated_error());
                     }
                     *position += u64::from(read);
                     *length -= read;
@@ -209,7 +209,7 @@ impl SendQueue {
         Ok(filled)
     }
 
-    /// Sends the run of byte pieces at the front in one call.
+    /// Sends the consecutive in-memory parts at the front of the queue in one call.
     fn flush_bytes(&mut self, stream: &TcpStream) -> io::Result<ControlFlow<()>> {
         let mut slices = [IoSlice::new(&[]); PIECES_PER_CALL];
         let (mut count, mut want, mut more) = (0, 0, false);
@@ -234,7 +234,7 @@ impl SendQueue {
         Ok(if sent < want { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     }
 
-    /// Drops `sent` bytes from the byte pieces at the front.
+    /// Drops `sent` bytes from the in-memory parts at the front of the queue.
     fn sent(&mut self, mut sent: usize) {
         self.unsent -= sent as u64;
         self.in_memory -= sent;
@@ -250,39 +250,39 @@ impl SendQueue {
     }
 }
 
-/// One call on the socket: how much it took, or `None` where it takes nothing now. A call that took less than `full_below`
-/// filled the socket, so that the next attempt waits for the system's word instead of finding out by a call.
+/// One write to the socket. Returns the bytes sent, or `None` if it would block. A write of less than `full_below` has
+/// filled the socket, so it clears the readiness, which saves a call that would fail with `WouldBlock`.
 fn attempt(
     stream: &TcpStream,
     full_below: usize,
     mut call: impl FnMut() -> io::Result<usize>,
 ) -> io::Result<Option<usize>> {
-    let mut took = None;
+    let mut written = None;
     let outcome = stream.try_io(Interest::WRITABLE, || {
         let sent = loop {
             match call() {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                // A file that became shorter than what was promised from it: the response cannot be completed.
-                Ok(0) => return Err(cut()),
+                // The file is shorter than the announced range, so the response cannot be completed.
+                Ok(0) => return Err(truncated_error()),
                 other => break other?,
             }
         };
-        took = Some(sent);
+        written = Some(sent);
         if sent < full_below { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
     });
     match outcome {
         Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
-        _ => Ok(took),
+        _ => Ok(written),
     }
 }
 
-/// One call on the socket with one piece: how much it took.
+/// One write of a single buffer. Returns the bytes sent.
 fn attempt_piece(stream: &TcpStream, piece: &[u8]) -> io::Result<usize> {
     let call = || platform::send(stream, &[IoSlice::new(piece)], false);
     Ok(attempt(stream, piece.len(), call)?.unwrap_or(0))
 }
 
-fn cut() -> io::Error {
+fn truncated_error() -> io::Error {
     io::Error::other("a segment was truncated while it was being sent")
 }
 
@@ -293,7 +293,7 @@ mod tests {
     use crate::storage::write_back::{PacedFile, WriteBack};
 
     #[tokio::test]
-    async fn a_file_that_cannot_be_sent_is_in_doubt() {
+    async fn failed_sendfile_marks_the_file_as_in_doubt() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let stream = TcpStream::connect(listener.local_addr().expect("bound")).await.expect("a listener");
         stream.writable().await.expect("nothing was sent yet");

@@ -29,7 +29,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 use vltava_client::stores::Secret;
 
-/// How long a shard may take to answer before the broker is called unhealthy.
+/// A shard that takes longer to respond makes the broker unhealthy.
 pub(super) const RESPONSE_MAX: Duration = Duration::from_secs(2);
 const PROMETHEUS_TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -89,8 +89,9 @@ pub async fn serve(at: Endpoint, shards: Vec<Mailbox>, memory: Arc<RequestMemory
 async fn guard(State(password): State<Option<Secret>>, request: Request, next: Next) -> Response {
     let given = request.headers().get(header::AUTHORIZATION).and_then(|given| given.to_str().ok());
     if password.is_some_and(|password| !given.is_some_and(|given| has_password(given, password.0.as_bytes()))) {
-        let asked = [(header::WWW_AUTHENTICATE, "Basic realm=\"vltava\"")];
-        return (StatusCode::UNAUTHORIZED, asked, "authentication required (vltava.http.password)\n").into_response();
+        let challenge = [(header::WWW_AUTHENTICATE, "Basic realm=\"vltava\"")];
+        return (StatusCode::UNAUTHORIZED, challenge, "authentication required (vltava.http.password)\n")
+            .into_response();
     }
     next.run(request).await
 }
@@ -126,7 +127,7 @@ async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse 
             };
             (StatusCode::OK, [(header::CONTENT_TYPE, PROMETHEUS_TEXT)], metrics::text(shards, process, &mut history))
         }
-        // Half of the figures would look like counters that began anew.
+        // Metrics of only some shards would look like counter resets.
         Err(stuck) => {
             let text = lines(sources.watchdog.warnings().into_iter().chain([stuck]));
             (StatusCode::SERVICE_UNAVAILABLE, [(header::CONTENT_TYPE, "text/plain")], text)
@@ -138,19 +139,19 @@ async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse 
 async fn health_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
     let node = NodeView { shards: sources.shards.clone(), watchdog: sources.watchdog.clone() };
     let known = node.health_issues().await.into_iter();
-    let (hindering, notes): (Vec<HealthIssue>, Vec<HealthIssue>) = known.partition(|ailment| ailment.hinders);
-    let (status, title) = match (hindering.is_empty(), notes.is_empty()) {
+    let (failures, warnings): (Vec<HealthIssue>, Vec<HealthIssue>) = known.partition(|issue| issue.hinders);
+    let (status, title) = match (failures.is_empty(), warnings.is_empty()) {
         (true, true) => (StatusCode::OK, "healthy\n"),
         (true, false) => (StatusCode::OK, "ready, with warnings:\n"),
         (false, _) => (StatusCode::SERVICE_UNAVAILABLE, "alive, and not ready:\n"),
     };
-    (status, title.to_owned() + &lines(hindering) + &lines(notes))
+    (status, title.to_owned() + &lines(failures) + &lines(warnings))
 }
 
-/// A line for each; shards may know of the same.
-fn lines(ailments: impl IntoIterator<Item = HealthIssue>) -> String {
-    let line = |ailment: HealthIssue| format!("{}: {}\n", ailment.kind, ailment.text);
-    ailments.into_iter().map(line).collect::<BTreeSet<String>>().into_iter().collect()
+/// One line per issue, without the duplicates that several shards report.
+fn lines(issues: impl IntoIterator<Item = HealthIssue>) -> String {
+    let line = |issue: HealthIssue| format!("{}: {}\n", issue.kind, issue.text);
+    issues.into_iter().map(line).collect::<BTreeSet<String>>().into_iter().collect()
 }
 
 /// Liveness: fails only if a shard is unresponsive, because a restart cannot fix external problems.
@@ -165,15 +166,15 @@ async fn liveness_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse
 pub(super) async fn observe(shards: &[Mailbox], with_metrics: bool) -> Result<Vec<MetricsSnapshot>, HealthIssue> {
     let stuck =
         || HealthIssue::hinders("stuck", format!("a shard did not respond within {} ms", RESPONSE_MAX.as_millis()));
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for shard in shards {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         shard.send(Mail::Observe { reply, with_metrics }).map_err(|_| stuck())?;
-        answers.push(answer);
+        responses.push(response);
     }
     let mut observations = Vec::new();
-    for answer in answers {
-        let observed = timeout(RESPONSE_MAX, answer).await.ok().and_then(Result::ok);
+    for response in responses {
+        let observed = timeout(RESPONSE_MAX, response).await.ok().and_then(Result::ok);
         observations.push(*observed.ok_or_else(stuck)?);
     }
     Ok(observations)
@@ -184,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_comes_as_a_users_or_as_a_token() {
+    fn password_is_accepted_as_basic_auth_or_bearer_token() {
         for given in ["Bearer a:b", "bearer  a:b", "Basic dXNlcjphOmI=", "basic OmE6Yg=="] {
             assert!(has_password(given, b"a:b"), "{given}");
         }

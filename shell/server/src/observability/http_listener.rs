@@ -16,9 +16,9 @@ use tokio_rustls::server::TlsStream;
 use tokio_rustls::{Accept, TlsAcceptor};
 
 const CONNECTIONS_MAX: usize = 64;
-/// After this a connection is closed when it next waits for a request; scrapers open a new one.
+/// An older connection is closed when it next waits for I/O. Scrapers then open a new one.
 const AGE_MAX: Duration = Duration::from_secs(60);
-/// Pause after an error of accepting, such as too many open files.
+/// The delay after an accept error, such as too many open files.
 const RETRY: Duration = Duration::from_millis(100);
 
 pub struct BoundedListener {
@@ -71,22 +71,22 @@ enum Transport {
     Plain(TcpStream),
     Handshaking(Box<Accept<TcpStream>>),
     Tls(Box<TlsStream<TcpStream>>),
-    /// Its handshake failed.
+    /// The TLS handshake failed.
     Failed,
 }
 
-/// What can be read from and written to.
+/// A plaintext or TLS stream.
 trait Stream: AsyncRead + AsyncWrite + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
 
 impl Transport {
-    /// Once the handshake is over, where there is one.
+    /// The stream, once any TLS handshake has completed.
     fn poll_stream(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Pin<&mut dyn Stream>>> {
         if let Transport::Handshaking(accept) = self {
-            // It may not be asked again once it has answered.
-            let greeted = ready!(Pin::new(&mut **accept).poll(context));
-            let (transport, failed) = match greeted {
+            // The future must not be polled again after it has completed.
+            let accepted = ready!(Pin::new(&mut **accept).poll(context));
+            let (transport, failed) = match accepted {
                 Ok(stream) => (Transport::Tls(Box::new(stream)), None),
                 Err(error) => (Transport::Failed, Some(error)),
             };

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// A cause is told at most once in this time.
+/// Each cause is logged at most once per interval.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// Causes that are told apart at a time.
+/// The most causes that are tracked at a time.
 const CAUSES_MAX: usize = 64;
 
 #[derive(Default)]
@@ -20,21 +20,21 @@ struct Logged {
 }
 
 impl LogLimiter {
-    /// Logs that a connection was closed or refused, unless the same was told just before.
+    /// Logs that a connection was closed or refused, unless the same cause was logged recently.
     pub fn closed(&mut self, now: Instant, peer: SocketAddr, cause: &str) {
         if let Some(suppressed) = self.is_due(now, cause) {
             tracing::warn!(peer = %peer, "closed the connection from {peer}: {cause}{}", more(suppressed));
         }
     }
 
-    /// Logs a line that belongs to no single connection, unless it was told just before.
+    /// Logs a line that is not about a single connection, unless it was logged recently.
     pub fn warn(&mut self, now: Instant, line: &str) {
         if let Some(suppressed) = self.is_due(now, line) {
             tracing::warn!("{line}{}", more(suppressed));
         }
     }
 
-    /// How many went untold since the last one, where it is time for a line.
+    /// If a line is due, the number of lines that were suppressed since the last one.
     fn is_due(&mut self, now: Instant, cause: &str) -> Option<u64> {
         if let Some(logged) = self.causes.get_mut(cause) {
             if now.saturating_duration_since(logged.at) < INTERVAL {
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cause_is_told_once_in_an_interval_with_the_count_of_the_rest() {
+    fn cause_is_logged_once_per_interval_with_the_suppressed_count() {
         let mut log_limiter = LogLimiter::default();
         let start = Instant::now();
         assert_eq!(log_limiter.is_due(start, "too large"), Some(0));

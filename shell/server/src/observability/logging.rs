@@ -34,14 +34,14 @@ impl std::str::FromStr for Format {
     }
 }
 
-/// What clients may change of the log while the process runs; the log is one for the whole process.
+/// The process-wide log level, which admin clients can change at runtime.
 static LOGGERS: OnceLock<Arc<Loggers>> = OnceLock::new();
 
 pub(crate) fn loggers() -> Arc<Loggers> {
     LOGGERS.get().cloned().unwrap_or_default()
 }
 
-/// Starts to log: `level` is a level, or a filter as in `info,server=debug`.
+/// Initializes logging. `level` is a level, or a filter such as `info,server=debug`.
 pub fn start(level: &str, format: Format) -> Result<(), String> {
     let is_word = !level.contains(['=', ',', '[', ':']);
     if is_word && level.trim().parse::<LevelFilter>().is_err() {
@@ -53,7 +53,7 @@ pub fn start(level: &str, format: Format) -> Result<(), String> {
     let lines = fmt::layer().with_writer(std::io::stderr).with_target(false);
     let lines = match format {
         Format::Text => {
-            // What a line is about stands in its words.
+            // The message already contains what the other fields say.
             let fields = debug_fn(|writer: &mut Writer<'_>, field, value: &dyn Debug| match field.name() {
                 "message" => writer.write_str(&escape_controls(&format!("{value:?}"), &[])),
                 _ => Ok(()),
@@ -63,7 +63,7 @@ pub fn start(level: &str, format: Format) -> Result<(), String> {
         Format::Json => lines.with_writer(|| JsonLines).json().flatten_event(true).with_filter(filter).boxed(),
     };
     tracing_subscriber::registry().with(lines).try_init().map_err(|error| error.to_string())?;
-    // There is one log: whoever came first has set them.
+    // Logging is process-wide, so the first call wins.
     let _ = LOGGERS.set(loggers);
     Ok(())
 }
@@ -112,7 +112,7 @@ struct Levels {
 }
 
 impl Levels {
-    /// Whether more is wanted than an operator needs.
+    /// Whether the level is debug or trace.
     fn is_detailed(&self) -> bool {
         let given = || self.given.max_level_hint().map_or(LogLevel::Trace, level_of);
         self.loggers.changed().unwrap_or_else(given) > LogLevel::Info

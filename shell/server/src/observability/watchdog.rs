@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 const INTERVAL: Duration = Duration::from_secs(5);
-/// An address is dialed once in so many looks.
+/// The advertised addresses are probed once in this many checks.
 const CHECKS_PER_DIAL: u64 = 6;
 const DIAL_MAX: Duration = Duration::from_secs(5);
 
@@ -57,7 +57,7 @@ impl Watchdog {
                 format!("{what}. Check advertised.listeners, unless only clients can reach that address"),
             )
         });
-        let certificates = tls::ending().into_iter().map(|text| HealthIssue::note("certificate", text));
+        let certificates = tls::expiry_warnings().into_iter().map(|text| HealthIssue::note("certificate", text));
         disks.chain(addresses).chain(certificates).collect()
     }
 

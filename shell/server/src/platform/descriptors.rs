@@ -7,9 +7,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-/// Most that is kept for what is open for a moment, and for listeners, locks and event loops.
+/// The most descriptors reserved for short-lived files, listeners, locks and event loops.
 const MOMENTARY_MAX: usize = 1024;
-/// Most that is kept free of files before there are connections.
+/// The most descriptors reserved for connections that are not open yet.
 const FOR_CONNECTIONS_MAX: usize = 1024;
 
 static FILES: AtomicUsize = AtomicUsize::new(0);
@@ -50,7 +50,7 @@ const OPEN_FILES_MIN: u64 = 4096;
 /// Raises the soft limit on file descriptors to the hard limit.
 pub(crate) fn raise_limit() {
     let limit = getrlimit(Resource::Nofile);
-    // macOS grants no more than this where it claims to have no limit.
+    // macOS grants no more than this if it reports an unlimited hard limit.
     let modest = limit.current.map(|current| current.max(10_240));
     let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum: limit.maximum });
     if limit.current != limit.maximum && raise(limit.maximum).is_err() && raise(modest).is_err() {
@@ -64,22 +64,22 @@ pub(crate) fn raise_limit() {
     }
 }
 
-/// How many files are to be closed.
+/// How many log files should be closed.
 pub(crate) fn files_too_many() -> usize {
     SHARES.files_too_many(FILES.load(Relaxed), CONNECTIONS.load(Relaxed))
 }
 
-/// Whether there may be one more file or connection.
+/// Whether another file or connection may be opened.
 pub(crate) fn has_room() -> bool {
     FILES.load(Relaxed) + CONNECTIONS.load(Relaxed) < SHARES.both
 }
 
 #[derive(Debug, PartialEq, Eq)]
 struct Shares {
-    /// What files and connections may have together.
+    /// The limit for files and connections together.
     both: usize,
     for_connections: usize,
-    /// What files may have, however many connections there are.
+    /// The minimum for files, however many connections there are.
     for_files: usize,
 }
 
@@ -89,12 +89,12 @@ impl Shares {
         Shares { both, for_connections: (both / 2).min(FOR_CONNECTIONS_MAX), for_files: both / 8 }
     }
 
-    /// Down to a little below what there may be, so that not each new one closes another. There is always room for some
-    /// connections more.
+    /// Goes an eighth below the limit, so that not every newly opened file closes another. Always leaves descriptors
+    /// for some more connections.
     fn files_too_many(&self, files: usize, connections: usize) -> usize {
         let for_connections = self.for_connections.max(connections + (self.both / 8).min(FOR_CONNECTIONS_MAX));
-        let most = self.both.saturating_sub(for_connections).max(self.for_files);
-        if files <= most { 0 } else { files - most + most / 8 }
+        let files_max = self.both.saturating_sub(for_connections).max(self.for_files);
+        if files <= files_max { 0 } else { files - files_max + files_max / 8 }
     }
 }
 
@@ -103,7 +103,7 @@ mod tests {
     use super::Shares;
 
     #[test]
-    fn files_make_room_for_connections_and_keep_a_few() {
+    fn files_yield_descriptors_to_connections_but_keep_a_minimum() {
         let shares = Shares::of(400);
         assert_eq!(shares, Shares { both: 300, for_connections: 150, for_files: 37 });
         let left = |files, connections| files - shares.files_too_many(files, connections);

@@ -6,19 +6,19 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::fd::{AsFd, AsRawFd};
 use std::sync::OnceLock;
 
-/// As `libc` has it for TLS 1.3.
+/// The kernel's version number for TLS 1.3.
 const VERSION: u16 = 0x0304;
 
-/// Whether the system has TLS 1.3, found out by trying once. Its module must be loaded, unless this process may have it
-/// loaded.
+/// Whether the kernel supports TLS 1.3, probed once. The `tls` module must be loaded, unless this process may trigger
+/// loading it.
 pub fn has_tls() -> bool {
     static HAS: OnceLock<bool> = OnceLock::new();
-    let tried = || {
+    let probe = || {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let socket = TcpStream::connect(listener.local_addr()?)?;
         enable_ktls(&socket, &[0; 16], &[0; 12], 0)
     };
-    *HAS.get_or_init(|| tried().is_ok())
+    *HAS.get_or_init(|| probe().is_ok())
 }
 
 /// Makes the kernel encrypt all further writes to the socket with AES-GCM.
@@ -45,14 +45,14 @@ pub fn enable_ktls<S: AsFd>(socket: S, key: &[u8], iv: &[u8; 12], number: u64) -
 #[expect(unsafe_code, reason = "rustix does not know this message; all that it points to is on the stack")]
 pub fn send_close_notify<S: AsFd>(socket: S) -> io::Result<()> {
     const ALERT: u8 = 21;
-    /// A buffer that is aligned as messages are.
+    /// A control message buffer with the alignment of `cmsghdr`.
     #[repr(C)]
     struct Control(libc::cmsghdr, [u8; 8]);
-    let mut goodbye = [1_u8, 0];
-    let mut piece = libc::iovec { iov_base: goodbye.as_mut_ptr().cast(), iov_len: goodbye.len() };
-    // SAFETY: all zeroes are a header and a message of nothing.
+    let mut close_notify = [1_u8, 0];
+    let mut piece = libc::iovec { iov_base: close_notify.as_mut_ptr().cast(), iov_len: close_notify.len() };
+    // SAFETY: all-zero bytes are a valid `Control` and a valid, empty `msghdr`.
     let (mut control, mut message): (Control, libc::msghdr) = unsafe { (std::mem::zeroed(), std::mem::zeroed()) };
-    // SAFETY: it only counts.
+    // SAFETY: it only computes a length.
     let length = unsafe { libc::CMSG_LEN(1) } as usize;
     (control.0.cmsg_level, control.0.cmsg_type) = (libc::SOL_TLS, libc::TLS_SET_RECORD_TYPE);
     control.0.cmsg_len = length as _;
@@ -66,12 +66,12 @@ pub fn send_close_notify<S: AsFd>(socket: S) -> io::Result<()> {
     if sent < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
-/// Sets an option of a socket that rustix does not know.
+/// Sets a socket option that rustix does not support.
 #[expect(unsafe_code, reason = "the pointer is to a value that is borrowed for the call, of the size that is told")]
 pub(super) fn set<S: AsFd, T>(socket: &S, level: libc::c_int, option: libc::c_int, value: &T) -> io::Result<()> {
     let size = libc::socklen_t::try_from(size_of::<T>()).expect("options are short");
     let socket = socket.as_fd().as_raw_fd();
-    // SAFETY: the system reads `size` bytes from `value`, which outlives the call, and the socket is borrowed for it.
+    // SAFETY: the kernel reads `size` bytes from `value`, which outlives the call, and the socket is borrowed for it.
     let done = unsafe { libc::setsockopt(socket, level, option, std::ptr::from_ref(value).cast(), size) };
     if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
@@ -84,35 +84,35 @@ mod tests {
     use rustls::{ContentType, ProtocolVersion};
     use std::io::{Read, Write};
 
-    /// What Linux has sealed is opened by rustls.
+    /// rustls decrypts what the kernel has encrypted.
     #[test]
-    fn the_system_says_what_it_is_told() {
+    fn kernel_encrypts_data_and_close_notify_with_the_given_key() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
-        let mut near = TcpStream::connect(listener.local_addr().expect("bound")).expect("it listens");
-        let (mut far, _) = listener.accept().expect("it has connected");
-        let is_sealed = enable_ktls(&near, &[7; 32], &[9; 12], 5).is_ok();
-        assert_eq!(is_sealed, has_tls());
-        if !is_sealed {
+        let mut sender = TcpStream::connect(listener.local_addr().expect("bound")).expect("it listens");
+        let (mut receiver, _) = listener.accept().expect("it has connected");
+        let is_enabled = enable_ktls(&sender, &[7; 32], &[9; 12], 5).is_ok();
+        assert_eq!(is_enabled, has_tls());
+        if !is_enabled {
             return;
         }
-        near.write_all(b"rivers").expect("it takes so little");
-        send_close_notify(&near).expect("it can be said");
-        drop(near);
+        sender.write_all(b"rivers").expect("it takes so little");
+        send_close_notify(&sender).expect("it can be said");
+        drop(sender);
         let mut arrived = Vec::new();
-        far.read_to_end(&mut arrived).expect("it ends");
+        receiver.read_to_end(&mut arrived).expect("it ends");
         let suite = TLS13_AES_256_GCM_SHA384.tls13().expect("it is one");
-        let mut opener = suite.aead_alg.decrypter([7; 32].into(), [9; 12].into());
-        let (mut left, mut heard) = (&mut arrived[..], Vec::new());
+        let mut decrypter = suite.aead_alg.decrypter([7; 32].into(), [9; 12].into());
+        let (mut left, mut records) = (&mut arrived[..], Vec::new());
         for number in 5..7 {
             let (head, rest) = left.split_at_mut(5);
             let (piece, rest) = rest.split_at_mut(usize::from(u16::from_be_bytes([head[3], head[4]])));
             let message = InboundOpaqueMessage::new(ContentType::ApplicationData, ProtocolVersion::TLSv1_2, piece);
-            let opened = opener.decrypt(message, number).expect("it is sealed as it was told");
-            heard.push((opened.typ, opened.payload.to_vec()));
+            let decrypted = decrypter.decrypt(message, number).expect("it is sealed as it was told");
+            records.push((decrypted.typ, decrypted.payload.to_vec()));
             left = rest;
         }
         assert!(left.is_empty());
         let expected = [(ContentType::ApplicationData, b"rivers".to_vec()), (ContentType::Alert, vec![1, 0])];
-        assert_eq!(heard, expected);
+        assert_eq!(records, expected);
     }
 }

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 /// Whether a byte can be read without waiting for the disk.
 pub fn is_cached(file: &File, position: u64) -> bool {
     match preadv2(file, &mut [IoSliceMut::new(&mut [0])], position, ReadWriteFlags::NOWAIT) {
-        // A file system that cannot say is read as any other: it may wait, but it answers.
+        // On a file system without `RWF_NOWAIT`, fall back to a read that may block.
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => rustix::io::pread(file, &mut [0], position).is_ok(),
         read => read.is_ok(),
     }
@@ -22,7 +22,7 @@ pub fn is_cached(file: &File, position: u64) -> bool {
 /// Reserves space up to `length` without changing the file's length.
 pub fn reserve(file: &File, length: u64) -> io::Result<()> {
     match fallocate(file, FallocateFlags::KEEP_SIZE, 0, length) {
-        // Reserving is help, not a promise of this file system.
+        // Preallocation is an optimization that not every file system supports.
         Ok(()) | Err(Errno::OPNOTSUPP) => Ok(()),
         Err(error) => Err(error.into()),
     }
@@ -67,7 +67,7 @@ pub fn dirty_bytes_max() -> Option<u64> {
     Some(pages.saturating_mul(memory >> 20).checked_div(machine >> 20)? * rustix::param::page_size() as u64)
 }
 
-/// Sends the pieces; `more` says that a file range follows at once, so that both can share a packet.
+/// Sends the buffers. `more` means that a file range follows immediately, so that both can share a packet.
 pub fn send<S: AsFd>(socket: S, pieces: &[IoSlice<'_>], more: bool) -> io::Result<usize> {
     let flags = if more { SendFlags::NOSIGNAL | SendFlags::MORE } else { SendFlags::NOSIGNAL };
     match pieces {
@@ -82,12 +82,12 @@ pub fn send_file<S: AsFd>(socket: S, file: &File, position: u64, length: usize) 
     Ok(rustix::fs::sendfile(socket, file, Some(&mut offset), length)?)
 }
 
-/// The kernel's name for its own run, or `None` where it does not tell.
+/// The kernel's boot id, or `None` if it is unavailable.
 pub fn boot_id() -> Option<String> {
     std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()
 }
 
-/// Detects a peer that vanished without a word after about two minutes of silence.
+/// Detects a dead peer after about two minutes without traffic.
 pub fn keep_alive<S: AsFd>(socket: S) -> io::Result<()> {
     use rustix::net::sockopt;
     sockopt::set_socket_keepalive(&socket, true)?;
@@ -97,15 +97,15 @@ pub fn keep_alive<S: AsFd>(socket: S) -> io::Result<()> {
     Ok(())
 }
 
-/// Detects within about ten seconds that the other end of a link is silent, whether or not something waits to be
-/// acknowledged: a cut network must not hold up a cluster.
+/// Detects a dead peer of a link within about ten seconds, whether or not data is unacknowledged: a network partition
+/// must not stall the cluster.
 pub fn detect_dead_peer<S: AsFd>(socket: S) -> io::Result<()> {
     use rustix::net::sockopt;
     sockopt::set_socket_keepalive(&socket, true)?;
     sockopt::set_tcp_keepidle(&socket, std::time::Duration::from_secs(4))?;
     sockopt::set_tcp_keepintvl(&socket, std::time::Duration::from_secs(1))?;
     sockopt::set_tcp_keepcnt(&socket, 4)?;
-    // Beside this the count means nothing: a probe without an answer ends the connection once this time is over.
+    // This overrides the probe count: an unacknowledged probe closes the connection after this timeout.
     sockopt::set_tcp_user_timeout(&socket, 8000)?;
     Ok(())
 }
@@ -117,7 +117,7 @@ pub fn set_receive_low_watermark<S: AsFd>(socket: S, bytes: usize) -> io::Result
     super::ktls::set(&socket, libc::SOL_SOCKET, libc::SO_RCVLOWAT, &count)
 }
 
-/// Where data belongs that nobody gave a place: to a service run by root, or to a user (the XDG base directories).
+/// The default data directory: the service directory for root, and otherwise the user's XDG data directory.
 pub fn data_dir(xdg_data_home: Option<&Path>, home: Option<&Path>) -> Option<PathBuf> {
     if rustix::process::geteuid().is_root() {
         return Some(PathBuf::from("/var/lib/vltava"));
@@ -125,11 +125,11 @@ pub fn data_dir(xdg_data_home: Option<&Path>, home: Option<&Path>) -> Option<Pat
     xdg_data_home.map(|data| data.join("vltava")).or_else(|| home.map(|home| home.join(".local/share/vltava")))
 }
 
-/// What this process uses, where the kernel tells.
+/// The resource usage of this process, if `/proc` is available.
 pub fn usage() -> Option<super::Usage> {
     use rustix::process::{Resource, getrlimit};
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    // The name of the program stands in brackets, and may have blanks and brackets in it.
+    // The command name is in parentheses, and may itself contain spaces and parentheses.
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     let ticks = fields.get(11)?.parse::<f64>().ok()? + fields.get(12)?.parse::<f64>().ok()?;
     let pages: u64 = fields.get(21)?.parse().ok()?;

@@ -7,15 +7,15 @@ use std::ops::Range;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
-/// Most bytes of a file that are copied to a socket at a time.
+/// The most bytes of a file that one call copies to a socket.
 const COPY_BYTES: usize = 64 << 10;
 
-/// There is no read that refuses to wait here: this one answers always, and may wait.
+/// There is no non-blocking file read here, so this may block until the byte is cached.
 pub fn is_cached(file: &File, position: u64) -> bool {
     rustix::io::pread(file, &mut [0], position).is_ok()
 }
 
-/// Space cannot be reserved here without changing the file's length; a full disk shows at the write instead.
+/// Space cannot be reserved here without changing the file's length, so a full disk is detected by the write.
 pub fn reserve(_file: &File, _length: u64) -> io::Result<()> {
     Ok(())
 }
@@ -33,8 +33,8 @@ pub fn dirty_bytes_max() -> Option<u64> {
     None
 }
 
-/// Sends the pieces; that more follows cannot be said here. A closed peer is an error and no signal, for Rust programs
-/// ignore SIGPIPE from the start.
+/// Sends the buffers. There is no `MSG_MORE` here. A closed peer causes an error and no signal, because Rust binaries
+/// ignore SIGPIPE by default.
 pub fn send<S: AsFd>(socket: S, pieces: &[IoSlice<'_>], _more: bool) -> io::Result<usize> {
     Ok(sendmsg(socket, pieces, &mut SendAncillaryBuffer::default(), SendFlags::empty())?)
 }
@@ -49,28 +49,28 @@ pub fn send_file<S: AsFd>(socket: S, file: &File, position: u64, length: usize) 
     Ok(rustix::net::send(socket, &buffer[..read], SendFlags::empty())?)
 }
 
-/// The kernel's name for its own run, or `None` where it does not tell.
+/// The kernel's boot id, or `None` if it is unavailable.
 pub fn boot_id() -> Option<String> {
-    let said = std::process::Command::new("/usr/sbin/sysctl").args(["-n", "kern.bootsessionuuid"]).output().ok()?;
-    said.status.success().then(|| String::from_utf8(said.stdout).ok()).flatten()
+    let output = std::process::Command::new("/usr/sbin/sysctl").args(["-n", "kern.bootsessionuuid"]).output().ok()?;
+    output.status.success().then(|| String::from_utf8(output.stdout).ok()).flatten()
 }
 
-/// Detects a peer that vanished without a word, at the system's own pace.
+/// Detects a dead peer with the kernel's default keepalive intervals.
 pub fn keep_alive<S: AsFd>(socket: S) -> io::Result<()> {
     Ok(rustix::net::sockopt::set_socket_keepalive(socket, true)?)
 }
 
-/// Detects that the other end of a link is silent, at the system's own pace; requests have time-outs of their own.
+/// Detects a dead peer of a link with the kernel's default keepalive intervals. Requests have their own timeouts.
 pub fn detect_dead_peer<S: AsFd>(socket: S) -> io::Result<()> {
     keep_alive(socket)
 }
 
-/// Whether such a wish spares anything is not known here: every byte is said at once.
+/// Does nothing, because its benefit here is unknown: every byte wakes the reader.
 pub fn set_receive_low_watermark<S: AsFd>(_socket: S, _bytes: usize) -> io::Result<()> {
     Ok(())
 }
 
-/// Only Linux has TLS.
+/// Only Linux has kernel TLS.
 pub fn has_tls() -> bool {
     false
 }
@@ -85,7 +85,7 @@ pub fn send_close_notify<S: AsFd>(_socket: S) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Where data belongs that nobody gave a place: to a service run by root, or to a user.
+/// The default data directory: the service directory for root, and otherwise the user's data directory.
 pub fn data_dir(xdg_data_home: Option<&Path>, home: Option<&Path>) -> Option<PathBuf> {
     if rustix::process::geteuid().is_root() {
         return Some(PathBuf::from("/var/lib/vltava"));
@@ -94,7 +94,7 @@ pub fn data_dir(xdg_data_home: Option<&Path>, home: Option<&Path>) -> Option<Pat
     xdg_data_home.map(|data| data.join("vltava")).or_else(|| home.map(|home| home.join(of_user)))
 }
 
-/// What this process uses: nobody tells.
+/// Resource usage is not available here.
 pub fn usage() -> Option<super::Usage> {
     None
 }

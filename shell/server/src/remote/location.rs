@@ -17,7 +17,7 @@ const REGION: &str = "vltava.remote.storage.region";
 const KEY_ID: &str = "vltava.remote.storage.access.key.id";
 const SECRET: &str = "vltava.remote.storage.secret.access.key";
 
-/// The broker retries for ever, and reports each failure. These retries only hide single errors from it.
+/// The broker retries indefinitely, and reports each failure. These retries only hide isolated errors from it.
 const RETRY: RetryConfig = RetryConfig {
     backoff: BackoffConfig { init_backoff: Duration::from_millis(100), max_backoff: Duration::from_secs(2), base: 2.0 },
     max_retries: 3,
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_url_names_its_service_and_prefix() {
+    fn url_is_parsed_into_service_and_prefix() {
         for (url, expected) in [
             ("s3://data/kafka/eu/", r#"S3 { bucket: "data" } kafka/eu"#),
             ("S3://data", r#"S3 { bucket: "data" } "#),
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named_without_repeating_a_secret() {
+    fn errors_name_the_setting_without_quoting_secrets() {
         for url in [
             "data",
             "/mnt/data",

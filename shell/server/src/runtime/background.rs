@@ -36,7 +36,7 @@ impl BackgroundThread {
                 let watchdog = Arc::new(self.watchdog);
                 let zookeeper_task =
                     self.zookeeper_task.map(|zookeeper| tokio::task::spawn_local(zookeeper.run(first.clone())));
-                tls::tell(self.tls_listeners.clone());
+                tls::register_listeners(self.tls_listeners.clone());
                 let clients = move || self.doors.current().outward.link_tls.values().cloned().collect();
                 tokio::task::spawn_local(tls::keep(self.tls_listeners, clients));
                 if let Some(open) = self.http {
@@ -46,7 +46,7 @@ impl BackgroundThread {
                     () = first.closed() => {}
                     () = watchdog.run() => {}
                 }
-                // It ends with the last shard, unless ZooKeeper does not answer.
+                // The task ends with the last shard, unless ZooKeeper does not respond.
                 if let Some(zookeeper_task) = zookeeper_task {
                     let _ = tokio::time::timeout(ZOOKEEPER_STOP_MAX, zookeeper_task).await;
                 }

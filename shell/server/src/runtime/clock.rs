@@ -3,7 +3,7 @@
 use broker::types::{self, Now, Timestamp};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// The time of day.
+/// The wall-clock time.
 #[must_use]
 pub fn wall() -> Timestamp {
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
@@ -17,7 +17,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Must be made once for a process: the core's moments of different clocks cannot be compared.
+    /// Create one per process: the core's instants from different clocks are not comparable.
     #[must_use]
     pub fn start() -> Clock {
         Clock { origin: Instant::now() }
@@ -34,7 +34,7 @@ impl Clock {
         types::Instant(u64::try_from(micros).unwrap_or(u64::MAX))
     }
 
-    /// The system's moment for one of the core's; one that lies beyond what the system can tell is far enough away.
+    /// Converts an instant of the core to the system's. One that would overflow becomes a year from now.
     #[must_use]
     pub fn moment(self, at: types::Instant) -> Instant {
         const FAR: Duration = Duration::from_secs(86_400 * 365);

@@ -154,9 +154,10 @@ impl Server {
 
     fn is_ready(&self) -> bool {
         let (reply, observed) = tokio::sync::oneshot::channel();
-        let waits = |ailment: &broker::HealthIssue| matches!(ailment.kind, "no_controller" | "fenced" | "stopping");
+        let prevents_readiness =
+            |issue: &broker::HealthIssue| matches!(issue.kind, "no_controller" | "fenced" | "stopping");
         self.shards[0].send(Mail::Observe { reply, with_metrics: false }).is_ok()
-            && observed.blocking_recv().is_ok_and(|observed| !observed.ailments.iter().any(waits))
+            && observed.blocking_recv().is_ok_and(|observed| !observed.ailments.iter().any(prevents_readiness))
     }
 
     /// Shuts the node down and releases its log directories. Fails if a shard fails or does not stop in time.
@@ -177,7 +178,7 @@ impl Server {
     /// Enough for a process that exits afterwards.
     fn stop_threads(self) -> Result<(), String> {
         for mailbox in &self.shards {
-            // A shard that is gone needs no telling.
+            // The shard may have exited already.
             let _ = mailbox.send(Mail::Stop);
         }
         let end = Instant::now() + STOP_MAX;
@@ -195,7 +196,7 @@ impl Server {
                 }
             }
         }
-        // Then its port is free, too.
+        // Joining it also releases the HTTP port.
         let _ = self.background.join();
         Ok(())
     }

@@ -44,7 +44,7 @@ impl ShardThread {
         match executor::new() {
             Ok(runtime) => {
                 guard.clean = runtime.block_on(self.serve());
-                // Jobs that still run lose nothing: what they have not done is done at the next start.
+                // Running jobs can be abandoned: the next start repeats their unfinished work.
                 runtime.shutdown_background();
             }
             Err(error) => tracing::error!("cannot start the runtime of shard {}: {error}", guard.me),
@@ -78,7 +78,7 @@ struct ExitGuard {
 
 impl Drop for ExitGuard {
     fn drop(&mut self) {
-        // Nobody listens any more where the process is ending anyway.
+        // The receiver is gone only if the process is exiting anyway.
         let _ = self.events.send(if self.clean { Event::Stopped } else { Event::Died(self.me) });
     }
 }

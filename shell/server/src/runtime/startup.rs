@@ -145,9 +145,9 @@ fn find_cluster(
     is_new: bool,
     zookeeper_id: Option<Text>,
 ) -> Result<(Vec<Address>, Option<Text>), String> {
-    let may_found = config.voters.len() > 1 && !config.must_join && is_new;
-    let join = if may_found { Vec::new() } else { discovery::others(&config.join, sockets) };
-    // Several voters derive the id from their addresses unless one of them runs; a lone one has chosen it.
+    let may_create_cluster = config.voters.len() > 1 && !config.must_join && is_new;
+    let join = if may_create_cluster { Vec::new() } else { discovery::others(&config.join, sockets) };
+    // Several voters derive the id from their addresses unless one of them is running. A single voter has generated it.
     let nodes = match config.voters.as_slice() {
         [(id, address)] if *id != config.settings.node_id().0 => vec![address.clone()],
         _ => join.clone(),
@@ -178,9 +178,9 @@ fn claim(path: &Path) -> Result<Result<LocalDisk, broker::Missing>, String> {
         Ok(disk) => Ok(Ok(disk.with_private_metadata())),
         Err(Unclaimed::Taken(reason)) => Err(format!("{reason}; stop it, or choose another --data-dir")),
         Err(Unclaimed::Unusable(reason)) => {
-            // As it would be called if it were there.
-            let folder = path.parent().zip(path.file_name());
-            let full = folder.and_then(|(parent, name)| Some(parent.canonicalize().ok()?.join(name)));
+            // The canonical path that the directory would have if it existed.
+            let parent_and_name = path.parent().zip(path.file_name());
+            let full = parent_and_name.and_then(|(parent, name)| Some(parent.canonicalize().ok()?.join(name)));
             let full = full.or_else(|| std::path::absolute(path).ok()).unwrap_or_else(|| path.to_owned());
             Ok(Err(broker::Missing { path: full.display().to_string().into(), reason }))
         }
@@ -252,14 +252,14 @@ mod tests {
     #[test]
     fn warns_about_remotely_reachable_plaintext_listeners() {
         let address = Address { host: String::new(), port: 0 };
-        let says = |protocol, at: &str| {
+        let warns = |protocol, at: &str| {
             let listener =
                 Listener { name: String::new(), address: address.clone(), protocol, door: ListenerAccess::default() };
             unauthenticated_warning(&listener, at.parse().expect("an address")).is_some()
         };
-        assert!(says(SecurityProtocol::Plaintext, "0.0.0.0:9092"));
-        assert!(says(SecurityProtocol::Plaintext, "[2001:db8::1]:9092"));
-        assert!(!says(SecurityProtocol::Plaintext, "127.0.0.1:9092"));
-        assert!(!says(SecurityProtocol::SaslSsl, "0.0.0.0:9092"));
+        assert!(warns(SecurityProtocol::Plaintext, "0.0.0.0:9092"));
+        assert!(warns(SecurityProtocol::Plaintext, "[2001:db8::1]:9092"));
+        assert!(!warns(SecurityProtocol::Plaintext, "127.0.0.1:9092"));
+        assert!(!warns(SecurityProtocol::SaslSsl, "0.0.0.0:9092"));
     }
 }

@@ -15,12 +15,12 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::SystemTime;
 
-/// Events that may wait to be written.
+/// The capacity of the queue, in slots.
 const WAITING_MAX: usize = 10_000;
-/// An event takes one place in the queue for each so many bytes, which bounds the queue in bytes too.
-const PLACE_BYTES: usize = 1024;
-/// Events that are written with one call.
-const AT_ONCE: usize = 256;
+/// An event takes one more slot for each multiple of this size, which bounds the queue in bytes too.
+const SLOT_BYTES: usize = 1024;
+/// The most events that are written with one call.
+const EVENTS_PER_WRITE: usize = 256;
 
 /// A handle to the audit log.
 #[derive(Clone, Debug)]
@@ -34,7 +34,7 @@ enum Target {
 }
 
 impl Audit {
-    /// Opens what `vltava.audit.log` names.
+    /// Opens the target that `vltava.audit.log` names.
     pub fn open(log: &str) -> Result<Audit, String> {
         match log {
             "" | "none" => Ok(Audit(Target::Nowhere)),
@@ -58,9 +58,9 @@ impl Audit {
             Target::File(sender) => {
                 let mut line = line(event).into_bytes();
                 line.push(b'\n');
-                // It is there for as long as the process.
-                let padding = std::iter::repeat_n(Vec::new(), line.len() / PLACE_BYTES);
-                let _ = padding.chain([line]).try_for_each(|place| sender.send(place));
+                // The send result is ignored, because the writer thread lives as long as the process.
+                let padding = std::iter::repeat_n(Vec::new(), line.len() / SLOT_BYTES);
+                let _ = padding.chain([line]).try_for_each(|slot| sender.send(slot));
             }
         }
     }
@@ -74,9 +74,9 @@ fn open(path: &Path) -> std::io::Result<File> {
 
 fn write_all(path: &Path, mut file: File, events: &Receiver<Vec<u8>>) {
     while let Ok(mut lines) = events.recv() {
-        (1..AT_ONCE).map_while(|_| events.try_recv().ok()).for_each(|line| lines.extend(line));
-        // Somebody may have moved it away to begin another.
-        let is_same = |there: std::fs::Metadata| file.metadata().is_ok_and(|ours| ours.ino() == there.ino());
+        (1..EVENTS_PER_WRITE).map_while(|_| events.try_recv().ok()).for_each(|line| lines.extend(line));
+        // The file may have been rotated.
+        let is_same = |at_path: std::fs::Metadata| file.metadata().is_ok_and(|ours| ours.ino() == at_path.ino());
         if !std::fs::metadata(path).is_ok_and(is_same)
             && let Ok(new) = open(path)
         {
@@ -156,7 +156,7 @@ mod tests {
     use std::time::{Duration, Instant};
 
     #[test]
-    fn events_are_lines_and_users_text_stays_text() {
+    fn events_are_escaped_json_lines_and_survive_rotation() {
         let path = std::env::temp_dir().join(format!("vltava-audit-{}", std::process::id()));
         let audit = Audit::open(&path.display().to_string()).expect("it can be written");
         let act = |name: &'static str| AuditEvent {

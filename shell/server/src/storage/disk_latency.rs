@@ -7,31 +7,31 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-/// A call that takes longer is a slow one.
+/// A call that takes longer counts as slow.
 const SLOW_THRESHOLD: Duration = Duration::from_millis(200);
-/// What even a slow disk moves in a millisecond: large calls have so much more time.
+/// The throughput of even a slow disk. A large call gets this much extra time.
 const BYTES_PER_MS: u64 = 10_000;
-/// So many slow calls in the last minute make a slow disk: every disk has one now and then.
+/// A disk is slow after this many slow calls in the last minute. Every disk has an occasional one.
 const SLOW_MIN: usize = 10;
 const MINUTE: Duration = Duration::from_secs(60);
 const REMEMBERED_MAX: usize = 1000;
-/// A call that has not returned for so long is told of while it lasts.
+/// A call that has been blocked for this long is reported while it is still running.
 const STUCK_MIN: Duration = Duration::from_secs(5);
 
-/// What a call waits for.
+/// The type of an I/O call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Call {
     Read,
     Write,
     Sync,
-    /// Files are opened, made, renamed, removed.
+    /// Opening, creating, renaming and removing files.
     Names,
 }
 
-/// The names that metrics have for them.
+/// The metric label of each `Call`.
 const CALLS: [&str; 4] = ["read", "write", "sync", "names"];
 
-/// Calls of one kind, and the time that they took.
+/// The number and total duration of the calls of one type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CallTotals {
     pub calls: u64,
@@ -42,7 +42,7 @@ pub struct CallTotals {
 #[derive(Debug)]
 pub struct DiskLatency {
     root: PathBuf,
-    /// Tells the directories of this process apart, from 1.
+    /// Identifies the directory within this process, starting at 1.
     number: usize,
     totals: [(AtomicU64, AtomicU64); CALLS.len()],
     slow: Mutex<VecDeque<(Instant, Duration)>>,
@@ -61,7 +61,7 @@ impl DiskLatency {
         })
     }
 
-    /// Carries out a call that moves so many bytes.
+    /// Runs and times a call that transfers `bytes` bytes.
     pub fn time<T>(&self, call: Call, bytes: u64, act: impl FnOnce() -> T) -> T {
         let began = Instant::now();
         let result = CURRENT.with(|current| {
@@ -111,8 +111,11 @@ impl DiskLatency {
     /// A warning if the disk is slow or hung.
     pub fn warning(&self, now: Instant) -> Option<String> {
         let root = self.root.display();
-        if let Some(lasts) = stuck(self.number, now) {
-            return Some(format!("the disk of {root} is hung: an I/O call has been blocked for {} s", lasts.as_secs()));
+        if let Some(duration) = stuck(self.number, now) {
+            return Some(format!(
+                "the disk of {root} is hung: an I/O call has been blocked for {} s",
+                duration.as_secs()
+            ));
         }
         let mut slow = self.slow.lock().unwrap_or_else(PoisonError::into_inner);
         while slow.front().is_some_and(|(at, _)| now.saturating_duration_since(*at) > MINUTE) {
@@ -130,7 +133,7 @@ impl DiskLatency {
 /// The I/O call that a thread is executing.
 #[derive(Default)]
 struct CurrentCall {
-    /// Of the directory; 0 between calls.
+    /// The directory's number, or 0 between calls.
     number: AtomicUsize,
     began_ms: AtomicU64,
 }
@@ -163,12 +166,12 @@ fn since_start(now: Instant) -> u64 {
     u64::try_from(now.saturating_duration_since(*START).as_millis()).unwrap_or(u64::MAX)
 }
 
-/// For how long a call to a directory has lasted, where that is too long.
+/// The duration of the oldest running call to a directory, if it is at least `STUCK_MIN`.
 fn stuck(number: usize, now: Instant) -> Option<Duration> {
     let threads = THREADS.lock().unwrap_or_else(PoisonError::into_inner);
-    let there = threads.iter().filter_map(Weak::upgrade).filter(|thread| thread.number.load(Relaxed) == number);
-    let began = there.map(|thread| thread.began_ms.load(Relaxed)).min()?;
-    Some(Duration::from_millis(since_start(now).saturating_sub(began))).filter(|lasts| *lasts >= STUCK_MIN)
+    let in_call = threads.iter().filter_map(Weak::upgrade).filter(|thread| thread.number.load(Relaxed) == number);
+    let began = in_call.map(|thread| thread.began_ms.load(Relaxed)).min()?;
+    Some(Duration::from_millis(since_start(now).saturating_sub(began))).filter(|duration| *duration >= STUCK_MIN)
 }
 
 #[cfg(test)]
@@ -178,26 +181,26 @@ mod tests {
     const LATE: Duration = Duration::from_millis(300);
 
     #[test]
-    fn a_disk_is_slow_where_many_calls_are() {
+    fn many_slow_calls_mark_a_disk_as_slow() {
         let latency = DiskLatency::new(Path::new("/data"));
         let now = Instant::now();
         latency.note(Call::Sync, 10_000_000, LATE);
         (1..SLOW_MIN).for_each(|_| latency.note(Call::Sync, 0, LATE));
         assert_eq!(latency.warning(now), None, "a large call may take its time, and the others are too few");
         latency.note(Call::Write, 0, 2 * LATE);
-        let said = "the disk of /data is slow: 10 I/O calls in the last minute took over 200 ms, the longest 0.6 s";
-        assert_eq!(latency.warning(now).as_deref(), Some(said));
+        let expected = "the disk of /data is slow: 10 I/O calls in the last minute took over 200 ms, the longest 0.6 s";
+        assert_eq!(latency.warning(now).as_deref(), Some(expected));
         assert_eq!(latency.warning(now + 2 * MINUTE), None);
         let written = CallTotals { calls: 1, us_sum: 600_000 };
         assert_eq!(latency.totals().nth(1), Some(("write", written)));
     }
 
     #[test]
-    fn a_call_that_does_not_return_is_told_of() {
+    fn hung_call_is_reported_while_it_blocks() {
         let (latency, other) = (DiskLatency::new(Path::new("/data")), DiskLatency::new(Path::new("/other")));
         let later = Instant::now() + 2 * STUCK_MIN;
-        let said = latency.time(Call::Read, 0, || (latency.warning(later), other.warning(later)));
-        assert!(said.0.is_some_and(|said| said.contains("/data is hung")) && said.1.is_none());
+        let warnings = latency.time(Call::Read, 0, || (latency.warning(later), other.warning(later)));
+        assert!(warnings.0.is_some_and(|warnings| warnings.contains("/data is hung")) && warnings.1.is_none());
         assert_eq!(latency.warning(later), None);
     }
 }

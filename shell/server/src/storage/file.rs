@@ -14,11 +14,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-/// Most pieces that one write call takes (`IOV_MAX` on Linux and macOS).
+/// The most buffers in one vectored write (`IOV_MAX` on Linux and macOS).
 const PIECES_PER_CALL_MAX: usize = 1024;
-/// Distance between the probes that ask whether a range is cached: what the kernel reads ahead at a time.
+/// The distance between page cache probes: the kernel's readahead size.
 const PROBE_BYTES: u64 = 128 << 10;
-/// Bytes of one read where a range is only read to be cached.
+/// The size of each read that loads a range into the page cache.
 const WARM_BYTES: usize = 256 << 10;
 
 /// Clones share the open file, which is closed with the last of them.
@@ -33,7 +33,7 @@ struct Inner {
     path: PathBuf,
     in_doubt: AtomicBool,
     latency: Arc<DiskLatency>,
-    /// Bytes that the next sync has to bring to the disk.
+    /// The bytes written since the last sync.
     unsynced: AtomicU64,
     _descriptor: Descriptor,
 }
@@ -61,7 +61,7 @@ impl LocalFile {
 
     fn write_slices(&self, mut position: u64, mut slices: &mut [IoSlice<'_>]) -> io::Result<()> {
         self.inner.paced.check()?;
-        // Empty pieces at the front would look like a write that does not get on.
+        // Empty buffers at the front would look like a write that makes no progress.
         IoSlice::advance_slices(&mut slices, 0);
         while !slices.is_empty() {
             let batch = &slices[..slices.len().min(PIECES_PER_CALL_MAX)];

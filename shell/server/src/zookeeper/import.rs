@@ -8,7 +8,7 @@ use std::time::Duration;
 use zookeeper_client::{Client, Error};
 
 pub const CONNECT_MAX: Duration = Duration::from_secs(10);
-/// Nodes that are asked for at once.
+/// The number of znodes that are requested concurrently.
 const AT_ONCE: usize = 500;
 
 /// The part of the tree that describes a cluster.
@@ -18,10 +18,10 @@ pub fn read(at: &ZooKeeper) -> Result<Tree, String> {
 
 /// The znodes at and below `roots`.
 pub fn read_roots(at: &ZooKeeper, roots: &[&str], connect_max: Duration) -> Result<Tree, String> {
-    let told = |why: String| format!("ZooKeeper at {}: {why}", at.servers);
+    let describe = |why: String| format!("ZooKeeper at {}: {why}", at.servers);
     executor::block_on(async {
-        let client = session::open(at, connect_max).await.map_err(told)?;
-        read_below(&client, &at.path, roots).await.map_err(|error| told(session::explain(at, &error)))
+        let client = session::open(at, connect_max).await.map_err(describe)?;
+        read_below(&client, &at.path, roots).await.map_err(|error| describe(session::explain(at, &error)))
     })
 }
 
@@ -33,17 +33,17 @@ pub async fn read_below(client: &Client, prefix: &str, roots: &[&str]) -> Result
     let mut left: Vec<String> = roots.iter().map(|path| (*path).to_owned()).collect();
     while !left.is_empty() {
         let paths = left.split_off(left.len().saturating_sub(AT_ONCE));
-        // All are sent before the first answer is waited for.
-        let asked: Vec<_> = paths
+        // All requests are sent before the first response is awaited.
+        let requests: Vec<_> = paths
             .iter()
             .map(|path| {
                 let full = format!("{prefix}{path}");
                 (client.get_data(&full), client.get_children(&full))
             })
             .collect();
-        for (path, (data, children)) in paths.iter().zip(asked) {
+        for (path, (data, children)) in paths.iter().zip(requests) {
             match (data.await, children.await) {
-                // Nobody has needed it.
+                // The znode was never created, or has been deleted.
                 (Err(Error::NoNode), _) | (_, Err(Error::NoNode)) => {}
                 (Err(error), _) | (_, Err(error)) => return Err(error),
                 (Ok((data, _)), Ok((children, _))) => {

@@ -43,15 +43,15 @@ async fn secure(connector: Connector, tls: &Tls, servers: &str) -> Result<Connec
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(authorities.iter().cloned());
     tls_probe::check(servers, roots, identity.as_ref(), tls.names_are_checked).await?;
-    let wrong = |error: Error| format!("TLS: {error}");
-    let mut options = TlsOptions::new().with_pem_ca(&pem_of(&authorities)).map_err(wrong)?;
+    let describe = |error: Error| format!("TLS: {error}");
+    let mut options = TlsOptions::new().with_pem_ca(&pem_of(&authorities)).map_err(describe)?;
     if let Some(Identity { chain, key, .. }) = &identity {
         let label = match key {
             PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
             PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
             _ => "PRIVATE KEY",
         };
-        options = options.with_pem_identity(&pem_of(chain), &pem(label, key.secret_der())).map_err(wrong)?;
+        options = options.with_pem_identity(&pem_of(chain), &pem(label, key.secret_der())).map_err(describe)?;
     }
     if !tls.names_are_checked {
         options = without_names(options);
@@ -72,7 +72,7 @@ fn pem(label: &str, der: &[u8]) -> String {
     format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", Base64::encode_string(der))
 }
 
-/// What went wrong, and what to do about it.
+/// Describes an error and how to fix it.
 pub fn explain(at: &ZooKeeper, error: &Error) -> String {
     let login = at.security.as_ref().ok().and_then(|security| security.login.as_ref());
     match (error, login) {

@@ -20,9 +20,9 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use vltava_client::stores::Identity;
 
-/// How long one server may take.
-const SHAKE_MAX: Duration = Duration::from_secs(5);
-/// Where a ZooKeeper listens when nothing else is said.
+/// The timeout for one server.
+const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
+/// ZooKeeper's default client port.
 const PORT: u16 = 2181;
 
 type Verified<T> = Result<T, rustls::Error>;
@@ -36,7 +36,7 @@ pub fn provide(versions: [bool; 2]) -> Result<(), String> {
         SupportedCipherSuite::Tls13(_) => versions[1],
     });
     let wanted = provider.cipher_suites.clone();
-    // It may be there from the last session.
+    // An earlier session may have installed it.
     let _ = provider.install_default();
     match CryptoProvider::get_default() {
         Some(provider) if provider.cipher_suites == wanted => Ok(()),
@@ -65,7 +65,7 @@ pub async fn check(
     let connector = TlsConnector::from(Arc::new(config));
     let mut problem = None;
     for server in servers.split(',') {
-        match timeout(SHAKE_MAX, shake(&connector, server)).await {
+        match timeout(HANDSHAKE_MAX, handshake(&connector, server)).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => problem = problem.or(explain(&error).map(|why| format!("{server} {why}"))),
             Err(_) => {}
@@ -74,7 +74,7 @@ pub async fn check(
     problem.map_or(Ok(()), Err)
 }
 
-async fn shake(connector: &TlsConnector, server: &str) -> Result<(), Error> {
+async fn handshake(connector: &TlsConnector, server: &str) -> Result<(), Error> {
     let address = Address::parse(server).or_else(|_| Address::parse(&format!("{server}:{PORT}")));
     let Address { host, port } = address.map_err(Error::other)?;
     let stream = TcpStream::connect((host.as_str(), port)).await?;
@@ -83,7 +83,7 @@ async fn shake(connector: &TlsConnector, server: &str) -> Result<(), Error> {
         ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => Error::new(ErrorKind::ConnectionAborted, error),
         _ => error,
     })?;
-    // In TLS 1.3 a server says only now what it thinks of a client's certificate.
+    // In TLS 1.3, a server rejects a client certificate only after the client has completed the handshake.
     stream.write_all(b"srvr").await?;
     match stream.read(&mut [0; 16]).await? {
         0 => Err(ErrorKind::UnexpectedEof.into()),
@@ -152,7 +152,7 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Verified<ServerCertVerified> {
         match self.inner.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
-            // The name is looked at last.
+            // The name is checked last, so the chain is valid.
             Err(rustls::Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) if !self.names_are_checked => Ok(ServerCertVerified::assertion()),

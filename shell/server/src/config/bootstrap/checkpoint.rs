@@ -1,4 +1,4 @@
-//! The first SCRAM users of a directory that Kafka's own `kafka-storage` has formatted.
+//! Reads the initial SCRAM users from a directory that Kafka's own `kafka-storage` has formatted.
 
 use super::{RawSetting, SCRAM_USERS, has_metadata_file, hashed_entry};
 use std::path::PathBuf;

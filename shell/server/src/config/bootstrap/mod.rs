@@ -14,7 +14,7 @@ pub const CLUSTER_ID: &str = "vltava.cluster.id";
 pub const SCRAM_USERS: &str = "vltava.initial.scram.users";
 const FIELDS: [&str; 7] = ["name", "password", "saltedpassword", "salt", "iterations", "stored_key", "server_key"];
 
-/// Adds the stored settings as the weakest ones, and replaces the users' passwords with SCRAM keys.
+/// Adds the stored settings with the lowest precedence, and replaces the users' passwords with SCRAM keys.
 pub fn complete(given: &mut Vec<RawSetting>, directories: &[PathBuf]) -> Result<(), String> {
     if let Some(path) = directories.iter().map(|path| path.join(BOOTSTRAP_FILE)).find(|path| path.exists()) {
         let mut stored = from_file(&path)?;

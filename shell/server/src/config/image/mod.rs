@@ -23,7 +23,7 @@ const SINGLE_NODE: [(&str, &str); 3] = [
 /// What an image's start script would pass to Kafka.
 #[derive(Default)]
 pub struct Translation {
-    /// Weakest first.
+    /// In order of increasing precedence.
     pub settings: Vec<RawSetting>,
     pub environment: Vec<(String, String)>,
     pub warnings: Vec<String>,

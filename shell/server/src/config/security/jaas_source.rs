@@ -5,7 +5,7 @@ use vltava_client::sources::{JaasFile, Section, SystemProperties};
 
 const SETTING: &str = "vltava.sasl.jaas.file";
 
-/// Read once at the start. As in Kafka, a problem with the file matters only when a section is needed.
+/// Read once at startup. As in Kafka, a problem with the file matters only when a section is needed.
 #[derive(Clone, Default)]
 pub struct JaasSource {
     file: Option<Result<JaasFile, String>>,

@@ -39,7 +39,7 @@ struct ListenerValue {
     value: String,
 }
 
-/// Settings of single listeners, weakest first.
+/// Per-listener settings, in order of increasing precedence.
 #[derive(Clone, Default)]
 pub struct ListenerOverrides {
     own: Vec<ListenerValue>,
@@ -49,7 +49,7 @@ pub struct ListenerOverrides {
 }
 
 impl ListenerOverrides {
-    /// These settings under dynamic ones.
+    /// A copy of these settings with the dynamic overrides applied.
     pub fn with_dynamic(&self, overrides: &Overrides, providers: &Providers) -> Result<ListenerOverrides, String> {
         let mut all = self.clone();
         for (name, value) in overrides {
@@ -74,7 +74,7 @@ impl ListenerOverrides {
     }
 }
 
-/// Passwords get into no log.
+/// Omits the values, so that passwords are never logged.
 impl fmt::Debug for ListenerOverrides {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.own.iter().map(|own| (&own.listener, &own.name))).finish()
@@ -125,8 +125,9 @@ fn own(rest: &str, value: &str) -> Result<ListenerValue, String> {
     if mechanism.is_some() && (is_shared || !name.starts_with("sasl.") && name != "connections.max.reauth.ms") {
         return Err(format!("{name} does not depend on the SASL mechanism: set {PREFIX}{listener}.{name}"));
     }
-    let is_of_one = ["ssl.", "sasl.", "principal.builder.class", "connections.max.reauth.ms", "max.connection"];
-    if !is_of_one.iter().any(|beginning| name.starts_with(beginning)) {
+    let per_listener_prefixes =
+        ["ssl.", "sasl.", "principal.builder.class", "connections.max.reauth.ms", "max.connection"];
+    if !per_listener_prefixes.iter().any(|beginning| name.starts_with(beginning)) {
         return Err(format!("{name} is the same for all listeners: set it without {PREFIX}{listener}."));
     }
     Ok(ListenerValue { listener: normal(listener), mechanism, name: name.to_owned(), value: value.to_owned() })

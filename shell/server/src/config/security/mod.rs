@@ -45,11 +45,11 @@ pub struct OutboundSecurity {
     pub security: Security,
     pub link_tls: BTreeMap<PeerListener, Arc<tls::Client>>,
     pub link_kerberos: BTreeMap<PeerListener, Arc<Initiator>>,
-    /// The same as options of a client, for a node that joins a cluster.
+    /// The same configuration as client options, for a node that joins a cluster.
     pub join_security: Vec<(String, Secret)>,
 }
 
-/// The listener through which brokers reach each other.
+/// The inter-broker listener.
 pub fn between_brokers<'a>(settings: &Settings, listeners: &'a [Listener]) -> Option<&'a Listener> {
     let names: Vec<Text> = listeners.iter().map(|listener| listener.name.as_str().into()).collect();
     broker::between_brokers(settings, &names).map(|at| &listeners[at])
@@ -62,8 +62,8 @@ pub fn secure(
     listeners: &mut [Listener],
     peer: Option<&mut Listener>,
 ) -> Result<OutboundSecurity, Vec<String>> {
-    let way = |listener: &Listener| (Text::from(listener.name.as_str()), listener.protocol);
-    let between_brokers = between_brokers(settings, listeners).map(way);
+    let endpoint = |listener: &Listener| (Text::from(listener.name.as_str()), listener.protocol);
+    let between_brokers = between_brokers(settings, listeners).map(endpoint);
     let mut problems = Vec::new();
     let mut peer = peer;
     for listener in listeners.iter_mut().chain(peer.as_deref_mut()) {
@@ -78,16 +78,19 @@ pub fn secure(
     if settings.boolean(OPTIONAL) && !listeners.iter().any(|listener| listener.door.tls.is_some()) {
         return Err(vec![format!("{OPTIONAL}=true requires a TLS listener: add one, or remove the setting")]);
     }
-    // A listener for controllers that asks nobody who it is must not let in those whom the others keep out.
-    let asks = listeners.iter().any(|listener| listener.door.gate.is_some() || listener.door.tls.is_some());
-    if let Some(peer) = peer.as_deref_mut().filter(|peer| asks && peer.protocol == SecurityProtocol::Plaintext) {
+    // A plaintext controller listener must not admit clients that the secured listeners would reject.
+    let has_secured_listener =
+        listeners.iter().any(|listener| listener.door.gate.is_some() || listener.door.tls.is_some());
+    if let Some(peer) =
+        peer.as_deref_mut().filter(|peer| has_secured_listener && peer.protocol == SecurityProtocol::Plaintext)
+    {
         peer.door.gate = Some(Arc::new(ListenerSecurity { is_for_controllers: true, ..ListenerSecurity::default() }));
     }
-    // By its default a node that has only secured listeners would ask others in plaintext.
+    // Ignore the default value, with which a node that has only secured listeners would connect in plaintext.
     let is_named = settings.is_set("controller.listener.names");
     let named = settings.list("controller.listener.names").first().filter(|_| is_named).map(|name| normal(name));
     let controllers = match (&peer, named) {
-        (Some(peer), _) => Some(way(peer)),
+        (Some(peer), _) => Some(endpoint(peer)),
         (None, Some(name)) => {
             Some((Text::from(name.as_str()), protocol(settings, &name, true).map_err(|why| vec![why])?))
         }
@@ -99,38 +102,39 @@ pub fn secure(
     let mut outward = OutboundSecurity::default();
     outward.security.voters = voters;
     outward.inter_broker = between_brokers.as_ref().map(|(name, _)| name.clone());
-    for (side, way) in [(PeerListener::Brokers, between_brokers), (PeerListener::Controllers, controllers)] {
-        let Some((name, protocol)) = way else { continue };
-        let seen = ListenerSettings::new(settings, own, &name);
+    for (side, endpoint) in [(PeerListener::Brokers, between_brokers), (PeerListener::Controllers, controllers)] {
+        let Some((name, protocol)) = endpoint else { continue };
+        let listener_settings = ListenerSettings::new(settings, own, &name);
         let gate = listeners
             .iter()
             .chain(peer.as_deref())
             .find(|known| *known.name == *name)
             .and_then(|known| known.door.gate.as_deref());
         if protocol.is_sasl() {
-            let fall_back =
-                |why| if is_dedicated { seen.credentials(PeerListener::Controllers, gate) } else { Err(why) };
-            match seen.credentials(side, gate).or_else(fall_back) {
+            let fall_back = |why| {
+                if is_dedicated { listener_settings.credentials(PeerListener::Controllers, gate) } else { Err(why) }
+            };
+            match listener_settings.credentials(side, gate).or_else(fall_back) {
                 Ok(credentials) => drop(outward.security.badges.insert(side, credentials)),
                 Err(why) => problems.push(why),
             }
         }
         if outward.security.badges.get(&side).is_some_and(|credentials| credentials.mechanism == SaslMechanism::Gssapi)
         {
-            match seen.kerberos_initiator() {
+            match listener_settings.kerberos_initiator() {
                 Ok(initiator) => drop(outward.link_kerberos.insert(side, initiator)),
                 Err(why) => problems.push(why),
             }
         }
         if protocol.is_tls() {
-            match tls::Client::new(&|name| seen.text(name), settings.boolean(OPTIONAL)) {
+            match tls::Client::new(&|name| listener_settings.text(name), settings.boolean(OPTIONAL)) {
                 Ok(client) => drop(outward.link_tls.insert(side, client)),
                 Err(why) => problems.push(format!("TLS for connections to other nodes on listener {name}: {why}")),
             }
         }
         if side == voters && protocol != SecurityProtocol::Plaintext {
             outward.join_security =
-                seen.as_client(protocol, outward.security.badges.get(&side)).map_err(|why| vec![why])?;
+                listener_settings.as_client(protocol, outward.security.badges.get(&side)).map_err(|why| vec![why])?;
         }
     }
     problems.dedup();
@@ -140,34 +144,34 @@ pub fn secure(
 
 /// The token validator of `previous` is kept, with the keys that it has downloaded, unless its settings have changed.
 pub fn door(
-    seen: &ListenerSettings<'_>,
+    settings: &ListenerSettings<'_>,
     protocol: SecurityProtocol,
     previous: &ListenerAccess,
 ) -> Result<ListenerAccess, String> {
-    enforcement::check_listener(seen, protocol)?;
-    // As in Kafka, who logs in needs a certificate only where this very listener asks for one.
-    let is_asked_only_here = |name: &str| protocol.is_sasl() && name == "ssl.client.auth";
-    let text = |name: &str| if is_asked_only_here(name) { seen.of(None, name) } else { seen.text(name) };
+    enforcement::check_listener(settings, protocol)?;
+    // As in Kafka, a SASL listener requests a client certificate only if its own `ssl.client.auth` says so.
+    let needs_listener_prefix = |name: &str| protocol.is_sasl() && name == "ssl.client.auth";
+    let text = |name: &str| if needs_listener_prefix(name) { settings.of(None, name) } else { settings.text(name) };
     let tls = protocol.is_tls().then(|| tls::Server::new(&text)).transpose()?;
     let of_oauth =
         |all: Overrides| -> Overrides { all.into_iter().filter(|(name, _)| name.contains("oauthbearer")).collect() };
     let applied = previous.policy.as_ref().and_then(|policy| policy.overrides.clone()).unwrap_or_default();
-    let is_unchanged = of_oauth(applied) == of_oauth(seen.settings.dynamic_security(Some(seen.listener)));
-    let judge = |seen: &ListenerSettings<'_>| match previous
+    let is_unchanged = of_oauth(applied) == of_oauth(settings.settings.dynamic_security(Some(settings.listener)));
+    let judge = |settings: &ListenerSettings<'_>| match previous
         .gate
         .as_ref()
         .and_then(|gate| gate.judge.clone())
         .filter(|_| is_unchanged)
     {
         Some(judge) => Ok(judge),
-        None => token_validator(seen),
+        None => token_validator(settings),
     };
-    let gate = protocol.is_sasl().then(|| seen.gate(judge)).transpose()?.map(Arc::new);
-    let is_ajar = tls.is_some() && seen.settings.boolean(OPTIONAL);
+    let gate = protocol.is_sasl().then(|| settings.gate(judge)).transpose()?.map(Arc::new);
+    let is_ajar = tls.is_some() && settings.settings.boolean(OPTIONAL);
     Ok(ListenerAccess { tls, gate, is_ajar, policy: None })
 }
 
-/// What `listener.security.protocol.map` says of a listener. Whether it makes sense was looked at before.
+/// A listener's protocol in `listener.security.protocol.map`, which has already been validated.
 pub fn mapped(settings: &Settings, name: &str) -> Option<SecurityProtocol> {
     let map = settings.text("listener.security.protocol.map").map_or("", |map| map.as_str());
     let mut pairs = map.split(',').filter_map(|pair| pair.trim().rsplit_once(':'));

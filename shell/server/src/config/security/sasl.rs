@@ -11,7 +11,7 @@ use vltava_client::kerberos::LOGIN_MODULE;
 use vltava_client::sources::Section;
 use vltava_client::stores::Jaas;
 
-/// The users of PLAIN among the options of its login module: `user_alice="secret"`.
+/// The prefix of the options that define users in PLAIN's login module: `user_alice="secret"`.
 const USER: &str = "user_";
 
 impl<'a> ListenerSettings<'a> {
@@ -39,7 +39,7 @@ impl<'a> ListenerSettings<'a> {
         format!("{PREFIX}{listener}.{mechanism}.{JAAS}")
     }
 
-    /// The login module of a mechanism, where there is one.
+    /// The login module of a mechanism, if one is configured.
     pub(super) fn jaas(&self, mechanism: SaslMechanism) -> Result<Option<Jaas>, String> {
         if let Some(section) = self.section(mechanism)? {
             return Ok(section.module(module(mechanism)));
@@ -77,10 +77,10 @@ impl<'a> ListenerSettings<'a> {
         enabled.split(',').map(str::trim).filter(|name| !name.is_empty()).map(mechanism).collect()
     }
 
-    /// The listener's SASL configuration. `judge` creates the OAUTHBEARER token validator.
+    /// The listener's SASL configuration. `new_validator` creates the OAUTHBEARER token validator.
     pub fn gate(
         &self,
-        judge: impl Fn(&ListenerSettings<'_>) -> Result<Arc<dyn TokenValidator>, String>,
+        new_validator: impl Fn(&ListenerSettings<'_>) -> Result<Arc<dyn TokenValidator>, String>,
     ) -> Result<ListenerSecurity, String> {
         let listener = self.listener;
         let mut gate = ListenerSecurity::default();
@@ -105,7 +105,7 @@ impl<'a> ListenerSettings<'a> {
                         ));
                     }
                 }
-                SaslMechanism::OAuthBearer => gate.judge = Some(judge(self)?),
+                SaslMechanism::OAuthBearer => gate.judge = Some(new_validator(self)?),
                 SaslMechanism::Gssapi => gate.acceptor = Some(self.kerberos_acceptor()?),
                 SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => {}
             }
@@ -153,9 +153,9 @@ impl<'a> ListenerSettings<'a> {
             value.ok_or_else(|| format!("{place} has no {name}, which inter-node authentication requires"))
         };
         let credentials = NodeCredentials { mechanism, username: take("username")?, password: take("password")? };
-        let is_let_in =
+        let is_accepted =
             |gate: &ListenerSecurity| gate.passwords.get(&credentials.username) == Some(&credentials.password);
-        if mechanism == SaslMechanism::Plain && gate.is_some_and(|gate| !is_let_in(gate)) {
+        if mechanism == SaslMechanism::Plain && gate.is_some_and(|gate| !is_accepted(gate)) {
             return Err(format!(
                 "{place}: nodes authenticate as {0}, but the listener would reject that credential: add {USER}{0} \
                  with the same password",
@@ -182,11 +182,11 @@ fn module_class(mechanism: SaslMechanism) -> &'static str {
     }
 }
 
-pub(super) fn token_validator(seen: &ListenerSettings<'_>) -> Result<Arc<dyn TokenValidator>, String> {
+pub(super) fn token_validator(settings: &ListenerSettings<'_>) -> Result<Arc<dyn TokenValidator>, String> {
     let mechanism = SaslMechanism::OAuthBearer;
-    let section = seen.section(mechanism)?;
+    let section = settings.section(mechanism)?;
     oauth::validator(&|name| match &section {
         Some(section) if name == JAAS => section.module(module(mechanism)).map(|jaas| jaas.to_inline()),
-        Some(_) | None => seen.of(Some(mechanism), name).or_else(|| seen.text(name)),
+        Some(_) | None => settings.of(Some(mechanism), name).or_else(|| settings.text(name)),
     })
 }

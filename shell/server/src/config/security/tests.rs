@@ -18,7 +18,7 @@ fn read(text: &str) -> Result<Config, String> {
 }
 
 #[test]
-fn a_listener_asks_for_what_its_settings_say() {
+fn listener_uses_its_configured_sasl_settings() {
     let config =
         read(&format!("{SCRAM}{NODE}listener.name.SASL_PLAINTEXT.connections.max.reauth.ms=9000")).expect("right");
     let gate = config.listeners[0].door.gate.as_ref().expect("it asks who comes");
@@ -35,7 +35,7 @@ fn a_listener_asks_for_what_its_settings_say() {
 }
 
 #[test]
-fn what_is_half_configured_is_refused() {
+fn incomplete_security_settings_are_rejected() {
     for (text, expected) in [
         (SCRAM.to_owned(), "scram-sha-512.sasl.jaas.config has no username"),
         (format!("{SCRAM}{NODE}sasl.enabled.mechanisms=SCRAM-SHA-256"), "is not among the sasl.enabled.mechanisms"),
@@ -71,13 +71,13 @@ fn what_is_half_configured_is_refused() {
             "would reject that credential: add user_a",
         ),
     ] {
-        let said = read(&text).expect_err(&text);
-        assert!(said.contains(expected), "{text}\n{said}");
+        let error = read(&text).expect_err(&text);
+        assert!(error.contains(expected), "{text}\n{error}");
     }
 }
 
 #[test]
-fn mapping_rules_take_javas_quoting() {
+fn mapping_rules_support_java_regex_quoting() {
     let rules =
         broker::sasl::KerberosRules::parse(r"RULE:[1:$1@$0](.*@\QB.TEST\E$)s/@\QB.TEST\E$//", "A").expect("valid");
     assert_eq!(rules.user("alice@B.TEST").as_deref(), Ok("alice"));
@@ -97,7 +97,7 @@ fn a_keytab_needs_no_principal_beside_a_ticket_cache() {
 }
 
 #[test]
-fn a_custom_login_module_stops_the_start() {
+fn custom_login_module_fails_startup() {
     for (mechanism, class) in [
         ("PLAIN", "com.example.PlainLoginModule"),
         ("SCRAM-SHA-256", "com.example.ScramLoginModule"),
@@ -115,7 +115,7 @@ fn a_custom_login_module_stops_the_start() {
 }
 
 #[test]
-fn a_security_provider_stops_the_start_of_a_secured_listener() {
+fn security_provider_fails_startup_with_a_secured_listener() {
     let error = read(&format!("{SCRAM}{NODE}security.providers=a.B")).expect_err("it is a plugin");
     assert!(error.contains("security.providers=a.B cannot be enforced"), "{error}");
     read(&format!("{SCRAM}{NODE}security.providers=")).expect("it names no provider");

@@ -30,7 +30,7 @@ impl fmt::Display for ZooKeeper {
     }
 }
 
-/// Takes these settings out of all that were given, of which the last ones are the strongest.
+/// Removes the ZooKeeper settings from both lists and parses them. Later entries take precedence.
 pub fn take(
     file: &mut Vec<RawSetting>,
     others: &mut Vec<RawSetting>,
@@ -51,12 +51,13 @@ pub fn take(
             }
         },
     };
-    // An empty value means something there.
+    // Empty values are significant for the security settings.
     let security = security::read(&|name| given(name).map(|given| given.value.trim()), jaas);
     let connect = last(CONNECT).map(|given| given.value.trim().to_owned());
-    let is_mine = |name: &str| name == CONNECT || name == SESSION_TIMEOUT || connect.is_some() && security::has(name);
+    let is_zookeeper_setting =
+        |name: &str| name == CONNECT || name == SESSION_TIMEOUT || connect.is_some() && security::has(name);
     for given in [file, others] {
-        given.retain(|given| !is_mine(&given.name));
+        given.retain(|given| !is_zookeeper_setting(&given.name));
     }
     Ok(connect.map(|connect| {
         let at = connect.find('/').unwrap_or(connect.len());

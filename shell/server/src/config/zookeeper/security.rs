@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use vltava_client::sources::Section;
 use vltava_client::stores::{Jaas, Kind, Secret, Store, versions};
 
-/// The line that Kafka has in the section `Client` of a JAAS file.
+/// The login module that Kafka reads from the `Client` section of a JAAS file.
 pub const JAAS: &str = "vltava.zookeeper.sasl.jaas.config";
 const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
 const SET_ACL: &str = "zookeeper.set.acl";
@@ -20,7 +20,7 @@ const OCSP: &str = "zookeeper.ssl.ocsp.enable";
 pub const KEYSTORE: &str = "zookeeper.ssl.keystore";
 pub const TRUSTSTORE: &str = "zookeeper.ssl.truststore";
 
-/// Whether a setting is one of these.
+/// Whether `name` is a ZooKeeper security setting.
 pub fn has(name: &str) -> bool {
     let stores = [KEYSTORE, TRUSTSTORE].into_iter().filter_map(|store| name.strip_prefix(store));
     [SET_ACL, ENABLE, SOCKET, NAMES_CHECKED, PROTOCOL, PROTOCOLS, SUITES, CRL, OCSP].contains(&name)
@@ -31,7 +31,7 @@ pub fn has(name: &str) -> bool {
 pub struct Security {
     pub tls: Option<Tls>,
     pub login: Option<Login>,
-    /// `zookeeper.set.acl`: only who made a node may change it.
+    /// `zookeeper.set.acl`: only the creator of a znode may modify it.
     pub sets_acls: bool,
 }
 
@@ -40,7 +40,7 @@ pub struct Tls {
     pub truststore: Store,
     pub keystore: Store,
     pub names_are_checked: bool,
-    /// Whether version 1.2 and version 1.3 are spoken.
+    /// Whether TLS 1.2 and TLS 1.3 are enabled.
     pub versions: [bool; 2],
 }
 
@@ -50,7 +50,8 @@ pub struct Login {
     pub password: Secret,
 }
 
-/// What the settings come to, of which `given` has the strongest. The error says what cannot be had, and what to do instead.
+/// Parses the settings. `given` returns the effective value of each. An error says what is unsupported and what to do
+/// instead.
 pub fn read<'a>(given: &dyn Fn(&str) -> Option<&'a str>, jaas: &JaasSource) -> Result<Security, String> {
     let is_on = |name: &str| match given(name).unwrap_or_default().to_ascii_lowercase().as_str() {
         "" | "false" => Ok(false),
@@ -63,8 +64,8 @@ pub fn read<'a>(given: &dyn Fn(&str) -> Option<&'a str>, jaas: &JaasSource) -> R
         None => jaas.zookeeper()?.as_ref().map(login_from_file).transpose()?,
     };
     let sets_acls = is_on(SET_ACL)?;
-    let is_known = login.is_some() || tls.as_ref().is_some_and(|tls| !tls.keystore.is_empty());
-    if sets_acls && !is_known {
+    let is_authenticated = login.is_some() || tls.as_ref().is_some_and(|tls| !tls.keystore.is_empty());
+    if sets_acls && !is_authenticated {
         return Err(format!(
             "{SET_ACL}=true requires authentication to ZooKeeper: set {JAAS} to the login module in the Client \
              section of Kafka's JAAS file, or set {ENABLE}=true and {KEYSTORE}.location"
@@ -107,14 +108,14 @@ fn tls<'a>(
         several => (PROTOCOLS, several),
     };
     let versions = match protocols {
-        // Java's name for all that it has.
+        // Java's name for all supported versions.
         "" | "TLS" => [true; 2],
         named => versions(named).map_err(|why| format!("{name}={named}: {why}"))?,
     };
     let store = |name: &str| {
         let of = |part: &str| text(&format!("{name}.{part}")).to_owned();
         let kind = match of("type").to_ascii_uppercase().as_str() {
-            // Files that Java calls so are PKCS #12 more often than not; one that is not says how it is converted.
+            // Stores that are declared as JKS are often PKCS #12, so the type is detected from the file.
             "" | "JKS" => None,
             "PEM" => Some(Kind::Pem),
             "PKCS12" => Some(Kind::Pkcs12),
@@ -161,11 +162,11 @@ fn credentials(mut options: BTreeMap<String, String>, place: &str) -> Result<Log
 mod tests {
     use super::*;
 
-    /// What settings, one for each line, come to.
+    /// Parses settings, one per line, and checks the result.
     fn check(text: &str, expected: &str) {
         let given: Vec<(&str, &str)> = text.lines().filter_map(|line| line.trim().split_once('=')).collect();
         assert!(given.iter().all(|(name, _)| *name == JAAS || has(name)), "{text}");
-        let said = match read(
+        let actual = match read(
             &|name| given.iter().rfind(|(known, _)| *known == name).map(|(_, value)| *value),
             &JaasSource::default(),
         ) {
@@ -179,16 +180,16 @@ mod tests {
                 format!("{} {} acls={sets_acls}", tls.unwrap_or_default(), login.unwrap_or_default())
             }
         };
-        assert!(said.contains(expected), "{text}\n{said}");
+        assert!(actual.contains(expected), "{text}\n{actual}");
     }
 
     const LOGIN: &str = "vltava.zookeeper.sasl.jaas.config=org.apache.zookeeper.server.auth.DigestLoginModule required \
                          username=\"vltava\" password=\"ri;ver\";";
 
     #[test]
-    fn what_kafka_has_is_understood() {
+    fn parses_kafkas_zookeeper_security_settings() {
         check("", "  acls=false");
-        // As in Kafka, the rest is nothing without it.
+        // As in Kafka, the other TLS settings are ignored while TLS is disabled.
         check("zookeeper.ssl.client.enable=false\nzookeeper.ssl.crl.enable=true", "  acls=false");
         let all = "zookeeper.ssl.client.enable=true
              zookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty
@@ -206,10 +207,10 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_had_is_said() {
+    fn unsupported_settings_are_reported() {
         check("zookeeper.set.acl=yes", "zookeeper.set.acl=yes is neither true nor false");
         check("zookeeper.set.acl=true", "requires authentication to ZooKeeper: set vltava.zookeeper.sasl.jaas.config");
-        // A certificate says who somebody is only where it is shown.
+        // A client certificate authenticates only if TLS is enabled.
         check(
             "zookeeper.set.acl=true\nzookeeper.ssl.keystore.location=key.p12",
             "requires authentication to ZooKeeper",

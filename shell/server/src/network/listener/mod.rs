@@ -18,19 +18,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::{TcpSocket, TcpStream};
 
-/// Pause after an error of the acceptor that will not go away at once, such as too many open files.
+/// The delay after a persistent accept error, such as too many open files.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// How sockets are set up.
+/// The options of a listening socket.
 #[derive(Clone, Copy, Debug)]
 pub struct SocketOptions {
     pub backlog: u32,
-    /// None leaves the size to the system, which adapts it to the connection.
+    /// None leaves the size to the kernel's autotuning.
     pub receive_buffer_bytes: Option<u32>,
     pub send_buffer_bytes: Option<u32>,
 }
 
-/// Opens a listening socket. An empty host means every address, of both families where there are two.
+/// Opens a listening socket. An empty host means the wildcard address, dual-stack if IPv6 is available.
 pub fn bind(host: &str, port: u16, options: SocketOptions) -> io::Result<TcpListener> {
     if host.is_empty() {
         let both = SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
@@ -56,7 +56,7 @@ fn bind_to(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListene
     if address.ip() == IpAddr::from(Ipv6Addr::UNSPECIFIED) {
         sockopt::set_ipv6_v6only(&socket, false)?;
     }
-    // What is set here every accepted socket inherits, so that accepting one costs no further calls.
+    // Accepted sockets inherit these options, which saves system calls for each connection.
     socket.set_nodelay(true)?;
     platform::keep_alive(&socket)?;
     if let Some(bytes) = options.receive_buffer_bytes {
@@ -70,28 +70,28 @@ fn bind_to(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListene
     Ok(socket.as_fd().try_clone_to_owned()?.into())
 }
 
-/// The address that this machine has towards others, as far as its routes tell: nothing is sent to find it out. Its own
-/// address to itself where there are no others.
+/// The source address of this host's default route, found without sending a packet. The loopback address if there is no
+/// route.
 pub fn primary_address() -> IpAddr {
-    // Addresses for documentation (RFC 5737, RFC 3849), which nobody has: the default route leads there.
-    let elsewhere: [(IpAddr, IpAddr); 2] = [
+    // Documentation addresses (RFC 5737, RFC 3849) are unassigned, so the default route leads to them.
+    let targets: [(IpAddr, IpAddr); 2] = [
         (Ipv4Addr::UNSPECIFIED.into(), Ipv4Addr::new(192, 0, 2, 1).into()),
         (Ipv6Addr::UNSPECIFIED.into(), Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into()),
     ];
-    let towards = |(every, other): (IpAddr, IpAddr)| {
-        let socket = UdpSocket::bind((every, 0)).ok()?;
-        socket.connect((other, 9)).ok()?;
+    let source_address = |(wildcard, target): (IpAddr, IpAddr)| {
+        let socket = UdpSocket::bind((wildcard, 0)).ok()?;
+        socket.connect((target, 9)).ok()?;
         socket.local_addr().ok().map(|address| address.ip()).filter(|ip| !ip.is_unspecified())
     };
-    elsewhere.into_iter().find_map(towards).unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
+    targets.into_iter().find_map(source_address).unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
 }
 
-/// A connection that was accepted.
+/// An accepted connection, before a shard serves it.
 #[derive(Debug)]
 pub struct AcceptedConnection {
     pub id: ConnId,
     pub peer: SocketAddr,
-    /// Our address as the client reached it.
+    /// The local address that the client connected to.
     pub local: SocketAddr,
     pub permit: Permit,
     pub door: ListenerAccess,
@@ -146,7 +146,7 @@ impl Acceptor {
         })
     }
 
-    /// Accepts for as long as the process runs.
+    /// Accepts connections for as long as the process runs.
     pub async fn run(self: Rc<Acceptor>, listener: TcpListener, number: usize) {
         let listener = match tokio::net::TcpListener::from_std(listener) {
             Ok(listener) => listener,
@@ -156,12 +156,13 @@ impl Acceptor {
         let (endpoint, mut window) = (self.doors.endpoint(number), RateWindow::default());
         loop {
             while !descriptors::has_room() {
-                self.complain("too many open files");
+                self.log_accept_error("too many open files");
                 tokio::time::sleep(RETRY).await;
             }
             match listener.accept().await {
                 Ok((stream, peer)) => {
-                    // Only now: limits may change, and other listeners fill up, while this one waits for a client.
+                    // After the accept, because limits may change and other listeners may fill up while this one waits
+                    // for a client.
                     self.connections.throttle(&endpoint, &mut window).await;
                     if self.connections.room(&endpoint).await {
                         let text =
@@ -170,17 +171,17 @@ impl Acceptor {
                     }
                     self.accepted(stream, canonical(peer), bound, (number, &endpoint));
                 }
-                // A client that gave up before it was served.
+                // The client disconnected before it was accepted.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
-                    self.complain(&error.to_string());
+                    self.log_accept_error(&error.to_string());
                     tokio::time::sleep(RETRY).await;
                 }
             }
         }
     }
 
-    fn complain(&self, reason: &str) {
+    fn log_accept_error(&self, reason: &str) {
         let help = "raise the open file limit (ulimit -n) or lower max.connections";
         self.log_limiter.borrow_mut().warn(Instant::now(), &format!("cannot accept connections: {reason}; {help}"));
     }
@@ -194,12 +195,12 @@ impl Acceptor {
     ) {
         let permit = match self.connections.admit(peer.ip(), endpoint) {
             Ok(permit) => permit,
-            Err(most) => {
-                let cause = format!("its IP address has reached max.connections.per.ip ({most})");
+            Err(max) => {
+                let cause = format!("its IP address has reached max.connections.per.ip ({max})");
                 return self.log_limiter.borrow_mut().closed(Instant::now(), peer, &cause);
             }
         };
-        // A peer that is gone already has no addresses any more.
+        // A socket whose peer has already disconnected may have no address.
         let Some(local) = bound.or_else(|| stream.local_addr().ok().map(canonical)) else { return };
         let id = ConnId(self.next_id.get() + 1);
         self.next_id.set(id.0);
@@ -213,13 +214,13 @@ impl Acceptor {
             return self.driver.open(arrival, stream);
         }
         if let Ok(socket) = stream.into_std() {
-            // A shard that has stopped serves nobody.
+            // The shard may have stopped.
             let _ = self.shards[shard].send(Mail::Accepted { arrival: Box::new(arrival), socket });
         }
     }
 }
 
-/// The address as people write it: an IPv4 peer of a socket for both families is an IPv4 address.
+/// Converts an IPv4-mapped address, which a dual-stack socket reports, to IPv4.
 fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
 }

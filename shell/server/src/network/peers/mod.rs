@@ -30,7 +30,7 @@ use tokio::task::AbortHandle;
 use tokio::time::timeout;
 use vltava_client::kerberos::Initiator;
 
-/// How long a dial may take, the lookup of the name included.
+/// The connection timeout, including the DNS lookup.
 const DIAL_MAX: Duration = Duration::from_secs(2);
 /// How long a link waits for the KDC: less than a request's timeout, so that the cause is logged. A ticket that arrives later is
 /// cached for the next link.
@@ -50,7 +50,7 @@ pub trait LinkOwner {
 #[derive(Default)]
 pub struct Links {
     open: RefCell<HashMap<LinkId, (Rc<Link>, AbortHandle)>>,
-    /// Links with something to send.
+    /// Links with queued requests.
     dirty: RefCell<Vec<Rc<Link>>>,
 }
 
@@ -64,7 +64,7 @@ impl Links {
             reader: RefCell::default(),
             outgoing: RefCell::default(),
             waker: TaskWaker::default(),
-            is_over: Cell::new(false),
+            is_closed: Cell::new(false),
             failure: RefCell::default(),
         });
         let task = Rc::clone(self).run(Rc::clone(&link), to, owner);
@@ -72,7 +72,7 @@ impl Links {
         self.open.borrow_mut().insert(id, (link, handle));
     }
 
-    /// Puts a request among those that leave with the next `flush`.
+    /// Queues a request for the next `flush`.
     pub fn send(&self, id: LinkId, frame: Bytes) {
         if let Some((link, _)) = self.open.borrow().get(&id) {
             link.push(frame);
@@ -80,16 +80,16 @@ impl Links {
         }
     }
 
-    /// Ends a link without a word.
+    /// Closes a link without sending `LinkClosed` to its owner.
     pub fn hang_up(&self, id: LinkId) {
         if let Some((link, task)) = self.open.borrow_mut().remove(&id) {
-            // It may be this very task that hands on a response now: the mark stops it before the next one.
-            link.is_over.set(true);
+            // The link's own task may be delivering a response right now: the flag stops it before the next one.
+            link.is_closed.set(true);
             task.abort();
         }
     }
 
-    /// Lets everything leave that was said since the last time.
+    /// Sends the requests that were queued since the last flush.
     pub fn flush(&self) {
         for link in self.dirty.borrow_mut().drain(..) {
             link.flush();
@@ -97,7 +97,7 @@ impl Links {
     }
 
     async fn run<H: LinkOwner>(self: Rc<Links>, link: Rc<Link>, to: Destination, owner: Rc<H>) {
-        let reason = match timeout(DIAL_MAX, to.reach()).await {
+        let reason = match timeout(DIAL_MAX, to.establish()).await {
             Ok(Ok(transport)) => {
                 if let Some(initiator) = to.kerberos.as_ref().filter(|_| !transport.is_open) {
                     owner.deliver(Input::LinkCredentials {
@@ -110,7 +110,7 @@ impl Links {
             Ok(Err(reason)) => reason,
             Err(_) => format!("the connection to {}:{} timed out after {} s", to.host, to.port, DIAL_MAX.as_secs()),
         };
-        if !link.is_over.replace(true) {
+        if !link.is_closed.replace(true) {
             self.open.borrow_mut().remove(&link.id);
             owner.deliver(Input::LinkClosed { link: link.id, reason });
             owner.end_turn();
@@ -122,7 +122,7 @@ impl Links {
 pub struct Destination {
     pub host: Text,
     pub port: u16,
-    /// How TLS is spoken there, where it is.
+    /// The TLS configuration, if the listener uses TLS.
     pub tls: Option<Arc<tls::Client>>,
     pub kerberos: Option<Arc<Initiator>>,
 }
@@ -131,14 +131,14 @@ pub struct Destination {
 struct Transport {
     stream: TcpStream,
     session: Option<RefCell<Session>>,
-    /// What came right behind the handshake.
+    /// The bytes that arrived right after the handshake.
     early: Vec<u8>,
     /// TLS was optional and the peer does not use it, so authentication is skipped too.
     is_open: bool,
 }
 
 impl Destination {
-    async fn reach(&self) -> Result<Transport, String> {
+    async fn establish(&self) -> Result<Transport, String> {
         let stream = dial(&self.host, self.port).await?;
         let plain = |stream, is_open| Transport { stream, session: None, early: Vec::new(), is_open };
         let Some(client) = &self.tls else { return Ok(plain(stream, false)) };
@@ -154,20 +154,20 @@ impl Destination {
 
 struct Link {
     id: LinkId,
-    /// Once it stands.
+    /// Set once the connection is established.
     transport: OnceCell<Transport>,
     _descriptor: Descriptor,
     reader: RefCell<FrameReader>,
     outgoing: RefCell<SendQueue>,
     waker: TaskWaker,
-    /// Nothing more is told of it.
-    is_over: Cell<bool>,
-    /// Why it cannot go on.
+    /// The owner receives no further events of this link.
+    is_closed: Cell<bool>,
+    /// The error that ends the link on its next turn.
     failure: RefCell<Option<String>>,
 }
 
 impl Link {
-    /// Serves the link until it ends; says why it did.
+    /// Serves the link until it closes, and returns the reason.
     async fn serve<H: LinkOwner>(&self, mut transport: Transport, owner: &H) -> String {
         let local = match transport.stream.local_addr() {
             Ok(local) => local,
@@ -188,7 +188,7 @@ impl Link {
 
     fn push(&self, frame: Bytes) {
         let mut outgoing = self.outgoing.borrow_mut();
-        // Asked before it is added, so that one large request can always leave.
+        // Checked before the frame is added, so that one large request can always be sent.
         if outgoing.in_memory() > UNSENT_BYTES_PER_LINK_MAX {
             drop(outgoing);
             return self.fail(format!("the peer is not reading: over {UNSENT_BYTES_PER_LINK_MAX} bytes are queued"));
@@ -196,7 +196,7 @@ impl Link {
         outgoing.push(Frame::of(frame));
     }
 
-    /// Sends what the socket takes; the task of the link sees to the rest.
+    /// Sends as much as the socket accepts. The link's task sends the rest.
     fn flush(&self) {
         let Some(transport) = self.transport.get() else { return };
         let sent = self.outgoing.borrow_mut().send(&transport.stream, transport.session.as_ref());
@@ -207,14 +207,14 @@ impl Link {
         }
     }
 
-    /// Ends it with its next turn, for this is no moment to tell the shard anything.
+    /// Closes the link on its next turn, because the shard cannot take an input during this call.
     fn fail(&self, reason: String) {
         *self.outgoing.borrow_mut() = SendQueue::default();
         self.failure.borrow_mut().get_or_insert(reason);
         self.waker.wake();
     }
 
-    /// Sends and reads: ready where others are to have their turn first, or with the reason of its end.
+    /// Sends and reads. Ready with `Ok` to yield to other tasks, or with the reason why the link closed.
     fn turn<H: LinkOwner>(&self, context: &mut Context<'_>, owner: &H) -> Poll<Result<(), String>> {
         self.waker.register(context.waker());
         let transport = self.transport.get().expect("it is served once it stands");
@@ -270,10 +270,10 @@ impl<H: LinkOwner> FrameSink for ResponseSink<'_, H> {
     }
 
     fn may_read(&self) -> bool {
-        !self.link.is_over.get()
+        !self.link.is_closed.get()
     }
 
-    /// Responses were asked for, and nodes that wait for each other's memory would never go on.
+    /// Always true: the responses were requested, and nodes that waited for each other's memory would deadlock.
     fn has_memory(&self, _incoming: Option<&PartialFrame>) -> bool {
         true
     }
@@ -289,7 +289,7 @@ impl<H: LinkOwner> FrameSink for ResponseSink<'_, H> {
         }
     }
 
-    /// All of it: one buffer for one response.
+    /// The whole length, so that a response needs only one allocation.
     fn trusted_bytes(&self, length: usize, _last_length: usize) -> usize {
         length
     }
@@ -310,7 +310,7 @@ async fn ticket(initiator: &Initiator, host: &str) -> Result<Credentials, String
     }
 }
 
-/// Tries the addresses of a host in turn, each for its share of the time.
+/// Tries the addresses of a host in order, each for an equal share of the timeout.
 async fn dial(host: &str, port: u16) -> Result<TcpStream, String> {
     let addresses = resolve(host, port).await.map_err(|error| format!("cannot resolve {host}: {error}"))?;
     let share = DIAL_MAX / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
@@ -330,7 +330,7 @@ async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     socket.set_nodelay(true)?;
     platform::detect_dead_peer(&socket)?;
     let stream = socket.connect(address).await?;
-    // Where nobody listens at a port of our own machine, TCP may connect a socket to itself.
+    // If nothing listens on a local port, TCP may connect a socket to itself.
     if stream.local_addr()? == stream.peer_addr()? {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }

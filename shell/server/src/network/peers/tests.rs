@@ -9,15 +9,15 @@ use tokio::sync::Notify;
 
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-/// Keeps what links tell, as a shard would.
+/// Stands in for a shard, and records the events of its links.
 struct Shard {
-    told: RefCell<VecDeque<String>>,
+    events: RefCell<VecDeque<String>>,
     frames: RefCell<VecDeque<Bytes>>,
-    news: Notify,
+    has_event: Notify,
     links: Rc<Links>,
     memory: Arc<RequestMemory>,
     scratch: RefCell<Vec<u8>>,
-    /// Hang up at the first response.
+    /// Closes the link on the first response.
     hangs_up: Cell<bool>,
 }
 
@@ -36,8 +36,8 @@ impl LinkOwner for Shard {
             Input::LinkClosed { link, reason } => format!("{} closed: {reason}", link.0),
             _ => panic!("links tell of links"),
         };
-        self.told.borrow_mut().push_back(line);
-        self.news.notify_one();
+        self.events.borrow_mut().push_back(line);
+        self.has_event.notify_one();
     }
 
     fn end_turn(&self) {
@@ -77,14 +77,14 @@ impl Shard {
 
     async fn next(&self) -> String {
         loop {
-            if let Some(line) = self.told.borrow_mut().pop_front() {
+            if let Some(line) = self.events.borrow_mut().pop_front() {
                 return line;
             }
-            timeout(Duration::from_secs(20), self.news.notified()).await.expect("something is told in time");
+            timeout(Duration::from_secs(20), self.has_event.notified()).await.expect("something is told in time");
         }
     }
 
-    /// Nothing more is told, however long one waits.
+    /// Whether no further event arrives within a short wait.
     async fn is_silent(&self) -> bool {
         timeout(Duration::from_millis(50), self.next()).await.is_err()
     }
@@ -103,23 +103,23 @@ fn read_frame(stream: &mut Blocking) -> Vec<u8> {
     frame
 }
 
-/// Runs a shard's links against an end that does what `other` says with the one connection it gets.
+/// Runs a shard's links against a peer that accepts one connection and passes it to `peer`.
 fn check<F: Future<Output = ()>>(
-    other: impl FnOnce(Blocking) + Send + 'static,
+    peer: impl FnOnce(Blocking) + Send + 'static,
     test: impl FnOnce(Rc<Shard>, SocketAddr) -> F,
 ) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("it is bound");
-    let thread = std::thread::spawn(move || other(listener.accept().expect("a connection").0));
+    let thread = std::thread::spawn(move || peer(listener.accept().expect("a connection").0));
     run(|shard| test(shard, address));
     thread.join().expect("the other end is content");
 }
 
 fn run<F: Future<Output = ()>>(test: impl FnOnce(Rc<Shard>) -> F) {
     let shard = Rc::new(Shard {
-        told: RefCell::default(),
+        events: RefCell::default(),
         frames: RefCell::default(),
-        news: Notify::new(),
+        has_event: Notify::new(),
         links: Rc::default(),
         memory: RequestMemory::new(1),
         scratch: RefCell::new(vec![0; 64 << 10]),
@@ -136,7 +136,7 @@ fn run<F: Future<Output = ()>>(test: impl FnOnce(Rc<Shard>) -> F) {
 }
 
 #[test]
-fn requests_leave_and_responses_come_back_in_order() {
+fn requests_and_responses_keep_their_order() {
     let echo = |mut stream: Blocking| {
         for _ in 0..4 {
             let frame = read_frame(&mut stream);
@@ -146,7 +146,7 @@ fn requests_leave_and_responses_come_back_in_order() {
     check(echo, |shard, address| async move {
         let large: Vec<u8> = (0..30_000_000_u32).map(|at| at.to_le_bytes()[0] ^ at.to_le_bytes()[2]).collect();
         shard.dial(7, address);
-        // Said before it stands: leaves as soon as it does.
+        // A request that is queued before the link connects is sent once it does.
         shard.send(7, b"first");
         assert_eq!(shard.next().await, "7 opened at 127.0.0.1");
         assert_eq!(shard.next().await, "7 received 5");
@@ -165,7 +165,7 @@ fn requests_leave_and_responses_come_back_in_order() {
 }
 
 #[test]
-fn a_refused_dial_is_told_at_once() {
+fn refused_connection_is_reported_immediately() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("it is bound");
     drop(listener);
@@ -181,7 +181,7 @@ fn a_refused_dial_is_told_at_once() {
 }
 
 #[test]
-fn a_name_is_looked_up_and_one_without_addresses_is_named() {
+fn host_names_are_resolved_and_dns_errors_name_the_host() {
     run(|shard| async move {
         shard.dial_to(1, "no-such-host.invalid", 1);
         let line = shard.next().await;
@@ -197,14 +197,14 @@ fn a_name_is_looked_up_and_one_without_addresses_is_named() {
 }
 
 #[test]
-fn a_link_that_was_hung_up_is_not_heard_of_again() {
-    let talks = |mut stream: Blocking| {
+fn closed_link_delivers_no_further_events() {
+    let respond_twice = |mut stream: Blocking| {
         let both = [framed(b"one"), framed(b"two")].concat();
-        // The link may be gone before all of it has left.
+        // The link may close before everything is written.
         let _ = stream.write_all(&both);
         let _ = stream.read(&mut [0; 1]);
     };
-    check(talks, |shard, address| async move {
+    check(respond_twice, |shard, address| async move {
         shard.hangs_up.set(true);
         shard.dial(3, address);
         assert_eq!(shard.next().await, "3 opened at 127.0.0.1");
@@ -221,26 +221,26 @@ fn a_link_that_was_hung_up_is_not_heard_of_again() {
 }
 
 #[test]
-fn a_length_is_not_believed() {
-    for (length, said) in [(i32::MAX, "a response of 2147483647 bytes"), (-1, "invalid response length -1")] {
-        let lies = move |mut stream: Blocking| {
+fn invalid_response_length_closes_the_link() {
+    for (length, expected) in [(i32::MAX, "a response of 2147483647 bytes"), (-1, "invalid response length -1")] {
+        let send_length = move |mut stream: Blocking| {
             stream.write_all(&length.to_be_bytes()).expect("sent");
             let _ = stream.read(&mut [0; 1]);
         };
-        check(lies, |shard, address| async move {
+        check(send_length, |shard, address| async move {
             shard.dial(1, address);
             shard.next().await;
             let line = shard.next().await;
-            assert!(line.contains(said), "{line}");
+            assert!(line.contains(expected), "{line}");
             assert!(shard.memory.held() < 1 << 20);
         });
     }
 }
 
 #[test]
-fn an_end_that_breaks_off_in_a_response_is_told_apart() {
-    let breaks = |mut stream: Blocking| stream.write_all(&[0, 0, 0, 9, 1]).expect("sent");
-    check(breaks, |shard, address| async move {
+fn disconnect_in_the_middle_of_a_response_is_reported() {
+    let disconnect = |mut stream: Blocking| stream.write_all(&[0, 0, 0, 9, 1]).expect("sent");
+    check(disconnect, |shard, address| async move {
         shard.dial(1, address);
         shard.next().await;
         assert_eq!(shard.next().await, "1 closed: disconnected in the middle of a response");
@@ -248,10 +248,10 @@ fn an_end_that_breaks_off_in_a_response_is_told_apart() {
 }
 
 #[test]
-fn what_waits_to_leave_is_bounded() {
+fn send_queue_is_bounded() {
     let (done, wait) = std::sync::mpsc::channel::<()>();
-    let deaf = move |_stream: Blocking| wait.recv().expect("the test says so");
-    check(deaf, |shard, address| async move {
+    let never_read = move |_stream: Blocking| wait.recv().expect("the test says so");
+    check(never_read, |shard, address| async move {
         shard.dial(1, address);
         shard.next().await;
         let request = Bytes::from(vec![0; 1 << 20]);

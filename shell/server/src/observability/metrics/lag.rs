@@ -4,7 +4,7 @@ use broker::MetricsSnapshot;
 use broker::types::{Offset, PartitionIndex, Text, Timestamp};
 use std::collections::{BTreeMap, VecDeque};
 
-/// Ends of a partition that are remembered, and the least time between two.
+/// The most samples that are kept per partition, and the minimum interval between them.
 const SAMPLES_MAX: usize = 360;
 const SAMPLE_MS: i64 = 10_000;
 
@@ -34,10 +34,10 @@ impl History {
         for group in groups() {
             for (topic, partition, committed) in &group.committed {
                 let Some(end) = ends.get(&(topic, *partition)) else { continue };
-                let spot = (topic.clone(), *partition);
-                let samples = self.ends.entry(spot).or_insert_with_key(|spot| {
-                    let mut samples = before.remove(spot).unwrap_or_default();
-                    note(&mut samples, now, *end);
+                let key = (topic.clone(), *partition);
+                let samples = self.ends.entry(key).or_insert_with_key(|key| {
+                    let mut samples = before.remove(key).unwrap_or_default();
+                    add_sample(&mut samples, now, *end);
                     samples
                 });
                 let records = u64::try_from(end.0.saturating_sub(committed.0)).unwrap_or(0);
@@ -51,7 +51,7 @@ impl History {
     }
 }
 
-fn note(samples: &mut VecDeque<(Timestamp, Offset)>, now: Timestamp, end: Offset) {
+fn add_sample(samples: &mut VecDeque<(Timestamp, Offset)>, now: Timestamp, end: Offset) {
     let is_known = samples.back().is_some_and(|(at, last)| *last == end || now.0 - at.0 < SAMPLE_MS);
     if is_known {
         return;
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lag_is_as_old_as_its_first_record() {
+    fn lag_in_seconds_is_the_age_of_the_first_unconsumed_record() {
         let mut history = History::default();
         let mut lag = |seconds: i64, end, committed| {
             let lags = history.lags(&[at(end, committed)], Timestamp(seconds * 1000));

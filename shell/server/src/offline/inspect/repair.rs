@@ -34,7 +34,7 @@ pub fn plan_with_reports(config: &Config) -> Result<Option<Plan>, String> {
     let deadline = Instant::now() + connect.session_timeout + REPORT_MAX;
     loop {
         std::thread::sleep(POLL_INTERVAL);
-        // A broker that has registered but not yet reported causes an error that passes.
+        // A broker that has registered but not yet reported causes a transient error.
         let planned = plan(config);
         if matches!(planned, Ok(None | Some(Plan { lacks_reports: false, .. }))) || Instant::now() >= deadline {
             return planned;

@@ -26,8 +26,8 @@ impl ShardDriver {
         stream: tokio::net::TcpStream,
         server: Arc<tls::Server>,
     ) {
-        match self.handshakes.greet(arrival.id, &server, &stream, arrival.door.is_ajar).await {
-            Ok(greeted) => self.admit(arrival, stream, greeted),
+        match self.handshakes.accept_tls(arrival.id, &server, &stream, arrival.door.is_ajar).await {
+            Ok(established) => self.admit(arrival, stream, established),
             Err(Some(reason)) => {
                 if let Some(event) = self.shard.borrow().failed_handshake(arrival.peer.ip(), &reason) {
                     self.resources.audit.note(&event);
@@ -42,14 +42,14 @@ impl ShardDriver {
         self: &Rc<ShardDriver>,
         arrival: AcceptedConnection,
         stream: tokio::net::TcpStream,
-        greeted: Option<Established>,
+        established: Option<Established>,
     ) {
         let AcceptedConnection { id, peer, local, permit, door } = arrival;
-        let is_greeted = greeted.is_some();
-        let certified = greeted.as_ref().and_then(|greeted| greeted.certified.clone());
-        let connection = Connection::new((id, peer), stream, greeted, permit, &self.memory);
+        let uses_tls = established.is_some();
+        let certified = established.as_ref().and_then(|established| established.certified.clone());
+        let connection = Connection::new((id, peer), stream, established, permit, &self.memory);
         self.connections.borrow_mut().insert(connection.id, Rc::clone(&connection));
-        let is_stranger = door.tls.is_some() && !is_greeted;
+        let is_stranger = door.tls.is_some() && !uses_tls;
         let gate = door.gate.filter(|_| !is_stranger);
         let entrance = ConnectionSecurity { certified, gate, is_stranger, policy: door.policy };
         self.input(Input::Opened { connection: id, peer, local, entrance });
@@ -64,7 +64,7 @@ impl ShardDriver {
         self.input(Input::Received { connection, frame });
     }
 
-    /// The task of a connection is over.
+    /// Called when a connection's task ends.
     pub fn ended(&self, connection: &Rc<Connection>, end: End) {
         self.connections.borrow_mut().remove(&connection.id);
         if let End(Some(reason)) = end {

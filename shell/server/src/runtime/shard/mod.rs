@@ -33,9 +33,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Sleep;
 
-/// What one receive call takes at most where no large request is expected.
+/// The most bytes that one receive call reads when no large request is expected.
 const SCRATCH_BYTES: usize = 64 << 10;
-/// Mail taken before connections have their turn.
+/// The number of messages that are handled between flushes.
 const MAIL_PER_TURN: usize = 64;
 
 /// The channel to the ZooKeeper task.
@@ -52,10 +52,10 @@ pub struct Resources {
     pub clock: Clock,
     pub memory: Arc<RequestMemory>,
     pub request_bytes_max: usize,
-    /// `connections.max.idle.ms`; none where connections may idle for ever.
+    /// `connections.max.idle.ms`, or None if idle connections are never closed.
     pub idle_max: Option<Duration>,
     pub connections: Arc<ConnectionLimiter>,
-    /// The mailboxes of all shards, this one's too.
+    /// The mailboxes of all shards, including this one.
     pub shards: Vec<Mailbox>,
     /// Set for the first shard if `zookeeper.connect` is configured.
     pub zookeeper: Option<ZooKeeperHandle>,
@@ -77,7 +77,7 @@ pub struct ShardDriver {
     jobs: RefCell<JobPools>,
     /// The shard has sent itself a message, to let its connections have a turn first.
     must_yield: Cell<bool>,
-    /// Connections with something to send.
+    /// Connections with queued responses.
     dirty: RefCell<Vec<Rc<Connection>>>,
     /// Connections that wait for memory.
     stalled: RefCell<Vec<ConnId>>,
@@ -152,7 +152,7 @@ impl ShardDriver {
         if self.has_failed.get() {
             return;
         }
-        // A panic is caught with the task of the connection it came through; the shard must not go on after it.
+        // Tokio would catch a panic with the task that delivered the input, but the shard must not continue after one.
         let _guard = FailOnPanic(self);
         let mut outbox = self.outbox.borrow_mut();
         let wake = {
@@ -171,7 +171,7 @@ impl ShardDriver {
         }
     }
 
-    /// Acts on a connection that is still there.
+    /// Calls `act` on a connection, if it is still open.
     fn with(&self, id: ConnId, act: impl FnOnce(&Rc<Connection>)) {
         if let Some(connection) = self.connections.borrow().get(&id) {
             act(connection);
@@ -184,7 +184,7 @@ impl ShardDriver {
         if self.dirty.borrow().is_empty() {
             return;
         }
-        // Sending says nothing to the shard, so nothing becomes dirty meanwhile.
+        // Sending passes no input to the shard, so no connection becomes dirty meanwhile.
         for connection in self.dirty.borrow_mut().drain(..) {
             connection.flush(self);
         }
@@ -223,7 +223,7 @@ impl ShardDriver {
             }
             // The requester may have timed out.
             Mail::Acls { reply } => drop(reply.send(self.shard.borrow().current_acls().cloned())),
-            Mail::ZooKeeper(heard) => self.input(Input::ZooKeeper(heard)),
+            Mail::ZooKeeper(event) => self.input(Input::ZooKeeper(event)),
             Mail::Stop => self.input(Input::Stop),
         }
     }
@@ -246,7 +246,7 @@ impl peers::LinkOwner for ShardDriver {
         &self.scratch
     }
 
-    /// A batch that came in a request must come to followers in a response.
+    /// Any batch that fits in a produce request must fit in a fetch response to a follower.
     fn response_bytes_max(&self) -> usize {
         self.request_bytes_max.saturating_add(LINK_RESPONSE_EXTRA_BYTES)
     }

@@ -33,12 +33,12 @@ impl ShardDriver {
             Output::Job { ticket, job } => self.jobs.borrow_mut().start(ticket, job, self.mailbox(self.me)),
             Output::ToShard { to, message } => {
                 self.must_yield.set(self.must_yield.get() || to == self.me);
-                // A shard that has stopped needs no mail.
+                // The shard may have stopped.
                 let _ = self.mailbox(to).send(Mail::FromShard { from: self.me, message });
             }
             Output::ZooKeeper { token, operation } => {
                 if let Some(zookeeper) = &*self.zookeeper.borrow() {
-                    // Nobody is there any more only while the process ends.
+                    // The receiver is gone only during shutdown.
                     let _ = zookeeper.requests.send((token, operation));
                 }
             }
@@ -47,13 +47,13 @@ impl ShardDriver {
                     zookeeper.connect.notify_one();
                 }
             }
-            // Without anybody who asks, it ends.
+            // Closing the request channel ends the session.
             Output::ZooKeeperSession { is_wanted: false } => drop(self.zookeeper.take()),
             Output::Log { level, text, about } => logging::log(level, &text, &about),
             Output::Audit(event) => self.resources.audit.note(&event),
             Output::Observed { ticket, observation } => {
                 if let Some(observer) = self.observers.borrow_mut().remove(&ticket.0) {
-                    // Who asked may have gone away meanwhile.
+                    // The caller may have timed out.
                     let _ = observer.send(observation);
                 }
             }

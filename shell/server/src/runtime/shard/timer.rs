@@ -9,11 +9,11 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tokio::time::Sleep;
 
-/// How often connections that wait for memory look again.
+/// How often connections that wait for memory are retried.
 const STALLED_RETRY: Duration = Duration::from_millis(10);
 
-/// How long a half-received request may stand still while it is the one that others wait for.
-const STANDSTILL_MAX: Duration = Duration::from_secs(10);
+/// How long a partial request may make no progress while other connections wait for it.
+const NO_PROGRESS_MAX: Duration = Duration::from_secs(10);
 
 impl ShardDriver {
     /// Retries the connection later, when request memory may be available.
@@ -31,7 +31,7 @@ impl ShardDriver {
         self.moment.get()
     }
 
-    /// Makes the timer fire at `deadline`, where it would not fire before anyway.
+    /// Makes the timer fire at `deadline`, unless it is set to fire earlier.
     pub(super) fn arm(&self, deadline: Instant) {
         if deadline < self.armed.get() {
             self.armed.set(deadline);
@@ -76,7 +76,7 @@ impl ShardDriver {
         }
         if let Some(id) = self.memory.finisher() {
             self.with(ConnId(id), |connection| {
-                if now.saturating_duration_since(connection.last_active()) > STANDSTILL_MAX {
+                if now.saturating_duration_since(connection.last_active()) > NO_PROGRESS_MAX {
                     let why = "incomplete request stalled while others waited for memory (queued.max.request.bytes)";
                     connection.abort(Some(String::from(why)));
                 }
@@ -91,7 +91,7 @@ impl ShardDriver {
         };
         for connection in self.connections.borrow().values() {
             if now.saturating_duration_since(connection.last_active()) > idle_max {
-                // To idle between requests is no fault.
+                // A connection that is idle between requests is closed without logging.
                 let limit = idle_max.as_millis();
                 let reason = || format!("incomplete request timed out after connections.max.idle.ms ({limit})");
                 connection.abort(connection.is_mid_request().then(reason));

@@ -24,8 +24,8 @@ const RETRY: Duration = Duration::from_secs(10);
 const KEYS_BYTES_MAX: usize = 1 << 20;
 
 /// Creates a validator from a listener's settings.
-pub fn validator(look: &dyn Fn(&str) -> Option<String>) -> Result<Arc<dyn TokenValidator>, String> {
-    let given = |name: &str| look(name).filter(|value| !value.trim().is_empty());
+pub fn validator(lookup: &dyn Fn(&str) -> Option<String>) -> Result<Arc<dyn TokenValidator>, String> {
+    let given = |name: &str| lookup(name).filter(|value| !value.trim().is_empty());
     let needed = |name: &str, what: &str| given(name).ok_or_else(|| format!("OAUTHBEARER needs {name}: {what}"));
     let url = needed(KEYS, "set it to the identity provider's JWKS URL, so that signatures can be verified")?;
     let issuer = needed(ISSUER, "set it to the iss claim of the identity provider's tokens")?;
@@ -53,9 +53,9 @@ struct JwtValidator {
     refresh: SyncSender<()>,
     issuer: String,
     audience: Vec<String>,
-    /// Seconds by which clocks may differ.
+    /// The allowed clock skew, in seconds.
     leeway: u64,
-    /// What names the user.
+    /// The claim that contains the user name.
     subject: String,
 }
 
@@ -70,7 +70,7 @@ impl TokenValidator for JwtValidator {
         let header = decode_header(token).map_err(|error| format!("the token is not a signed JWT: {error}"))?;
         let keys = self.keys.read().unwrap_or_else(PoisonError::into_inner);
         let fits = |key: &&Jwk| header.kid.is_none() || key.common.key_id == header.kid;
-        // A secret that both sides know would let every reader write tokens.
+        // A symmetric key would let anyone who can read the JWKS sign tokens.
         let is_public = |key: &&Jwk| !matches!(key.algorithm, AlgorithmParameters::OctetKey(_));
         let mut why = "the token's signing key is not in the JWKS".to_owned();
         if !keys.keys.iter().any(|key| fits(&key)) {

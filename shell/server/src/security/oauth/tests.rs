@@ -6,10 +6,10 @@ use rcgen::{KeyPair, PublicKeyData};
 use serde_json::json;
 use std::time::SystemTime;
 
-/// A key, and as what it is published.
+/// A signing key and its public JWK.
 fn key(name: &str) -> (EncodingKey, Value) {
     let pair = KeyPair::generate().expect("a key");
-    // The point of a curve: 4, then both halves.
+    // An uncompressed curve point: the byte 4, then x and y.
     let point = pair.der_bytes();
     let half = |at: usize| Base64UrlUnpadded::encode_string(&point[1 + 32 * at..33 + 32 * at]);
     let published = json!({ "kty": "EC", "crv": "P-256", "kid": name, "x": half(0), "y": half(1) });
@@ -21,7 +21,7 @@ fn now() -> u64 {
 }
 
 #[test]
-fn only_who_is_vouched_for_is_let_in() {
+fn only_valid_tokens_from_the_trusted_issuer_are_accepted() {
     let path = std::env::temp_dir().join(format!("vltava-jwks-{}.json", std::process::id()));
     let ((ours, published), (theirs, _)) = (key("ours"), key("theirs"));
     let (encrypting, mut for_encryption) = key("enc");
@@ -29,16 +29,20 @@ fn only_who_is_vouched_for_is_let_in() {
     std::fs::write(&path, json!({ "keys": [published, for_encryption] }).to_string()).expect("it can be written");
     let url = format!("file://{}", path.display());
     let given = [(KEYS, url.as_str()), (ISSUER, "https://login"), (AUDIENCE, "rivers, lakes")];
-    let judge = validator(&|name| given.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned()));
-    let judge = judge.expect("all is there");
+    let jwt_validator =
+        validator(&|name| given.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned()));
+    let jwt_validator = jwt_validator.expect("all is there");
     let token = |key: &EncodingKey, kid: &str, claims: Value| {
         let header = Header { kid: Some(kid.to_owned()), ..Header::new(Algorithm::ES256) };
         encode(&header, &claims, key).expect("it is signed")
     };
     let until = now() + 60;
     let good = json!({ "sub": "alice", "iss": "https://login", "aud": "rivers", "iat": now(), "exp": until });
-    let judged = judge.judge(&token(&ours, "ours", good.clone())).expect("it is right");
-    assert_eq!((judged.name.as_str(), judged.expires_at_ms), ("alice", i64::try_from(until).expect("soon") * 1000));
+    let validated = jwt_validator.judge(&token(&ours, "ours", good.clone())).expect("it is right");
+    assert_eq!(
+        (validated.name.as_str(), validated.expires_at_ms),
+        ("alice", i64::try_from(until).expect("soon") * 1000)
+    );
     let with = |name: &str, value: Value| {
         let mut claims = good.clone();
         claims[name] = value;
@@ -46,7 +50,7 @@ fn only_who_is_vouched_for_is_let_in() {
     };
     let mut undated = good.clone();
     undated.as_object_mut().expect("an object").remove("iat");
-    for (wrong, expected) in [
+    for (invalid, expected) in [
         (token(&ours, "ours", undated), "iat claim"),
         (token(&ours, "ours", with("iat", json!(-1))), "iat claim"),
         (token(&ours, "ours", with("iat", json!("today"))), "iat claim"),
@@ -62,25 +66,25 @@ fn only_who_is_vouched_for_is_let_in() {
         ("eyJhbGciOiJub25lIn0.eyJzdWIiOiJhbGljZSJ9.".to_owned(), "not a signed JWT"),
         ("x".to_owned(), "not a signed JWT"),
     ] {
-        let why = judge.judge(&wrong).expect_err(expected);
+        let why = jwt_validator.judge(&invalid).expect_err(expected);
         assert!(why.contains(expected), "{expected}: {why}");
-        assert!(!why.contains(&wrong), "a token gets into no log");
+        assert!(!why.contains(&invalid), "a token gets into no log");
     }
     std::fs::remove_file(&path).expect("it is there");
 }
 
 #[test]
-fn nobody_trusts_tokens_by_mistake() {
-    let ask = |given: &[(&str, &str)]| {
-        let look = |name: &str| given.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
-        validator(&look).expect_err("something is missing")
+fn incomplete_oauth_settings_are_rejected() {
+    let error_for = |given: &[(&str, &str)]| {
+        let lookup = |name: &str| given.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
+        validator(&lookup).expect_err("something is missing")
     };
-    assert!(ask(&[]).contains(KEYS));
-    assert!(ask(&[(KEYS, "file:///nowhere")]).contains(ISSUER));
-    assert!(ask(&[(KEYS, "file:///nowhere"), (ISSUER, "a")]).contains(AUDIENCE));
+    assert!(error_for(&[]).contains(KEYS));
+    assert!(error_for(&[(KEYS, "file:///nowhere")]).contains(ISSUER));
+    assert!(error_for(&[(KEYS, "file:///nowhere"), (ISSUER, "a")]).contains(AUDIENCE));
     let all = [(KEYS, "file:///nowhere"), (ISSUER, "a"), (AUDIENCE, "b")];
-    assert!(ask(&all).contains("No such file"));
-    assert!(ask(&[(KEYS, "http://127.0.0.1/keys"), all[1], all[2]]).contains("expected https://HOST:PORT/PATH"));
+    assert!(error_for(&all).contains("No such file"));
+    assert!(error_for(&[(KEYS, "http://127.0.0.1/keys"), all[1], all[2]]).contains("expected https://HOST:PORT/PATH"));
 }
 
 /// Serves each key once, in order, over TLS if `tls` is given.
@@ -126,10 +130,10 @@ fn keys_are_downloaded_and_refreshed_for_an_unknown_key_id() {
         validator(&|name| given.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned()))
     };
     assert!(start(Some(tls.clone()), (ALLOW_HTTP, "true")).is_err(), "the certificate is not trusted");
-    for judge in [start(Some(tls), ("sasl.jaas.config", &jaas)), start(None, (ALLOW_HTTP, "true"))] {
-        let (judge, since) = (judge.expect("the keys are downloaded"), now());
-        assert!(judge.judge(&token).is_err());
-        while judge.judge(&token).is_err() {
+    for jwt_validator in [start(Some(tls), ("sasl.jaas.config", &jaas)), start(None, (ALLOW_HTTP, "true"))] {
+        let (jwt_validator, since) = (jwt_validator.expect("the keys are downloaded"), now());
+        assert!(jwt_validator.judge(&token).is_err());
+        while jwt_validator.judge(&token).is_err() {
             assert!(now() < since + 60, "the keys were not refreshed");
             thread::sleep(Duration::from_millis(10));
         }
@@ -145,8 +149,12 @@ fn an_rsa_modulus_may_have_a_sign_byte_and_padding() {
     key["n"] = json!(base64ct::Base64::encode_string(&[&[0], &modulus[..]].concat()));
     let url = provider(vec![key], None);
     let given = [(KEYS, url.as_str()), (ISSUER, "a"), (AUDIENCE, "b"), (ALLOW_HTTP, "true")];
-    let judge = validator(&|name| given.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned()));
+    let jwt_validator =
+        validator(&|name| given.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned()));
     let claims = json!({ "sub": "alice", "iss": "a", "aud": "b", "iat": now(), "exp": now() + 600 });
     let token = encode(&Header::new(Algorithm::RS256), &claims, &signing).expect("it is signed");
-    assert_eq!(judge.and_then(|judge| judge.judge(&token)).map(|judged| judged.name).as_deref(), Ok("alice"));
+    assert_eq!(
+        jwt_validator.and_then(|jwt_validator| jwt_validator.judge(&token)).map(|validated| validated.name).as_deref(),
+        Ok("alice")
+    );
 }

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// How often it is looked whether files have changed.
+/// How often the files are checked for changes.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How often the log tells that a certificate ends.
+/// How often an expiry warning is logged again.
 const REMINDER: Duration = Duration::from_secs(24 * 3600);
 const DAY_S: i64 = 24 * 3600;
-/// From so long before its end on.
+/// How long before a certificate's expiry the warnings start.
 const WARNED_S: i64 = 30 * DAY_S;
 
-/// A listener that speaks TLS.
+/// A listener that uses TLS.
 #[derive(Clone)]
 pub struct TlsListener {
     pub listener: String,
@@ -35,25 +35,25 @@ pub struct TlsMetrics {
 }
 
 thread_local! {
-    /// Those whose figures this thread tells.
+    /// The listeners whose metrics this thread reports.
     static LISTENERS: RefCell<Option<Listeners>> = const { RefCell::new(None) };
 }
 
-/// Has this thread tell the figures of these.
-pub fn tell(listeners: Listeners) {
+/// Makes this thread report the metrics of these listeners.
+pub fn register_listeners(listeners: Listeners) {
     LISTENERS.set(Some(listeners));
 }
 
-/// What this thread tells of listeners.
+/// The TLS metrics of the listeners that are registered on this thread.
 pub fn certificates() -> Vec<TlsMetrics> {
-    let figures = |named: &TlsListener| TlsMetrics {
+    let metrics = |named: &TlsListener| TlsMetrics {
         listener: named.listener.clone(),
         ends: named.server.loaded.now().ends,
         made: named.server.made.load(Relaxed),
         failed: named.server.failed.load(Relaxed),
     };
     LISTENERS
-        .with_borrow(|told| told.as_ref().map(|listeners| listeners().iter().map(figures).collect()))
+        .with_borrow(|registered| registered.as_ref().map(|listeners| listeners().iter().map(metrics).collect()))
         .unwrap_or_default()
 }
 
@@ -71,9 +71,9 @@ pub async fn keep(listeners: Listeners, clients: impl Fn() -> Vec<Arc<Client>>) 
         }
         tokio::time::sleep(INTERVAL).await;
         let (listeners, clients) = (listeners(), clients());
-        // A file system may take its time, or keep it.
-        let looked = tokio::task::spawn_blocking(move || reload(&listeners, &clients)).await;
-        if looked.is_ok_and(|has_changed| has_changed) {
+        // File system calls may be slow or hang.
+        let reloaded = tokio::task::spawn_blocking(move || reload(&listeners, &clients)).await;
+        if reloaded.is_ok_and(|has_changed| has_changed) {
             reminded = None;
         }
     }
@@ -93,7 +93,7 @@ pub(super) fn log_warnings(listeners: &[TlsListener], logged: &[String]) -> Vec<
     current
 }
 
-/// True where a listener shows something new.
+/// Reloads the stores that have changed. Returns whether a listener's have.
 fn reload(listeners: &[TlsListener], clients: &[Arc<Client>]) -> bool {
     let mut has_changed = false;
     for TlsListener { listener, server } in listeners {
@@ -118,10 +118,10 @@ fn reload(listeners: &[TlsListener], clients: &[Arc<Client>]) -> bool {
     has_changed
 }
 
-/// A line for each certificate of this thread's listeners that ends soon, or has ended.
-pub fn ending() -> Vec<String> {
+/// A warning for each certificate of this thread's listeners that expires soon or has expired.
+pub fn expiry_warnings() -> Vec<String> {
     let now = now_s();
-    certificates().iter().filter_map(|told| reminder(&told.listener, told.ends, now)).collect()
+    certificates().iter().filter_map(|metrics| reminder(&metrics.listener, metrics.ends, now)).collect()
 }
 
 fn remind(listeners: &[TlsListener]) {
@@ -138,7 +138,7 @@ fn now_s() -> i64 {
     i64::try_from(now).unwrap_or(i64::MAX)
 }
 
-/// What there is to say of a certificate's end.
+/// The warning for a certificate that expires soon or has expired.
 fn reminder(listener: &str, ends: i64, now: i64) -> Option<String> {
     let left = ends.saturating_sub(now);
     let when = match left {
@@ -158,11 +158,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_end_is_told_a_month_before() {
-        let said = |left: i64| reminder("SSL", 1_000_000_000, 1_000_000_000 - left).unwrap_or_default();
-        assert_eq!(said(WARNED_S), "");
-        assert!(said(WARNED_S - 1).starts_with("the certificate of listener SSL expires in 29 days. Replace"));
-        assert!(said(1).contains(" expires within a day"));
-        assert!(said(-1).contains(" has expired: clients reject it"));
+    fn expiry_warnings_start_30_days_ahead() {
+        let warning = |left: i64| reminder("SSL", 1_000_000_000, 1_000_000_000 - left).unwrap_or_default();
+        assert_eq!(warning(WARNED_S), "");
+        assert!(warning(WARNED_S - 1).starts_with("the certificate of listener SSL expires in 29 days. Replace"));
+        assert!(warning(1).contains(" expires within a day"));
+        assert!(warning(-1).contains(" has expired: clients reject it"));
     }
 }

@@ -7,7 +7,7 @@ use rustls::{AlertDescription, CertificateError, Error};
 use std::io;
 use vltava_client::stores::explain;
 
-/// Why a client was not let in; none where it has only looked whether anybody is there.
+/// Why a client's handshake failed. None for a client that only disconnected, such as a port probe.
 pub fn refused(failure: &Failure) -> Option<String> {
     match failure {
         Failure::Tls(error) => Some(of_client(error)),
@@ -42,7 +42,7 @@ pub fn of_client(error: &Error) -> String {
         Error::InvalidCertificate(CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. }) => {
             "the client certificate is not valid yet: check the system clocks"
         }
-        // An authority that was made anew under its old name has another key.
+        // A CA that was regenerated under the same name has a different key.
         Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
             "the client certificate is not signed by a trusted CA: add its CA to ssl.truststore.location"
         }
@@ -62,7 +62,7 @@ pub fn of_client(error: &Error) -> String {
     format!("{why} ({error})")
 }
 
-/// Why another node was not reached.
+/// Why the handshake with another node failed.
 pub fn of_node(failure: Failure) -> String {
     match failure {
         Failure::Tls(error) => explain(io::Error::new(io::ErrorKind::InvalidData, error)).to_string(),
@@ -76,7 +76,7 @@ pub fn of_node(failure: Failure) -> String {
     }
 }
 
-/// Why something cannot be sent.
+/// Converts a failure while sending.
 impl From<Failure> for io::Error {
     fn from(failure: Failure) -> io::Error {
         match failure {
@@ -87,7 +87,7 @@ impl From<Failure> for io::Error {
     }
 }
 
-/// What ends a connection that stood already.
+/// Converts a TLS error on an established connection.
 impl From<Error> for End {
     fn from(error: Error) -> End {
         End(Some(format!("TLS error after the handshake ({error})")))

@@ -6,14 +6,14 @@ use vltava_client::stores::Stamp;
 
 pub struct FileCache<T> {
     now: RwLock<Arc<T>>,
-    /// How the files looked when they were last read, whatever was in them.
+    /// The stamps of the files when they were last read, even if their content was invalid.
     seen: Mutex<[Stamp; 2]>,
 }
 
 impl<T> FileCache<T> {
-    /// `seen` is from before the files were read: what changes meanwhile is noticed.
-    pub fn new(seen: [Stamp; 2], made: T) -> FileCache<T> {
-        FileCache { now: RwLock::new(Arc::new(made)), seen: Mutex::new(seen) }
+    /// `seen` must be taken before the files are read, so that a change during the read is detected.
+    pub fn new(seen: [Stamp; 2], value: T) -> FileCache<T> {
+        FileCache { now: RwLock::new(Arc::new(value)), seen: Mutex::new(seen) }
     }
 
     pub fn now(&self) -> Arc<T> {

@@ -20,17 +20,17 @@ use vltava_client::stores::Certificate;
 
 /// How long a client's handshake may take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-/// Handshakes at a time on one shard. Those that get on take a moment, so of more than that the oldest is given up.
+/// The most concurrent handshakes on one shard. A healthy one finishes quickly, so above this the oldest is aborted.
 const AT_ONCE_MAX: usize = 1000;
-/// What every message of TLS's handshake begins with.
+/// The content type of a TLS handshake record, which is its first byte.
 const HANDSHAKE: u8 = 22;
 
-/// A connection that has come through its handshake.
+/// A connection that has completed its handshake.
 pub struct Established {
     pub session: Session,
-    /// What came right behind it.
+    /// The plaintext that arrived right after the handshake.
     pub early: Vec<u8>,
-    /// Who the client's certificate says it is.
+    /// The principal name from the client certificate.
     pub certified: Option<Text>,
 }
 
@@ -38,10 +38,10 @@ pub struct Established {
 #[derive(Debug)]
 pub enum Failure {
     Tls(rustls::Error),
-    /// It begins with something else.
+    /// The peer's first byte is not that of a TLS handshake.
     NoTls,
     Connection(io::Error),
-    /// The other end has gone, after it had said something or not.
+    /// The peer disconnected.
     Gone {
         has_sent: bool,
     },
@@ -59,47 +59,51 @@ impl From<io::Error> for Failure {
     }
 }
 
-/// The handshakes that a shard has under way.
+/// The handshakes in progress on one shard.
 #[derive(Default)]
 pub struct Handshakes(RefCell<BTreeMap<ConnId, Rc<Notify>>>);
 
 impl Handshakes {
-    /// Greets a client; none where it speaks no TLS, and need not. An error is for the operator, where there is something to
-    /// say.
-    pub async fn greet(
+    /// Runs the server side of a handshake. None if TLS is optional and the client does not use it. An error has a
+    /// message if it is worth logging.
+    pub async fn accept_tls(
         &self,
         id: ConnId,
         server: &Server,
         stream: &TcpStream,
         is_optional: bool,
     ) -> Result<Option<Established>, Option<String>> {
-        let given_up = Rc::new(Notify::new());
-        self.0.borrow_mut().insert(id, Rc::clone(&given_up));
+        let aborted = Rc::new(Notify::new());
+        self.0.borrow_mut().insert(id, Rc::clone(&aborted));
         if self.0.borrow().len() > AT_ONCE_MAX
             && let Some((_, oldest)) = self.0.borrow_mut().pop_first()
         {
             oldest.notify_one();
         }
-        let greeted = tokio::select! {
-            greeted = timeout(HANDSHAKE_MAX, greet(server, stream, is_optional)) => greeted.unwrap_or_else(|_| {
+        let result = tokio::select! {
+            result = timeout(HANDSHAKE_MAX, accept_tls(server, stream, is_optional)) => result.unwrap_or_else(|_| {
                 Err(Some(format!("the TLS handshake timed out after {} s", HANDSHAKE_MAX.as_secs())))
             }),
-            () = given_up.notified() => {
+            () = aborted.notified() => {
                 Err(Some(format!("the TLS handshake was aborted because {AT_ONCE_MAX} newer ones are in progress")))
             }
         };
         self.0.borrow_mut().remove(&id);
-        // Who only looks whether anybody is there has not failed.
-        if !matches!(greeted, Ok(None) | Err(None)) {
-            server.count(greeted.is_ok());
+        // A port probe does not count as a failed handshake.
+        if !matches!(result, Ok(None) | Err(None)) {
+            server.count(result.is_ok());
         }
-        greeted
+        result
     }
 }
 
-async fn greet(server: &Server, stream: &TcpStream, is_optional: bool) -> Result<Option<Established>, Option<String>> {
+async fn accept_tls(
+    server: &Server,
+    stream: &TcpStream,
+    is_optional: bool,
+) -> Result<Option<Established>, Option<String>> {
     let mut first = [0];
-    // What failed will fail again below.
+    // A read error occurs again in the handshake below.
     if is_optional && matches!(stream.peek(&mut first).await, Ok(1)) && first[0] != HANDSHAKE {
         return Ok(None);
     }
@@ -109,16 +113,17 @@ async fn greet(server: &Server, stream: &TcpStream, is_optional: bool) -> Result
     session.may_use_ktls = server.uses_ktls;
     let early = complete_handshake(&mut session, stream).await.map_err(|failure| errors::refused(&failure))?;
     let certificate = session.peer().and_then(Certificate::read);
-    // One that takes up an earlier session was not looked at anew.
-    let ended = certificate.as_ref().and_then(|certificate| certificate.check_time(UnixTime::now()).err());
-    if let Some(ended) = ended {
-        return Err(Some(errors::of_client(&ended.into())));
+    // The certificate of a resumed session was not verified again.
+    let time_error = certificate.as_ref().and_then(|certificate| certificate.check_time(UnixTime::now()).err());
+    if let Some(time_error) = time_error {
+        return Err(Some(errors::of_client(&time_error.into())));
     }
     let certified = certificate.map(|certificate| server.user(&certificate)).transpose()?.map(Text::from);
     Ok(Some(Established { session, early, certified }))
 }
 
-/// Speaks TLS with another node, which is to be called `host`. An error comes with whether it speaks none.
+/// Runs the client side of a handshake with another node, whose certificate must match `host`. An error includes
+/// whether the peer appears not to use TLS.
 pub async fn connect_tls(
     client: &Client,
     host: &str,
@@ -127,13 +132,13 @@ pub async fn connect_tls(
     let name =
         ServerName::try_from(host.to_owned()).map_err(|_| (format!("{host} is not a valid TLS server name"), false))?;
     let failed = |failure: Failure| {
-        let speaks_none = match &failure {
+        let lacks_tls = match &failure {
             Failure::NoTls | Failure::Gone { has_sent: false } => true,
-            // It closed the connection before it had read all that was said.
+            // The peer closed the connection with data unread.
             Failure::Connection(error) => is_peer_gone(error),
             Failure::Gone { has_sent: true } | Failure::Tls(_) => false,
         };
-        (errors::of_node(failure), speaks_none)
+        (errors::of_node(failure), lacks_tls)
     };
     let connection = UnbufferedClientConnection::new(client.config(), name).map_err(|error| failed(error.into()))?;
     let mut session = Session::of_client(connection);
@@ -141,7 +146,7 @@ pub async fn connect_tls(
     Ok((session, early))
 }
 
-/// Shakes hands. What the other end said right after that.
+/// Drives the handshake to completion. Returns the plaintext that arrived right after it.
 async fn complete_handshake(session: &mut Session, stream: &TcpStream) -> Result<Vec<u8>, Failure> {
     let (mut early, mut has_sent) = (Vec::new(), false);
     session.begin()?;
@@ -159,22 +164,22 @@ async fn complete_handshake(session: &mut Session, stream: &TcpStream) -> Result
         let receive = |space: &mut [u8]| match stream.try_read(space) {
             Ok(0) => Err(Failure::Gone { has_sent }),
             Ok(_) if !has_sent && space[0] != HANDSHAKE => Err(Failure::NoTls),
-            came => wait(came),
+            result => wait(result),
         };
-        let opened = session.open(receive, |piece| {
+        let received = session.open(receive, |piece| {
             early.extend_from_slice(piece);
             Ok(())
         });
-        has_sent |= matches!(opened, Ok(1..));
-        if let Err(failure) = opened {
-            // The other end hears why; where it does not listen, it had its chance.
+        has_sent |= matches!(received, Ok(1..));
+        if let Err(failure) = received {
+            // Sending the alert is best effort.
             let _ = stream.try_write(&session.own());
             return Err(failure);
         }
     }
 }
 
-/// What came of a call that does not wait.
+/// The result of a non-blocking call, with `WouldBlock` as 0 bytes.
 fn wait(done: io::Result<usize>) -> Result<usize, Failure> {
     match done {
         Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(0),

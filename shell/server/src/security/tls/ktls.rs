@@ -12,9 +12,10 @@ use rustls::{
 /// The most plaintext in a TLS record.
 const RECORD_BYTES: usize = 1 << 14;
 const HEAD_BYTES: usize = 5;
-/// The most that a piece may be long when it arrives.
+/// The maximum length of an encrypted record.
 const ENCRYPTED_RECORD_BYTES: usize = RECORD_BYTES + 256;
-/// A message of the handshake: the sender's next piece has a new key. Behind it stands whether it wants one from the other, too.
+/// The header of a KeyUpdate message: the sender's next record uses a new key. The byte after it says whether the
+/// receiver must update its key too.
 const KEY_UPDATE: [u8; 4] = [24, 0, 0, 1];
 
 pub struct KernelSession {
@@ -23,14 +24,14 @@ pub struct KernelSession {
     decrypter: Box<dyn MessageDecrypter>,
     opened: u64,
     /// An upper bound on the records that the kernel has encrypted.
-    sealed: u64,
+    records_sent: u64,
     is_over: bool,
 }
 
 /// What the kernel needs: the AES-GCM key, the IV and the next sequence number.
 pub type KernelKey<'a> = (&'a [u8], &'a [u8; 12], u64);
 
-/// The suite of a session that the system can take over now. Nothing may wait there to be said.
+/// The cipher suite of a session that the kernel can take over now, which requires that no output is pending.
 pub fn suite_of(connection: &UnbufferedServerConnection) -> Option<&'static Tls13CipherSuite> {
     let is_ready = !connection.is_handshaking() && !connection.wants_write();
     let suite = connection.negotiated_cipher_suite().filter(|_| is_ready)?;
@@ -38,31 +39,31 @@ pub fn suite_of(connection: &UnbufferedServerConnection) -> Option<&'static Tls1
 }
 
 impl KernelSession {
-    /// Has the system seal from now on. After an error the connection is lost.
+    /// Hands encryption over to the kernel. An error is fatal for the connection.
     pub fn take_over<E: From<Error>>(
         connection: UnbufferedServerConnection,
         suite: &'static Tls13CipherSuite,
         take: impl FnOnce(KernelKey<'_>) -> Result<(), E>,
     ) -> Result<KernelSession, E> {
         let (secrets, keys) = connection.dangerous_into_kernel_connection()?;
-        let ((sealed, leaving), (opened, arriving)) = (secrets.tx, secrets.rx);
-        let decrypter = decrypter(suite, arriving)?;
-        match &leaving {
+        let ((records_sent, tx_secrets), (opened, rx_secrets)) = (secrets.tx, secrets.rx);
+        let decrypter = decrypter(suite, rx_secrets)?;
+        match &tx_secrets {
             ConnectionTrafficSecrets::Aes128Gcm { key, iv } | ConnectionTrafficSecrets::Aes256Gcm { key, iv } => {
                 let iv = iv.as_ref().try_into().map_err(|_| Error::EncryptError)?;
-                take((key.as_ref(), iv, sealed))?;
+                take((key.as_ref(), iv, records_sent))?;
             }
             _ => return Err(Error::EncryptError.into()),
         }
-        Ok(KernelSession { keys, suite, decrypter, opened, sealed, is_over: false })
+        Ok(KernelSession { keys, suite, decrypter, opened, records_sent, is_over: false })
     }
 
-    /// Opens the first piece of what is there, if it is there as a whole. The number of bytes that are done with.
-    pub fn open(&mut self, there: &mut [u8], take: &mut dyn FnMut(&[u8]) -> bool) -> (usize, Result<Step, Error>) {
+    /// Decrypts the first record of `input`, if it is complete. Returns the number of bytes consumed.
+    pub fn open(&mut self, input: &mut [u8], take: &mut dyn FnMut(&[u8]) -> bool) -> (usize, Result<Step, Error>) {
         if self.is_over {
-            return (there.len(), Ok(Step::Enough));
+            return (input.len(), Ok(Step::Enough));
         }
-        let Some((head, rest)) = there.split_first_chunk_mut::<HEAD_BYTES>() else { return (0, Ok(Step::Enough)) };
+        let Some((head, rest)) = input.split_first_chunk_mut::<HEAD_BYTES>() else { return (0, Ok(Step::Enough)) };
         let length = usize::from(u16::from_be_bytes([head[3], head[4]]));
         if head[0] != u8::from(ContentType::ApplicationData) {
             return (0, Err(InvalidMessage::InvalidContentType.into()));
@@ -85,13 +86,13 @@ impl KernelSession {
                 _ => Err(InvalidMessage::MessageTooShort.into()),
             },
             ContentType::Handshake => match piece.payload.split_last() {
-                Some((0, said)) if *said == KEY_UPDATE => {
+                Some((0, header)) if *header == KEY_UPDATE => {
                     let (opened, secrets) = self.keys.update_rx_secret()?;
                     (self.decrypter, self.opened) = (decrypter(self.suite, secrets)?, opened);
                     Ok(Step::Again)
                 }
-                // Linux before 6.14 keeps the key that it has: the client connects anew, as after any lost connection.
-                Some((1, said)) if *said == KEY_UPDATE => Err(Error::General(
+                // Linux before 6.14 cannot change the key, so the client must reconnect, as after any lost connection.
+                Some((1, header)) if *header == KEY_UPDATE => Err(Error::General(
                     "kernel TLS cannot update the traffic key, so the client must reconnect".to_owned(),
                 )),
                 _ => Err(Error::General("unexpected post-handshake message: only KeyUpdate is allowed".to_owned())),
@@ -102,11 +103,12 @@ impl KernelSession {
         (HEAD_BYTES + length, step)
     }
 
-    /// So much has left through the system. An error once its key has sealed all that it may: the client connects anew.
-    pub fn has_left(&mut self, bytes: u64) -> Result<(), Error> {
-        // Two calls can have left a piece that is not full, each.
-        self.sealed += bytes / RECORD_BYTES as u64 + 2;
-        if self.sealed > self.suite.common.confidentiality_limit {
+    /// Counts bytes that the kernel has encrypted. Fails once the key has reached its confidentiality limit, so that
+    /// the client reconnects.
+    pub fn count_sent(&mut self, bytes: u64) -> Result<(), Error> {
+        // Each of two calls may have ended with a partial record.
+        self.records_sent += bytes / RECORD_BYTES as u64 + 2;
+        if self.records_sent > self.suite.common.confidentiality_limit {
             return Err(Error::General(
                 "kernel TLS cannot update the traffic key, so the client must reconnect".to_owned(),
             ));

@@ -10,7 +10,9 @@ mod reconfiguration;
 mod self_test;
 mod session;
 
-pub use certificate_reload::{Listeners, TlsListener, TlsMetrics, certificates, ending, keep, tell};
+pub use certificate_reload::{
+    Listeners, TlsListener, TlsMetrics, certificates, expiry_warnings, keep, register_listeners,
+};
 pub use handshake::{Established, Failure, Handshakes, connect_tls};
 pub use reconfiguration::{check_inter_broker, check_names};
 pub use self_test::try_certificate;
@@ -29,10 +31,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use vltava_client::stores::{Certificate, Kind, Options, Secret, Store, Trust};
 
-/// How a setting is looked up, by Kafka's name.
+/// Looks up a setting by its Kafka name.
 pub type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// Sessions that clients may take up again, for each listener: it spares both ends the costly part of a handshake.
+/// The size of each listener's session cache. Resumption spares both sides the expensive part of a handshake.
 const SESSIONS_MAX: usize = 4096;
 
 /// Enables kernel TLS for responses.
@@ -55,7 +57,7 @@ pub struct Server {
     names: Names,
     allows_dn_changes: bool,
     allows_san_changes: bool,
-    /// About protocol versions and cipher suites that are configured and not enabled.
+    /// Warnings about protocol versions and cipher suites that are configured but not enabled.
     warnings: Vec<String>,
     loaded: FileCache<LoadedStores>,
     made: AtomicU64,
@@ -65,17 +67,17 @@ pub struct Server {
 /// The current content of the stores, used for new connections.
 struct LoadedStores {
     config: Arc<ServerConfig>,
-    /// When the first of its certificates ends, in seconds since 1970.
+    /// The earliest expiry of its certificates, in seconds since the Unix epoch.
     ends: i64,
     /// The certificate of each key.
     leaves: Vec<CertificateDer<'static>>,
-    /// About the stores.
+    /// Warnings about the stores.
     warnings: Vec<String>,
 }
 
 /// The TLS configuration for connections to other nodes.
 pub struct Client {
-    /// Nodes that speak none are reached without: they may not be secured yet.
+    /// Falls back to plaintext for nodes without TLS, which may not be secured yet.
     pub is_optional: bool,
     options: Options,
     /// For connections, and for handshakes in memory.
@@ -98,14 +100,14 @@ impl fmt::Debug for Client {
 }
 
 impl Server {
-    /// Reads what the settings name. The error has a sentence for each problem.
-    pub fn new(look: Lookup<'_>) -> Result<Arc<Server>, String> {
-        let client_auth = match look("ssl.client.auth").unwrap_or_default().to_ascii_lowercase().as_str() {
+    /// Reads the settings and loads their stores. The error has a sentence for each problem.
+    pub fn new(lookup: Lookup<'_>) -> Result<Arc<Server>, String> {
+        let client_auth = match lookup("ssl.client.auth").unwrap_or_default().to_ascii_lowercase().as_str() {
             "required" => ClientAuth::Required,
             "requested" => ClientAuth::Requested,
             _ => ClientAuth::Disabled,
         };
-        let (options, names) = (options(look), names(&look("ssl.principal.mapping.rules").unwrap_or_default()));
+        let (options, names) = (options(lookup), names(&lookup("ssl.principal.mapping.rules").unwrap_or_default()));
         let mut problems: Vec<String> =
             [options.as_ref().err(), names.as_ref().err()].into_iter().flatten().cloned().collect();
         if let Ok(options) = &options {
@@ -133,7 +135,7 @@ impl Server {
             return Err(problems.join(". "));
         };
         let loaded = FileCache::new(options.stamps(), LoadedStores::read(&options, client_auth)?);
-        let text = |name| look(name).unwrap_or_default();
+        let text = |name| lookup(name).unwrap_or_default();
         let is_true = |name| text(name).eq_ignore_ascii_case("true");
         let warnings = [
             Options::parse_versions(&text("ssl.enabled.protocols"))?.warning,
@@ -158,7 +160,7 @@ impl Server {
         self.loaded.now().config.clone()
     }
 
-    /// Who a client is by its certificate.
+    /// Maps a client certificate to a principal name.
     fn user(&self, certificate: &Certificate<'_>) -> Result<String, String> {
         let name = certificate.subject().ok_or("the subject of the client certificate is malformed")?;
         self.names
@@ -166,13 +168,13 @@ impl Server {
             .ok_or_else(|| format!("no rule in ssl.principal.mapping.rules matches the client certificate {name}"))
     }
 
-    /// Takes up what has changed on disk, for connections from now on.
+    /// Reloads the stores that have changed on disk. Affects only new connections.
     fn reload(&self) -> Option<Result<(), String>> {
         self.loaded.reload(self.options.stamps(), || LoadedStores::read(&self.options, self.client_auth))
     }
 
-    fn count(&self, is_made: bool) {
-        if is_made { &self.made } else { &self.failed }.fetch_add(1, Relaxed);
+    fn count(&self, has_succeeded: bool) {
+        if has_succeeded { &self.made } else { &self.failed }.fetch_add(1, Relaxed);
     }
 }
 
@@ -202,18 +204,18 @@ impl LoadedStores {
         let mut config = builder.with_cert_resolver(keys);
         config.session_storage = ServerSessionMemoryCache::new(SESSIONS_MAX);
         config.send_tls13_tickets = 1;
-        // Ours is the order of `provider`: clients rarely mean theirs, and it costs the broker more.
+        // Prefer the order of `provider`: a client's order is rarely deliberate, and costs the broker more CPU.
         config.ignore_client_order = true;
-        // The system gets them where it seals what leaves.
+        // Kernel TLS needs the traffic secrets.
         config.enable_secret_extraction = true;
         Ok(LoadedStores { config: Arc::new(config), ends: ends.unwrap_or(i64::MAX), leaves, warnings })
     }
 }
 
 impl Client {
-    /// Reads what the settings name.
-    pub fn new(look: Lookup<'_>, is_optional: bool) -> Result<Arc<Client>, String> {
-        let options = options(look)?;
+    /// Reads the settings and loads their stores.
+    pub fn new(lookup: Lookup<'_>, is_optional: bool) -> Result<Arc<Client>, String> {
+        let options = options(lookup)?;
         let config = FileCache::new(options.stamps(), options.config_and_probe()?);
         Ok(Arc::new(Client { is_optional, options, config }))
     }
@@ -231,7 +233,8 @@ impl Client {
     }
 }
 
-/// The suites in the order in which they are chosen: where nobody has named any, the cheapest comes first. All are sound.
+/// A provider with the cipher suites in order of preference: the cheapest first, unless they are configured. All are
+/// secure.
 fn provider(options: &Options) -> Arc<CryptoProvider> {
     let mut provider = (*options.provider()).clone();
     if options.suites.is_empty() {
@@ -240,16 +243,16 @@ fn provider(options: &Options) -> Arc<CryptoProvider> {
     Arc::new(provider)
 }
 
-/// The settings that listeners and links have alike.
-pub fn options(look: Lookup<'_>) -> Result<Options, String> {
-    let text = |name: &str| look(name).unwrap_or_default();
+/// The TLS options that listeners and connections to other nodes have in common.
+pub fn options(lookup: Lookup<'_>) -> Result<Options, String> {
+    let text = |name: &str| lookup(name).unwrap_or_default();
     let secret = |name: &str| Secret(text(name));
     let store = |store: &str, certificates: &str, key: &str| {
         let location = text(&format!("{store}.location"));
         let kind = match text(&format!("{store}.type")).to_ascii_uppercase().as_str() {
             "PEM" => Some(Kind::Pem),
             "PKCS12" => Some(Kind::Pkcs12),
-            // The file itself tells.
+            // The type is detected from the file.
             "JKS" | "" => None,
             other => return Err(Store { location, ..Store::default() }.unsupported_type(store, other)),
         };

@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 use vltava_client::stores::{Options, Store, explain};
 
-/// Shakes hands as a client that trusts `authority` and connects to `host`. Both files are PEM.
+/// Runs a handshake as a client that trusts the CA `authority` and connects to `host`. Both files are PEM.
 pub fn try_certificate(certificate: &str, authority: &str, host: &str) -> Result<(), String> {
     let server = Server::new(&|name| match name {
         "ssl.keystore.location" => Some(certificate.to_owned()),

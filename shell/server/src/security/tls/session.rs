@@ -11,22 +11,23 @@ use rustls::server::UnbufferedServerConnection;
 use rustls::unbuffered::{ConnectionState, EncodeError, EncryptError, UnbufferedStatus, WriteTraffic};
 use std::cell::RefCell;
 
-/// What is received at a time.
+/// The size of one receive call.
 const RECEIVE_BYTES: usize = 128 << 10;
-/// What is sealed at a time: a whole number of the pieces that TLS has. More would save a little, and a slow reader keeps it.
+/// The plaintext that is encrypted at a time: a whole number of TLS records. More would save little, and a slow reader
+/// keeps the ciphertext in memory.
 pub(super) const SEND_BYTES: usize = 128 << 10;
 
 pub struct Session {
     /// Whether kernel TLS may be used.
     pub may_use_ktls: bool,
-    /// Much has left at once: this client reads.
+    /// A full send buffer was encrypted at once, so this client reads in bulk.
     is_reader: bool,
     end: End,
-    /// What has arrived of a piece that is not there as a whole.
+    /// The received part of an incomplete record.
     held: Vec<u8>,
-    /// What TLS itself has to say, and has not yet.
+    /// Handshake messages and alerts that are not sent yet.
     own: Ciphertext,
-    /// The other end has said that it is done.
+    /// The peer has sent `close_notify`.
     is_over: bool,
     /// After a fatal error rustls may only hand out its alert: it would process the same input again.
     failure: Option<Error>,
@@ -35,32 +36,32 @@ pub struct Session {
 enum End {
     Server(Box<UnbufferedServerConnection>),
     Client(Box<UnbufferedClientConnection>),
-    /// The system seals what leaves.
+    /// The kernel encrypts outgoing data.
     KernelSession(Box<KernelSession>),
-    /// The system could not take it over.
+    /// The handover to the kernel failed.
     Lost,
 }
 
-/// Bytes that may leave, at the front of a buffer that is only ever made larger.
+/// Bytes to send, at the front of a buffer that only grows.
 #[derive(Default)]
 struct Ciphertext {
     buffer: Vec<u8>,
     filled: usize,
 }
 
-/// What this thread's sessions work in.
+/// The buffers that the sessions of a thread share.
 #[derive(Default)]
 struct Buffers {
-    arrived: Vec<u8>,
+    received: Vec<u8>,
     open: Vec<u8>,
-    sealed: Ciphertext,
+    ciphertext: Ciphertext,
 }
 
 thread_local! {
     static BUFFERS: RefCell<Buffers> = RefCell::default();
 }
 
-/// What is done once TLS is ready for it.
+/// What to write once the connection is ready for it.
 enum Outgoing<'a> {
     Data(&'a [u8]),
     CloseNotify,
@@ -103,7 +104,7 @@ impl Session {
         }
     }
 
-    /// The certificate that the other end has shown.
+    /// The peer's leaf certificate.
     pub fn peer(&self) -> Option<&CertificateDer<'static>> {
         let chain = match &self.end {
             End::Server(connection) => connection.peer_certificates(),
@@ -113,12 +114,12 @@ impl Session {
         chain?.first()
     }
 
-    /// The other end has said that nothing more will come.
+    /// Whether the peer has sent `close_notify`.
     pub fn is_over(&self) -> bool {
         self.is_over
     }
 
-    /// What has arrived and could not be opened yet.
+    /// The number of received bytes that cannot be decrypted yet.
     pub fn held_bytes(&self) -> usize {
         self.held.len()
     }
@@ -129,31 +130,32 @@ impl Session {
         receive: impl FnOnce(&mut [u8]) -> Result<usize, E>,
         mut take: impl FnMut(&[u8]) -> Result<(), E>,
     ) -> Result<usize, E> {
-        BUFFERS.with_borrow_mut(|Buffers { arrived, .. }| {
-            arrived.resize(RECEIVE_BYTES, 0);
+        BUFFERS.with_borrow_mut(|Buffers { received, .. }| {
+            received.resize(RECEIVE_BYTES, 0);
             let held = self.held.len();
-            if held == arrived.len() {
+            if held == received.len() {
                 return Err(Error::General("a handshake message is too long".to_owned()).into());
             }
-            arrived[..held].copy_from_slice(&self.held);
-            let came = receive(&mut arrived[held..])?;
-            if came == 0 {
+            received[..held].copy_from_slice(&self.held);
+            let received_bytes = receive(&mut received[held..])?;
+            if received_bytes == 0 {
                 return Ok(0);
             }
-            let (there, mut own, mut taken) = (&mut arrived[..held + came], std::mem::take(&mut self.own), Ok(()));
-            let (used, worked) = self.work(there, &mut own, None, &mut |piece| {
+            let (input, mut own, mut taken) =
+                (&mut received[..held + received_bytes], std::mem::take(&mut self.own), Ok(()));
+            let (used, worked) = self.work(input, &mut own, None, &mut |piece| {
                 taken = take(piece);
                 taken.is_ok()
             });
             self.own = own;
-            self.held = there[used..].to_vec();
+            self.held = input[used..].to_vec();
             taken?;
             worked?;
-            Ok(came)
+            Ok(received_bytes)
         })
     }
 
-    /// Says what TLS has to say before anything comes: a client has the first word.
+    /// Produces the messages that precede any input, such as the ClientHello.
     pub fn begin(&mut self) -> Result<(), Error> {
         let mut own = std::mem::take(&mut self.own);
         let (_, begun) = self.work(&mut [], &mut own, None, &mut |_| false);
@@ -164,30 +166,30 @@ impl Session {
     /// Pending handshake messages and alerts, which must be sent before any data.
     pub fn own(&mut self) -> Bytes {
         let (mut own, mut held) = (std::mem::take(&mut self.own), std::mem::take(&mut self.held));
-        // After a failure this one ends with the same.
+        // After a failure, this returns the same error again.
         let (used, _) = self.work(&mut held, &mut own, None, &mut |_| false);
         self.held = held.split_off(used);
         Bytes::copy_from_slice(own.bytes())
     }
 
     /// Encrypts what `fill` provides and passes it to `send`. Returns the unsent ciphertext.
-    pub fn seal<E: From<Error>>(
+    pub fn encrypt_and_send<E: From<Error>>(
         &mut self,
         fill: impl FnOnce(&mut [u8]) -> Result<usize, E>,
         send: impl FnOnce(&[u8]) -> Result<usize, E>,
     ) -> Result<Bytes, E> {
-        BUFFERS.with_borrow_mut(|Buffers { open, sealed, .. }| {
+        BUFFERS.with_borrow_mut(|Buffers { open, ciphertext, .. }| {
             open.resize(SEND_BYTES, 0);
             let count = fill(open)?;
             self.is_reader |= count == SEND_BYTES;
-            self.speak(sealed, Outgoing::Data(&open[..count]))?;
-            let sent = send(sealed.bytes())?;
-            Ok(Bytes::copy_from_slice(&sealed.bytes()[sent..]))
+            self.write_records(ciphertext, Outgoing::Data(&open[..count]))?;
+            let sent = send(ciphertext.bytes())?;
+            Ok(Bytes::copy_from_slice(&ciphertext.bytes()[sent..]))
         })
     }
 
-    /// Has the system seal what leaves from now on, where that is worth it and nothing waits to be said. After an error the connection
-    /// is lost.
+    /// Hands encryption over to the kernel, if that is worthwhile and no output is pending. An error is fatal for the
+    /// connection.
     pub fn offer<E: From<Error>>(&mut self, take: impl FnOnce(KernelKey<'_>) -> Result<(), E>) -> Result<(), E> {
         if !(self.may_use_ktls && self.is_reader && self.own.bytes().is_empty()) {
             return Ok(());
@@ -202,57 +204,57 @@ impl Session {
         Ok(())
     }
 
-    /// Whether what leaves goes to the socket as it is.
+    /// Whether the kernel encrypts, so that plaintext is written to the socket.
     pub fn uses_ktls(&self) -> bool {
         matches!(self.end, End::KernelSession(_))
     }
 
-    /// So much has left through the system.
-    pub fn has_left(&mut self, bytes: u64) -> Result<(), Error> {
-        if let End::KernelSession(kernel) = &mut self.end { kernel.has_left(bytes) } else { Ok(()) }
+    /// Counts bytes that the kernel has encrypted.
+    pub fn count_sent(&mut self, bytes: u64) -> Result<(), Error> {
+        if let End::KernelSession(kernel) = &mut self.end { kernel.count_sent(bytes) } else { Ok(()) }
     }
 
     /// The `close_notify` alert.
-    pub fn goodbye(&mut self) -> Bytes {
-        let mut sealed = Ciphertext::default();
-        // Who is refused hears none.
-        let _ = self.speak(&mut sealed, Outgoing::CloseNotify);
-        Bytes::copy_from_slice(sealed.bytes())
+    pub fn close_notify_alert(&mut self) -> Bytes {
+        let mut ciphertext = Ciphertext::default();
+        // A session that has failed sends no `close_notify`.
+        let _ = self.write_records(&mut ciphertext, Outgoing::CloseNotify);
+        Bytes::copy_from_slice(ciphertext.bytes())
     }
 
-    /// Puts into `sealed` what waits to be said, and then what is wished.
-    fn speak(&mut self, sealed: &mut Ciphertext, outgoing: Outgoing<'_>) -> Result<(), Error> {
-        sealed.filled = 0;
+    /// Writes the pending handshake messages and alerts to `ciphertext`, followed by `outgoing`.
+    fn write_records(&mut self, ciphertext: &mut Ciphertext, outgoing: Outgoing<'_>) -> Result<(), Error> {
+        ciphertext.filled = 0;
         let own = std::mem::take(&mut self.own);
-        sealed.push(own.bytes());
-        let (mut held, mut is_strange) = (std::mem::take(&mut self.held), false);
-        let (used, worked) = self.work(&mut held, sealed, Some(outgoing), &mut |_| {
-            is_strange = true;
+        ciphertext.push(own.bytes());
+        let (mut held, mut has_unread_data) = (std::mem::take(&mut self.held), false);
+        let (used, worked) = self.work(&mut held, ciphertext, Some(outgoing), &mut |_| {
+            has_unread_data = true;
             false
         });
         self.held = held.split_off(used);
-        // All that was whole was taken when it came.
-        if is_strange {
+        // Every complete record was consumed when it arrived.
+        if has_unread_data {
             Err(Error::General("unprocessed application data was found while sending".to_owned()))
         } else {
             worked
         }
     }
 
-    /// Does all that can be done with what is there, until `take` has enough. The bytes that are done with.
+    /// Processes `input` as far as possible, or until `take` returns false. Returns the number of bytes consumed.
     fn work(
         &mut self,
-        there: &mut [u8],
+        input: &mut [u8],
         out: &mut Ciphertext,
         mut outgoing: Option<Outgoing<'_>>,
         take: &mut dyn FnMut(&[u8]) -> bool,
     ) -> (usize, Result<(), Error>) {
-        let (mut used, mut goes_on) = (0, true);
-        while goes_on {
+        let (mut used, mut continues) = (0, true);
+        while continues {
             if let Some(failure) = self.failure.as_ref().filter(|_| !self.has_output()) {
                 return (used, Err(failure.clone()));
             }
-            let left = &mut there[used..];
+            let left = &mut input[used..];
             let (done, acted) = match &mut self.end {
                 End::Server(connection) => act(connection.process_tls_records(left), out, &mut outgoing, take),
                 End::Client(connection) => act(connection.process_tls_records(left), out, &mut outgoing, take),
@@ -262,7 +264,7 @@ impl Session {
             used += done;
             match acted {
                 Ok(Step::Again) => {}
-                Ok(Step::Enough) => goes_on = false,
+                Ok(Step::Enough) => continues = false,
                 Ok(Step::Over) => self.is_over = true,
                 Err(error) => return (used, Err(self.failure.insert(error).clone())),
             }
@@ -273,13 +275,13 @@ impl Session {
 
 pub(super) enum Step {
     Again,
-    /// There is nothing to be done now.
+    /// No further progress is possible now.
     Enough,
-    /// The other end is done.
+    /// The peer has sent `close_notify`.
     Over,
 }
 
-/// Does what TLS is ready for. The bytes that are done with then.
+/// Performs the next step of the rustls state machine. Returns the number of bytes consumed.
 fn act<D>(
     status: UnbufferedStatus<'_, '_, D>,
     out: &mut Ciphertext,
@@ -314,7 +316,7 @@ fn act<D>(
                 Err(error) => break Err(Error::General(error.to_string())),
             }
         },
-        // What is to leave is in `out`, and nothing overtakes it there.
+        // The data is already in `out`, which is sent in order.
         Ok(ConnectionState::TransmitTlsData(message)) => {
             message.done();
             Ok(Step::Again)
@@ -336,11 +338,11 @@ fn encrypt_outgoing<D>(
 ) -> Result<(), Error> {
     let Some(outgoing) = outgoing else { return Ok(()) };
     loop {
-        let sealed = match &outgoing {
+        let ciphertext = match &outgoing {
             Outgoing::Data(bytes) => traffic.encrypt(bytes, out.space()),
             Outgoing::CloseNotify => traffic.queue_close_notify(out.space()),
         };
-        match sealed {
+        match ciphertext {
             Ok(count) => {
                 out.filled += count;
                 return Ok(());

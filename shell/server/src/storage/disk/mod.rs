@@ -19,14 +19,14 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
-/// The name that Kafka gives to the lock of a log directory.
+/// Kafka's name for the lock file of a log directory.
 const LOCK: &str = ".lock";
 
 /// A locked log directory. The lock is released when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct LocalDisk {
     inner: Arc<Inner>,
-    /// Opens files also where others have to wait for descriptors.
+    /// Opens files even when other handles must wait for descriptors.
     is_preferred: bool,
 }
 
@@ -84,7 +84,7 @@ impl LocalDisk {
         if path.is_empty() { self.inner.root.clone() } else { self.inner.root.join(path) }
     }
 
-    /// Calls `act` on the full path and dresses its error in words.
+    /// Calls `act` on the full path, measures its latency, and adds the operation and the path to its error.
     fn on<T>(&self, what: &str, path: &str, act: impl FnOnce(&Path) -> io::Result<T>) -> DiskResult<T> {
         let full = self.full(path);
         let result = self.inner.latency.time(Call::Names, 0, || act(&full));
@@ -125,13 +125,12 @@ fn lock(root: &Path) -> Result<File, Unclaimed> {
             Unclaimed::Unusable(format!("cannot write to the data directory: {}: {error}", path.display()))
         })?;
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        // Java locks files in a way of its own, which the first one does not see. Where a file system has none of the kind, Kafka
-        // does not run either.
+        // Java uses fcntl locks, which flock does not see. On a file system without them, Kafka cannot run either.
         Ok(()) if fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive).is_err_and(is_taken) => {
             Err(Unclaimed::Taken(format!("Apache Kafka uses the data directory {}", root.display())))
         }
         Ok(()) => {
-            // The holder's process id is only help for the next one that is refused.
+            // The process id is only for the error message of the next process that tries to lock.
             let _ = file.set_len(0).and_then(|()| write!(file, "{}", std::process::id()));
             Ok(file)
         }
@@ -149,19 +148,19 @@ fn is_taken(error: Errno) -> bool {
     error == Errno::ACCESS || error == Errno::AGAIN
 }
 
-/// The id of this run of the operating system. Where none is told, a random one: then every start looks like one after
-/// a crash of the machine, which is slow and safe.
+/// The kernel's boot id. If it is unavailable, a random one: then every start looks like one after a machine crash,
+/// which is slow but safe.
 fn boot_id() -> Uuid {
-    let told = platform::boot_id().and_then(|text| {
+    let reported = platform::boot_id().and_then(|text| {
         let digits: Vec<u8> =
             text.bytes().filter_map(|byte| char::from(byte).to_digit(16)).flat_map(u8::try_from).collect();
         let pairs: Vec<u8> = digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect();
         <[u8; 16]>::try_from(pairs).ok()
     });
-    told.map_or_else(|| Uuid::random(&mut Rng::new(RandomState::new().hash_one(std::process::id()))), Uuid)
+    reported.map_or_else(|| Uuid::random(&mut Rng::new(RandomState::new().hash_one(std::process::id()))), Uuid)
 }
 
-/// An error of the system with what was tried and the full path, and its kind as the log knows it.
+/// Converts an I/O error to a `DiskError` with the operation and the full path.
 pub(crate) fn disk_error(what: &str, path: &Path, error: &io::Error) -> DiskError {
     let kind = match Errno::from_io_error(error) {
         Some(Errno::NOSPC | Errno::DQUOT) => ErrorKind::Full,
@@ -173,8 +172,8 @@ pub(crate) fn disk_error(what: &str, path: &Path, error: &io::Error) -> DiskErro
     DiskError { kind, message: format!("cannot {what} {}: {error}", path.display()) }
 }
 
-/// What is gone already needs no removing.
-fn gone_is_fine(result: io::Result<()>) -> io::Result<()> {
+/// Treats removing something that does not exist as a success.
+fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,
@@ -187,7 +186,7 @@ impl Disk for LocalDisk {
     fn open(&self, path: &str, how: Open) -> DiskResult<LocalFile> {
         let mut options = OpenOptions::new();
         options.read(true).write(how != Open::Read).create(how == Open::Create).mode(modes::allowed(path) & 0o666);
-        // Files that are only read are also those of a sync, after which others are closed.
+        // Read-only opens are always allowed: a sync needs them, and only after it can other files be closed.
         let may_open = how == Open::Read || self.is_preferred || descriptors::has_room();
         let file = self.on("open", path, |full| match may_open {
             true => options.open(full),
@@ -200,10 +199,10 @@ impl Disk for LocalDisk {
         ))
     }
 
-    fn list(&self, folder: &str) -> DiskResult<Vec<String>> {
-        let mut names: Vec<String> = self.on("list", folder, |full| {
+    fn list(&self, directory: &str) -> DiskResult<Vec<String>> {
+        let mut names: Vec<String> = self.on("list", directory, |full| {
             let entries = std::fs::read_dir(full)?;
-            // A name that is not text cannot be one of ours.
+            // A name that is not UTF-8 cannot be one of ours.
             entries.filter_map(|entry| entry.map(|entry| entry.file_name().into_string().ok()).transpose()).collect()
         })?;
         names.retain(|name| name != LOCK);
@@ -227,11 +226,11 @@ impl Disk for LocalDisk {
     }
 
     fn remove(&self, path: &str) -> DiskResult<()> {
-        self.on("remove", path, |full| gone_is_fine(std::fs::remove_file(full)))
+        self.on("remove", path, |full| ignore_not_found(std::fs::remove_file(full)))
     }
 
     fn remove_folder(&self, path: &str) -> DiskResult<()> {
-        self.on("remove", path, |full| gone_is_fine(std::fs::remove_dir_all(full)))
+        self.on("remove", path, |full| ignore_not_found(std::fs::remove_dir_all(full)))
     }
 
     fn sync_folder(&self, path: &str) -> DiskResult<()> {
@@ -261,8 +260,8 @@ impl Disk for LocalDisk {
                 file.sync_data()?;
             }
             std::fs::rename(&temporary, full)?;
-            if durable && let Some(folder) = full.parent() {
-                File::open(folder)?.sync_all()?;
+            if durable && let Some(directory) = full.parent() {
+                File::open(directory)?.sync_all()?;
             }
             Ok(())
         })

@@ -4,7 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// How the names of the metadata log and its copies begin, in a log directory.
+/// The name prefixes of the metadata log and its copies in a log directory.
 const METADATA: [&str; 4] =
     [".vltava_bootstrap", "__cluster_metadata", ".vltava_zookeeper_metadata", "bootstrap.checkpoint"];
 

@@ -60,8 +60,8 @@ pub(super) async fn connect(to: &ZooKeeper) -> Result<Session, String> {
     if to.path.is_empty() {
         return Ok(whole);
     }
-    let made = whole.mkdir(&to.path, &whole.create_options(CreateMode::Persistent, "/")).await;
-    made.map_err(|error| session::explain(to, &error))?;
+    let created = whole.mkdir(&to.path, &whole.create_options(CreateMode::Persistent, "/")).await;
+    created.map_err(|error| session::explain(to, &error))?;
     let client = whole.client.chroot(to.path.clone()).map_err(|_| format!("invalid chroot path {}", to.path))?;
     Ok(Session { client, sets_acls })
 }
@@ -71,6 +71,6 @@ pub(super) async fn close(client: Session) {
     let mut state = client.state_watcher();
     drop(client);
     let closed = async { while !state.changed().await.is_terminated() {} };
-    // One that does not answer ends it by itself.
+    // If ZooKeeper does not respond, the session expires by itself.
     let _ = timeout(CLOSE_MAX, closed).await;
 }

@@ -44,7 +44,7 @@ pub async fn run(to: ZooKeeper, mut requests: mpsc::UnboundedReceiver<Request>, 
         loop {
             tokio::select! {
                 request = requests.recv() => match request {
-                    // It is of the last session, and nobody waits for it.
+                    // The request belongs to an earlier session, and its result is no longer awaited.
                     Some((token, _)) if session_of(token) != session => {}
                     Some((token, operation)) => drop(spawn_local(execute(client.clone(), token, operation, shard.clone()))),
                     None => return close(client).await,
@@ -63,7 +63,7 @@ pub async fn run(to: ZooKeeper, mut requests: mpsc::UnboundedReceiver<Request>, 
 
 /// Executes one operation and sends the result to the shard.
 async fn execute(client: Session, token: u64, operation: Operation, shard: Mailbox) {
-    // A shard that is gone needs no answer.
+    // The shard may have stopped.
     let notify = |input| drop(shard.send(Mail::ZooKeeper(input)));
     let describe = |error: Error| failure(&error);
     let mut watcher = None;
@@ -73,9 +73,9 @@ async fn execute(client: Session, token: u64, operation: Operation, shard: Mailb
             Err(Error::NoNode) => Ok(Answer::Node(None)),
             Err(error) => Err(describe(error)),
         },
-        Operation::Watch { path } => watch(&client, &path).await.map_err(describe).map(|(answer, found)| {
+        Operation::Watch { path } => watch(&client, &path).await.map_err(describe).map(|(response, found)| {
             watcher = Some(found);
-            answer
+            response
         }),
         Operation::List { path } => match client.list_children(&path).await {
             Err(Error::NoNode) => Ok(Answer::Names(Vec::new())),
@@ -103,7 +103,7 @@ async fn watch(client: &Client, path: &str) -> Result<(Answer, OneshotWatcher), 
             Err(Error::NoNode) => {}
             Err(error) => return Err(error),
         }
-        // It may have been made in between.
+        // The znode may have been created in between.
         if let (None, watcher) = client.check_and_watch_stat(path).await? {
             return Ok((Answer::Node(None), watcher));
         }

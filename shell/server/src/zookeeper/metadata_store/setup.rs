@@ -71,9 +71,10 @@ pub fn prepare(to: &ZooKeeper, settings: &Settings) -> Result<Text, String> {
         }
         let id = Uuid::random(&mut Rng::new(RandomState::new().hash_one(Instant::now())));
         let identity = format!("{{\"version\":\"1\",\"id\":\"{id}\"}}");
-        // Who comes second must find `ROOT` before the id.
+        // A node that starts concurrently must find `ROOT` before the cluster id.
         let first = [(ROOT, "")].into_iter().chain(FOLDERS);
-        // The next election marks what was there before: nobody knows whose the last one was.
+        // In an existing cluster, leave `MARK` to the next election: it is unknown whether Kafka or Vltava held the
+        // last one.
         let first = first.filter(|(path, _)| is_new || *path != MARK);
         let all = first.chain([("/cluster", ""), (CLUSTER_ID, identity.as_str())]);
         create(&client, all.map(|(path, data)| (path, data.as_bytes()))).await.map_err(describe)?;
@@ -104,7 +105,7 @@ async fn lock_takeover(client: &Session) -> Result<(), Error> {
     loop {
         match client.create(TAKEOVER, b"", &client.create_options(CreateMode::Ephemeral, TAKEOVER)).await {
             Err(Error::NodeExists) => sleep(TAKEOVER_AGAIN).await,
-            made => return made.map(|_| ()),
+            created => return created.map(|_| ()),
         }
     }
 }
@@ -114,9 +115,9 @@ async fn write_initial_state(client: &Session, state: &[(String, Bytes)]) -> Res
         return Ok(());
     }
     client.set_data(ROOT, BEGUN, None).await?;
-    for folder in [LOG, SNAPSHOTS] {
-        for name in client.list_children(folder).await.or_else(|error| missing(error, Vec::new()))? {
-            client.delete(&format!("{folder}/{name}"), None).await.or_else(|error| missing(error, ()))?;
+    for parent in [LOG, SNAPSHOTS] {
+        for name in client.list_children(parent).await.or_else(|error| missing(error, Vec::new()))? {
+            client.delete(&format!("{parent}/{name}"), None).await.or_else(|error| missing(error, ()))?;
         }
     }
     create(client, FOLDERS.map(|(path, data)| (path, data.as_bytes()))).await?;
@@ -124,7 +125,7 @@ async fn write_initial_state(client: &Session, state: &[(String, Bytes)]) -> Res
         create(client, parts.iter().map(|(path, data)| (path.as_str(), &data[..]))).await?;
         client.set_data(last, pointer, None).await?;
     }
-    // From the last election of Kafka's on, it is ours.
+    // Marks Kafka's last controller epoch, from which on the cluster belongs to Vltava.
     let (epoch, _) = client.get_data(EPOCH).await?;
     client.set_data(MARK, &epoch, None).await?;
     client.set_data(ROOT, b"", None).await.map(|_| ())

@@ -94,9 +94,9 @@ pub(super) async fn write(client: &Session, changes: &[Change]) -> Result<Answer
 
 pub(super) fn failure(error: &Error) -> Failure {
     match error {
-        // With another password the next session may begin.
+        // The next session may succeed with another password.
         Error::SessionExpired | Error::ClientClosed | Error::AuthFailed => Failure::Expired,
-        // What the system says of a connection that broke comes as it is.
+        // The client passes on the I/O error of a broken connection as `Custom`.
         Error::Custom(_)
         | Error::ConnectionLoss
         | Error::Timeout
@@ -114,36 +114,36 @@ mod tests {
     use std::net::{TcpListener, TcpStream};
     use zookeeper_client::Client;
 
-    /// Reads what a message of this client is in.
-    fn hear(peer: &mut TcpStream) {
+    /// Reads and discards one frame from the client.
+    fn read_frame(peer: &mut TcpStream) {
         let mut length = [0; 4];
         peer.read_exact(&mut length).expect("it speaks");
         peer.read_exact(&mut vec![0; u32::from_be_bytes(length) as usize]).expect("it says it all");
     }
 
-    /// Takes a session, and breaks the connection with the first question: what it has not read makes that a reset.
-    fn break_off(listener: &TcpListener) {
+    /// Accepts a session, and closes the connection during the first request. The unread bytes make that a reset.
+    fn reset_on_first_request(listener: &TcpListener) {
         let (mut peer, _) = listener.accept().expect("somebody connects");
-        hear(&mut peer);
-        // Version, time-out, session, password, and whether it can only be read.
-        let mut welcome = vec![0, 0, 0, 37, 0, 0, 0, 0, 0, 0, 0x27, 0x10, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 16];
-        welcome.extend([7; 16]);
-        welcome.push(0);
-        peer.write_all(&welcome).expect("it listens");
-        // The client counts itself as connected once its first ping is answered.
-        hear(&mut peer);
+        read_frame(&mut peer);
+        // The protocol version, timeout, session id, password and read-only flag.
+        let mut connect_response = vec![0, 0, 0, 37, 0, 0, 0, 0, 0, 0, 0x27, 0x10, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 16];
+        connect_response.extend([7; 16]);
+        connect_response.push(0);
+        peer.write_all(&connect_response).expect("it listens");
+        // The client considers itself connected once its first ping gets a response.
+        read_frame(&mut peer);
         let mut pong = vec![0, 0, 0, 16, 0xff, 0xff, 0xff, 0xfe];
         pong.extend([0; 12]);
         peer.write_all(&pong).expect("it listens");
         peer.read_exact(&mut [0; 4]).expect("it asks");
     }
 
-    /// The client has an error of its own for it, which nobody else can make.
+    /// The client reports a reset as `Error::Custom`, which cannot be constructed outside its crate.
     #[test]
-    fn a_connection_that_is_reset_is_only_lost() {
+    fn connection_reset_is_classified_as_lost() {
         let listener = TcpListener::bind("127.0.0.1:0").expect("there is a free port");
         let servers = listener.local_addr().expect("it is bound").to_string();
-        let peer = std::thread::spawn(move || break_off(&listener));
+        let peer = std::thread::spawn(move || reset_on_first_request(&listener));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("there are threads");
         let failed = runtime.block_on(async {
             let client = Client::connect(&servers).await.expect("it takes sessions");
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_broken_connection_leaves_open_is_asked_again_at_once() {
+    fn errors_are_classified_as_lost_expired_or_denied() {
         assert_eq!(failure(&Error::ConnectionLoss), Failure::Lost);
         assert_eq!(failure(&Error::SessionExpired), Failure::Expired);
         assert!(matches!(failure(&Error::NoAuth), Failure::Denied(_)));

@@ -47,7 +47,7 @@ fn connect(directory: &Path, given: &str, side: char, version: &str) -> Result<S
 
 #[test]
 #[ignore = "needs a JDK and OpenSSL 3.0: `cargo xtask test --foreign` runs it"]
-fn stores_and_certificates_mean_what_they_mean_in_kafka() {
+fn stores_and_certificates_behave_as_in_kafka() {
     let root = std::env::temp_dir().join(format!("vltava stores {}", std::process::id()));
     let (files, copy) = (root.join("files"), root.join("copy"));
     std::fs::create_dir_all(&files).expect("the temporary directory is writable");

@@ -19,8 +19,8 @@ struct Ends {
 }
 
 impl Ends {
-    /// Both ends, right after they have shaken hands.
-    fn meet(version: &'static SupportedProtocolVersion) -> Ends {
+    /// A client and a server that have just completed their handshake.
+    fn connect(version: &'static SupportedProtocolVersion) -> Ends {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let CertifiedKey { cert, signing_key } = generate_simple_self_signed(["localhost".to_owned()]).expect("a name");
         let key = PrivateKeyDer::Pkcs8(signing_key.serialize_der().into());
@@ -37,15 +37,15 @@ impl Ends {
         let server = UnbufferedServerConnection::new(Arc::new(config)).expect("a server");
         let mut ends = Ends { server: Session::of_server(server), client };
         while ends.client.is_handshaking() || ends.server.is_handshaking() {
-            ends.hear().expect("they agree");
+            ends.server_receive().expect("they agree");
             let own = ends.server.own();
-            ends.arrive(&own);
+            ends.client_receive(&own);
         }
         ends
     }
 
-    /// What the client has said arrives, in pieces that end anywhere. What was in there.
-    fn hear(&mut self) -> Result<Vec<u8>, Error> {
+    /// Delivers the client's output to the server, in chunks that ignore record boundaries. Returns the plaintext.
+    fn server_receive(&mut self) -> Result<Vec<u8>, Error> {
         let (mut sent, mut got) = (Vec::new(), Vec::new());
         while self.client.wants_write() {
             self.client.write_tls(&mut sent).expect("memory takes all");
@@ -63,118 +63,118 @@ impl Ends {
         Ok(got)
     }
 
-    fn arrive(&mut self, mut sealed: &[u8]) -> Vec<u8> {
+    fn client_receive(&mut self, mut ciphertext: &[u8]) -> Vec<u8> {
         let mut got = Vec::new();
-        while !sealed.is_empty() {
-            self.client.read_tls(&mut sealed).expect("it reads");
-            let there =
+        while !ciphertext.is_empty() {
+            self.client.read_tls(&mut ciphertext).expect("it reads");
+            let available =
                 self.client.process_new_packets().expect("it is sealed as it should be").plaintext_bytes_to_read();
             let before = got.len();
-            got.resize(before + there, 0);
+            got.resize(before + available, 0);
             self.client.reader().read_exact(&mut got[before..]).expect("it said that so much is there");
         }
         got
     }
 
-    /// Sends so many bytes to the client through TLS, which must be what arrives.
-    fn give(&mut self, count: usize) {
+    /// Sends `count` bytes to the client through TLS, and checks that they arrive.
+    fn server_send(&mut self, count: usize) {
         let bytes = vec![7; count];
         let fill = |space: &mut [u8]| {
             space[..count].copy_from_slice(&bytes);
             Ok::<usize, Error>(count)
         };
-        let sealed = self.server.seal(fill, |_| Ok(0)).expect("it can be sealed");
-        assert_eq!(self.arrive(&sealed), bytes);
+        let ciphertext = self.server.encrypt_and_send(fill, |_| Ok(0)).expect("it can be sealed");
+        assert_eq!(self.client_receive(&ciphertext), bytes);
     }
 
-    /// The server's session is given to a system that this stands for.
-    fn give_away(&mut self) -> System {
-        let mut system = None;
+    /// Hands the server's session over to a simulated kernel.
+    fn enable_ktls(&mut self) -> FakeKernel {
+        let mut kernel = None;
         self.server.may_use_ktls = true;
         self.server
             .offer(|offer| {
-                system = Some(System::new(offer));
+                kernel = Some(FakeKernel::new(offer));
                 Ok::<(), Error>(())
             })
             .expect("it takes all offers");
-        system.expect("it was offered one")
+        kernel.expect("it was offered one")
     }
 
-    fn ask(&mut self, question: &[u8]) {
-        self.client.writer().write_all(question).expect("memory takes all");
-        assert_eq!(self.hear().expect("it is sealed as it should be"), question);
+    fn client_send(&mut self, request: &[u8]) {
+        self.client.writer().write_all(request).expect("memory takes all");
+        assert_eq!(self.server_receive().expect("it is sealed as it should be"), request);
     }
 }
 
-/// Seals as Linux does.
-struct System {
-    sealer: Box<dyn MessageEncrypter>,
+/// Encrypts as kernel TLS does.
+struct FakeKernel {
+    encrypter: Box<dyn MessageEncrypter>,
     number: u64,
 }
 
-impl System {
-    fn new((key, iv, number): KernelKey<'_>) -> System {
+impl FakeKernel {
+    fn new((key, iv, number): KernelKey<'_>) -> FakeKernel {
         let mut whole = [0; 32];
         whole[..key.len()].copy_from_slice(key);
         let suite = rustls::crypto::ring::cipher_suite::TLS13_AES_256_GCM_SHA384.tls13().expect("it is one");
         assert_eq!(key.len(), 32, "rustls prefers that one");
-        System { sealer: suite.aead_alg.encrypter(whole.into(), (*iv).into()), number }
+        FakeKernel { encrypter: suite.aead_alg.encrypter(whole.into(), (*iv).into()), number }
     }
 
-    fn seal(&mut self, typ: ContentType, bytes: &[u8]) -> Vec<u8> {
+    fn encrypt_and_send(&mut self, typ: ContentType, bytes: &[u8]) -> Vec<u8> {
         let message = OutboundPlainMessage { typ, version: ProtocolVersion::TLSv1_3, payload: bytes.into() };
         self.number += 1;
-        self.sealer.encrypt(message, self.number - 1).expect("it can be sealed").encode()
+        self.encrypter.encrypt(message, self.number - 1).expect("it can be sealed").encode()
     }
 }
 
 #[test]
-fn the_system_goes_on_where_tls_was() {
-    let mut ends = Ends::meet(&rustls::version::TLS13);
-    ends.ask(b"before");
-    ends.give(100);
+fn kernel_continues_the_tls_session() {
+    let mut ends = Ends::connect(&rustls::version::TLS13);
+    ends.client_send(b"before");
+    ends.server_send(100);
     ends.server.may_use_ktls = true;
     ends.server.offer::<Error>(|_| panic!("little has left")).expect("nothing happens");
-    ends.give(crate::security::tls::session::SEND_BYTES);
-    let mut system = ends.give_away();
+    ends.server_send(crate::security::tls::session::SEND_BYTES);
+    let mut kernel = ends.enable_ktls();
     assert!(ends.server.uses_ktls());
     for length in [1, 100, 16_384] {
-        let sealed = system.seal(ContentType::ApplicationData, &vec![5; length]);
-        assert_eq!(ends.arrive(&sealed), vec![5; length]);
-        ends.ask(&vec![6; 40_000]);
+        let ciphertext = kernel.encrypt_and_send(ContentType::ApplicationData, &vec![5; length]);
+        assert_eq!(ends.client_receive(&ciphertext), vec![5; length]);
+        ends.client_send(&vec![6; 40_000]);
     }
     ends.client.send_close_notify();
-    assert_eq!(ends.hear(), Ok(Vec::new()));
+    assert_eq!(ends.server_receive(), Ok(Vec::new()));
     assert!(ends.server.is_over());
 }
 
 #[test]
-fn an_older_tls_stays_here() {
-    let mut ends = Ends::meet(&rustls::version::TLS12);
-    ends.give(crate::security::tls::session::SEND_BYTES);
+fn tls_1_2_is_not_handed_to_the_kernel() {
+    let mut ends = Ends::connect(&rustls::version::TLS12);
+    ends.server_send(crate::security::tls::session::SEND_BYTES);
     ends.server.may_use_ktls = true;
     ends.server.offer::<Error>(|_| panic!("it is not for the system")).expect("nothing happens");
-    ends.give(crate::security::tls::session::SEND_BYTES);
+    ends.server_send(crate::security::tls::session::SEND_BYTES);
     assert!(!ends.server.uses_ktls());
 }
 
 #[test]
-fn a_client_that_wants_a_new_key_connects_anew() {
-    let mut ends = Ends::meet(&rustls::version::TLS13);
-    ends.give(crate::security::tls::session::SEND_BYTES);
-    ends.give_away();
+fn key_update_request_closes_a_kernel_session() {
+    let mut ends = Ends::connect(&rustls::version::TLS13);
+    ends.server_send(crate::security::tls::session::SEND_BYTES);
+    ends.enable_ktls();
     ends.client.refresh_traffic_keys().expect("it may");
     assert_eq!(
-        ends.hear(),
+        ends.server_receive(),
         Err(Error::General("kernel TLS cannot update the traffic key, so the client must reconnect".to_owned()))
     );
 }
 
 #[test]
-fn what_was_changed_on_the_way_is_refused() {
-    let mut ends = Ends::meet(&rustls::version::TLS13);
-    ends.give(crate::security::tls::session::SEND_BYTES);
-    ends.give_away();
+fn tampered_record_is_rejected() {
+    let mut ends = Ends::connect(&rustls::version::TLS13);
+    ends.server_send(crate::security::tls::session::SEND_BYTES);
+    ends.enable_ktls();
     ends.client.writer().write_all(b"a question").expect("memory takes all");
     let mut sent = Vec::new();
     ends.client.write_tls(&mut sent).expect("memory takes all");

@@ -6,16 +6,16 @@ mod ktls;
 use super::*;
 
 fn problem(settings: &[(&str, &str)]) -> String {
-    let look = |name: &str| match settings.iter().find(|(known, _)| *known == name) {
+    let lookup = |name: &str| match settings.iter().find(|(known, _)| *known == name) {
         Some((_, value)) => Some((*value).to_owned()),
         None if name == "ssl.enabled.protocols" => Some("TLSv1.2,TLSv1.3".to_owned()),
         None => None,
     };
-    Server::new(&look).expect_err("it is refused")
+    Server::new(&lookup).expect_err("it is refused")
 }
 
 #[test]
-fn what_is_half_configured_is_refused_with_what_is_missing() {
+fn incomplete_settings_are_rejected_with_what_is_missing() {
     let jks = std::env::temp_dir().join(format!("vltava-{}.jks", std::process::id()));
     std::fs::write(&jks, [0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2]).expect("it can be written");
     let jks = jks.display().to_string();
@@ -31,8 +31,8 @@ fn what_is_half_configured_is_refused_with_what_is_missing() {
         (&[("ssl.endpoint.identification.algorithm", "LDAP")], "is neither https nor empty"),
         (&[("ssl.principal.mapping.rules", "default")], "ssl.principal.mapping.rules: invalid rule default"),
     ] {
-        let said = problem(settings);
-        assert!(said.contains(expected), "{settings:?}: {said}");
+        let error = problem(settings);
+        assert!(error.contains(expected), "{settings:?}: {error}");
     }
     let both = problem(&[("ssl.client.auth", "requested")]);
     assert!(both.contains("ssl.keystore.location") && both.contains("ssl.truststore.location"), "{both}");
@@ -45,9 +45,9 @@ fn check(rules: &str, name: &str, expected: Option<&str>) {
     assert_eq!(names.user(name).as_deref(), expected, "{rules} of {name}");
 }
 
-/// What Apache Kafka 4.3.1's `SslPrincipalMapper` makes of the same.
+/// The expected values are those of Apache Kafka 4.3.1's `SslPrincipalMapper`.
 #[test]
-fn names_are_mapped_as_by_kafka() {
+fn principals_are_mapped_as_in_kafka() {
     let rules = "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/L, RULE:^CN=(.*?),OU=(.*?),O=.*$/$1@$2/L,\
                  RULE:^cn=(.*?),ou=(.*?),dc=.*$/$1@$2/U,RULE:^.*[Cc][Nn]=([a-zA-Z0-9.]*).*$/$1/U,  DEFAULT";
     check(rules, "CN=Duke,OU=ServiceUsers,O=Org,C=US", Some("duke"));
@@ -59,7 +59,7 @@ fn names_are_mapped_as_by_kafka() {
     check("RULE:CN=a/b/", "CN=a,O=b", None);
     check("", "CN=a", None);
     check(" , ,DEFAULT,, ", "CN=a", Some("CN=a"));
-    // Java finds an empty match behind one that went to the end.
+    // Java finds an empty match after one that reached the end.
     check("RULE:.*/x/", "CN=a", Some("xx"));
     check("RULE:(.*)/<$1>/", "CN=a", Some("<CN=a><>"));
     check("RULE:^CN=(.)(.)(.*)$/$1@$4/", "CN=abc", Some("a@$4"));
@@ -69,7 +69,7 @@ fn names_are_mapped_as_by_kafka() {
 }
 
 #[test]
-fn rules_that_kafka_does_not_take_are_refused() {
+fn rules_that_kafka_rejects_are_rejected() {
     for rules in [
         "default",
         "DEFAUL",
