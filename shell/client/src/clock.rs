@@ -4,7 +4,7 @@ use client::{Instant, Now, Timestamp};
 use std::hash::{BuildHasher, Hasher};
 use std::time::{Duration, SystemTime};
 
-/// For how long one clock's word is taken for the other's: the wall clock may be set.
+/// How long the wall-clock time is derived from the monotonic clock before it is read again, since it may be adjusted.
 const READING_MS_MAX: u64 = 50;
 
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +22,7 @@ impl Clock {
         Now { at: self.at(), wall: Timestamp(i64::try_from(wall.as_millis()).unwrap_or(i64::MAX)) }
     }
 
-    /// The time a little after both clocks were read: one of them says it, where that was not long ago.
+    /// The current time. While the earlier reading `read` is recent, only the monotonic clock is read.
     pub fn after(self, read: &mut Now) -> Now {
         let at = self.at();
         let since_ms = at.ms_since(read.at);
@@ -37,13 +37,13 @@ impl Clock {
         Instant(u64::try_from(self.origin.elapsed().as_micros()).unwrap_or(u64::MAX))
     }
 
-    /// The runtime's name for a moment of the engines.
+    /// Converts an instant of the engines to Tokio's.
     pub fn moment(self, at: Instant) -> tokio::time::Instant {
         self.origin + Duration::from_micros(at.0)
     }
 }
 
-/// A number that differs from one client to the next.
+/// A random seed, so that clients differ from each other.
 pub fn seed() -> u64 {
     // The standard library seeds its hashers from the system's random source.
     std::collections::hash_map::RandomState::new().build_hasher().finish()

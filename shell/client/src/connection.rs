@@ -10,16 +10,16 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncReadExt, AsyncWrite};
 
-/// Room for what comes, where the engine has not made more for an answer that it awaits.
+/// The size of the read buffer, unless the engine has reserved more for a large response.
 const READ_BYTES: usize = 64 << 10;
-/// Pieces of requests that one system call takes.
+/// The most buffers in one vectored write.
 const SLICES_MAX: usize = 64;
 
 /// A socket event. `is_denied` marks an authentication failure, which a retry would not fix.
 #[derive(Debug)]
 pub enum SocketEvent {
     Connected,
-    /// There is more in the inbox than before.
+    /// New bytes are in the inbox.
     Received,
     Identified(Credentials),
     Ended {
@@ -37,17 +37,17 @@ enum State {
 /// A broker socket, closed on drop. The engine bounds its send queue: by `max.in.flight.requests.per.connection` for a
 /// producer, and to a few requests otherwise.
 pub struct Connection {
-    /// Where it goes; troubles begin with this.
+    /// The broker's address, with which its error messages begin.
     pub address: String,
     pub host: String,
     pub inbox: BytesMut,
     pub outbox: VecDeque<Bytes>,
     state: State,
-    /// What was written may wait within the stream.
+    /// Written bytes may still be buffered in the stream.
     is_unsent: bool,
-    /// The credentials that were asked for.
+    /// The pending lookup of credentials.
     pub identifying: Option<Identifying>,
-    /// What it may mean that the broker ends the connection before its first answer, before its second...
+    /// Hints for a connection that the broker closes before its first response, or before its second.
     hints: Vec<&'static str>,
 }
 
@@ -56,7 +56,8 @@ impl Connection {
         let address = address(&host, port);
         let tls = "; if the listener requires TLS, set security.protocol to SSL or SASL_SSL";
         let sasl = "; if the listener requires SASL, set security.protocol to SASL_SSL or SASL_PLAINTEXT";
-        // Last comes first. The protocol's first question is answered to anybody, in TLS where that is spoken.
+        // Used from the end. A broker responds to ApiVersions without SASL authentication, but only after any TLS
+        // handshake.
         let hints = [(sasl, dialer.login.is_some()), (tls, dialer.tls.is_some())];
         let hints = hints.map(|(hint, is_known)| if is_known { "" } else { hint }).to_vec();
         let target = host.clone();
@@ -74,18 +75,18 @@ impl Connection {
         }
     }
 
-    /// Whether nothing waits that could still be sent.
+    /// Whether everything that can still be sent has been.
     pub fn is_flushed(&self) -> bool {
         !self.is_unsent && self.outbox.is_empty() || !matches!(self.state, State::Open(_))
     }
 
-    /// Sends what the socket takes, and reads once.
+    /// Sends as much as the socket accepts, and reads once.
     pub fn poll(&mut self, context: &mut Context<'_>) -> Poll<SocketEvent> {
         if let Some(Poll::Ready(found)) = self.identifying.as_mut().map(|finding| finding.as_mut().poll(context)) {
             self.identifying = None;
             return Poll::Ready(found.map_or_else(|error| self.ended(error), SocketEvent::Identified));
         }
-        let heard = match &mut self.state {
+        let event = match &mut self.state {
             State::Ended => return Poll::Pending,
             State::Connecting(connecting) => ready!(connecting.as_mut().poll(context)).map(|stream| {
                 self.state = State::Open(stream);
@@ -96,7 +97,7 @@ impl Connection {
                 Poll::Ready(Ok(())) | Poll::Pending => ready!(self.read(context)),
             },
         };
-        Poll::Ready(heard.unwrap_or_else(|error| self.ended(error)))
+        Poll::Ready(event.unwrap_or_else(|error| self.ended(error)))
     }
 
     fn ended(&mut self, error: Error) -> SocketEvent {
@@ -108,14 +109,14 @@ impl Connection {
         };
         self.state = State::Ended;
         let error = explain(error);
-        // The system has the same word for what another try may change.
+        // The OS also reports `PermissionDenied`, for errors that a retry may fix.
         let is_denied = error.kind() == ErrorKind::PermissionDenied && error.raw_os_error().is_none();
         SocketEvent::Ended { why: format!("{error}{hint}"), is_denied }
     }
 
     fn read(&mut self, context: &mut Context<'_>) -> Poll<Result<SocketEvent>> {
         let State::Open(stream) = &mut self.state else { return Poll::Pending };
-        // What has begun to come is moved to a larger buffer only where that must be.
+        // Reserving may copy a partial response to a larger buffer, so avoid it unless the buffer is full.
         let spare = self.inbox.capacity() - self.inbox.len();
         if spare == 0 || self.inbox.is_empty() && spare < READ_BYTES / 4 {
             self.inbox.reserve(READ_BYTES);
@@ -152,7 +153,7 @@ impl Connection {
     }
 }
 
-/// Takes off the front what has been sent.
+/// Removes the sent bytes from the front of the queue.
 fn advance(outbox: &mut VecDeque<Bytes>, mut written: usize) {
     while let Some(first) = outbox.front_mut() {
         if first.len() > written {
@@ -164,7 +165,7 @@ fn advance(outbox: &mut VecDeque<Bytes>, mut written: usize) {
     }
 }
 
-/// How an address is shown.
+/// Formats an address for messages.
 pub fn address(host: &str, port: u16) -> String {
     format!("{host}:{port}")
 }

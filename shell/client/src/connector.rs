@@ -15,32 +15,32 @@ use tokio::task::JoinSet;
 pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Duplex for S {}
 
-/// A connection, whatever is beneath it.
+/// A plaintext or TLS connection.
 pub type Stream = Box<dyn Duplex>;
 
 #[derive(Clone, Debug, Default)]
 pub struct Dialer {
-    /// `send.buffer.bytes`, unless the system chooses.
+    /// `send.buffer.bytes`, or None for the OS default.
     pub send_buffer_bytes: Option<u32>,
-    /// `receive.buffer.bytes`, unless the system chooses.
+    /// `receive.buffer.bytes`, or None for the OS default.
     pub receive_buffer_bytes: Option<u32>,
-    /// What is spoken beneath the protocol.
+    /// The TLS connector, if TLS is enabled.
     pub tls: Option<Arc<Tls>>,
-    /// Who the client says it is.
+    /// The SASL credentials, if SASL is enabled.
     pub login: Option<Arc<Login>>,
-    /// Which of several addresses comes first.
+    /// Rotates which of a host's addresses is tried first.
     pub turn: Arc<AtomicUsize>,
 }
 
-/// How long an address may take before the next one is tried beside it.
-const ALONE: Duration = Duration::from_millis(250);
+/// How long a connection attempt runs before the next address is tried in parallel.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
-/// Credentials that are yet to come.
+/// A pending lookup of credentials.
 pub type Identifying = Pin<Box<dyn Future<Output = Result<Credentials>> + Send>>;
 
 impl Dialer {
-    /// Connects to an address of a name: each connection begins with another one, so that one where somebody listens and
-    /// nobody answers is not all that is tried.
+    /// Connects to a host. Each connection starts with a different one of its addresses, so that an address that
+    /// accepts connections but never responds is not the only one tried.
     pub async fn dial(&self, host: &str, port: u16) -> Result<Stream> {
         let mut addresses: Vec<SocketAddr> = lookup_host((host, port)).await?.collect();
         if addresses.len() > 1 {
@@ -48,7 +48,7 @@ impl Dialer {
             addresses.rotate_left(turn);
         }
         let stream = self.connect(addresses).await?;
-        // Small requests wait for nothing; where that cannot be set they are late, not wrong.
+        // Nagle's algorithm would only delay small requests, so a failure is ignored.
         let _ = stream.set_nodelay(true);
         match &self.tls {
             Some(tls) => Ok(Box::new(tls.wrap(host, stream).await?)),
@@ -56,22 +56,22 @@ impl Dialer {
         }
     }
 
-    /// Tries addresses in their order, each a little after the one before, until one of them takes the connection.
+    /// Tries the addresses in order, with staggered parallel attempts, until one accepts the connection.
     async fn connect(&self, addresses: Vec<SocketAddr>) -> Result<TcpStream> {
-        let (mut left, mut tries) = (addresses.into_iter(), JoinSet::new());
+        let (mut left, mut attempts) = (addresses.into_iter(), JoinSet::new());
         let mut failed = Error::new(ErrorKind::NotFound, "the host name resolves to no address");
         loop {
             match left.next().map(|address| self.socket(address).map(|socket| socket.connect(address))) {
-                Some(Ok(connecting)) => drop(tries.spawn(connecting)),
+                Some(Ok(connecting)) => drop(attempts.spawn(connecting)),
                 Some(Err(error)) => failed = error,
-                None if tries.is_empty() => return Err(failed),
+                None if attempts.is_empty() => return Err(failed),
                 None => {}
             }
-            let patience = if left.len() > 0 { ALONE } else { Duration::MAX };
-            match tokio::time::timeout(patience, tries.join_next()).await {
+            let wait = if left.len() > 0 { ATTEMPT_DELAY } else { Duration::MAX };
+            match tokio::time::timeout(wait, attempts.join_next()).await {
                 Ok(Some(Ok(Ok(stream)))) => return Ok(stream),
                 Ok(Some(Ok(Err(error)))) => failed = error,
-                // The next one is tried beside it.
+                // Continue with the next address.
                 Ok(Some(Err(_)) | None) | Err(_) => {}
             }
         }
@@ -104,26 +104,26 @@ mod tests {
     use std::time::Instant;
 
     #[tokio::test]
-    async fn one_dead_address_of_several_is_passed_by() {
+    async fn unresponsive_and_closed_addresses_are_skipped() {
         let bind = || {
             let socket = TcpSocket::new_v4().expect("there are sockets");
             socket.bind(([127, 0, 0, 1], 0).into()).expect("there is a free port");
             let listener = socket.listen(1).expect("it is bound");
             (listener.local_addr().expect("it is bound"), listener)
         };
-        let ((deaf, _kept), (gone, closed), (good, _open)) = (bind(), bind(), bind());
+        let ((unresponsive, _kept), (refusing, closed), (good, _open)) = (bind(), bind(), bind());
         drop(closed);
-        // Once its queue is full, a listener that accepts nobody lets new connections wait for ever.
+        // Once the backlog of a listener that never accepts is full, new connections hang.
         let mut waiting = Vec::new();
-        while let Ok(taken) = tokio::time::timeout(Duration::from_millis(200), TcpStream::connect(deaf)).await {
+        while let Ok(taken) = tokio::time::timeout(Duration::from_millis(200), TcpStream::connect(unresponsive)).await {
             waiting.push(taken.expect("it is taken, or waits"));
             assert!(waiting.len() < 100, "the queue is not full");
         }
         let (dialer, started) = (Dialer::default(), Instant::now());
-        let stream = dialer.connect(vec![deaf, gone, good]).await.expect("one of them takes it");
+        let stream = dialer.connect(vec![unresponsive, refusing, good]).await.expect("one of them takes it");
         assert_eq!(stream.peer_addr().expect("it is connected"), good);
         assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
-        let refused = dialer.connect(vec![gone]).await.expect_err("nobody is there");
+        let refused = dialer.connect(vec![refusing]).await.expect_err("nobody is there");
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
     }
 }

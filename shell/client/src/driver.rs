@@ -19,7 +19,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::Sleep;
 
-/// How long an engine that nobody uses any more may take to bring what is open to its end.
+/// How long an engine may take to finish its pending work after its last handle is dropped.
 const SHUTDOWN_TIMEOUT_MS: u64 = 30_000;
 
 /// An engine and the callers that wait for it.
@@ -29,22 +29,22 @@ pub trait Engine: Send + 'static {
     fn handle(&mut self, now: Now, event: Event<'_>);
     fn poll_transmit(&mut self) -> Option<Transmit>;
     fn next_wake(&self) -> Option<Instant>;
-    fn settle(&mut self, now: Now, news: &mut Self::Completions);
-    /// Leaves `news` empty.
-    fn tell(_news: &mut Self::Completions) {}
-    /// A connection could not be made, or ended: its address and why.
+    fn settle(&mut self, now: Now, completions: &mut Self::Completions);
+    /// Delivers the completions to their callers, and leaves `completions` empty.
+    fn deliver_completions(_completions: &mut Self::Completions) {}
+    /// A connection failed or was closed. `problem` has its address and the cause.
     fn trouble(&mut self, _problem: &str) {}
-    /// As `trouble`, where one end does not accept the other: whoever waits for it waits in vain.
+    /// As `trouble`, for an authentication failure, which waiting does not fix.
     fn denied(&mut self, _problem: &str) {}
-    /// Nobody is left who could command: what is open is to be brought to an end.
+    /// The last handle was dropped, so the engine should finish its pending work.
     fn abandon(&mut self, now: Now);
     /// Whether nothing is left to do once abandoned.
     fn is_done(&self) -> bool;
-    /// The runtime is gone, and nothing will come any more: whoever waits is to be told so.
-    fn end(&mut self, news: &mut Self::Completions);
+    /// The driver has stopped, so all waiting callers must be failed.
+    fn end(&mut self, completions: &mut Self::Completions);
 }
 
-/// What every engine does by itself; the second word is what it takes for the time.
+/// Implements the methods that only delegate to the engine. `$time` converts `$now` to the engine's time type.
 macro_rules! forward {
     ($now:ident => $time:expr) => {
         fn handle(&mut self, $now: client::Now, event: client::Event<'_>) {
@@ -73,22 +73,22 @@ struct Inner<E> {
     kick: Notify,
     clock: Clock,
     runtime: Handle,
-    /// The last trouble with a connection, for messages of time-outs.
+    /// The last connection failure, for timeout messages.
     trouble: Mutex<Trouble>,
 }
 
 #[derive(Default)]
 struct Trouble {
     problem: Option<String>,
-    /// No other connection was tried since the broker, or the client, did not accept the other.
+    /// Authentication failed, and no connection has been attempted since.
     is_denied: bool,
 }
 
 struct Held<E> {
     engine: E,
-    /// Both clocks as they were read last.
+    /// The last reading of the monotonic and wall clocks.
     read: Now,
-    /// When the task wakes by itself, unless it is kicked.
+    /// When the task's timer fires, unless it is woken earlier.
     armed: Instant,
     is_kicked: bool,
     is_abandoned: bool,
@@ -96,7 +96,7 @@ struct Held<E> {
 }
 
 impl<E> Inner<E> {
-    /// A panic under the lock ends the task or the user in whom it happened; the others go on as well as they can.
+    /// Ignores poisoning: a panic under the lock ends only the task in which it happened.
     fn lock(&self) -> MutexGuard<'_, Held<E>> {
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -116,7 +116,7 @@ impl<E: Engine> Drop for Owner<E> {
 }
 
 impl<E: Engine> Owner<E> {
-    /// Starts an engine's task in the runtime that is current.
+    /// Starts an engine's task on the current runtime.
     pub fn start(engine: E, clock: Clock, dialer: Dialer) -> Shared<E> {
         let held = Held {
             engine,
@@ -137,8 +137,8 @@ impl<E: Engine> Owner<E> {
             inner: inner.clone(),
             dialer,
             links: BTreeMap::new(),
-            heard: Vec::new(),
-            news: E::Completions::default(),
+            events: Vec::new(),
+            completions: E::Completions::default(),
             timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
             deadline: None,
         };
@@ -146,10 +146,11 @@ impl<E: Engine> Owner<E> {
         Arc::new(Owner(inner))
     }
 
-    /// Commands the engine; the task sees to what follows from it.
+    /// Runs a command on the engine. The task performs the resulting I/O.
     ///
     /// # Errors
-    /// [`Error::Closed`] where the runtime that it ran in is gone.
+    ///
+    /// [`Error::Closed`] if the engine's runtime has shut down.
     pub fn with<R>(&self, command: impl FnOnce(&mut E, Now) -> R) -> Result<R, Error> {
         self.apply(|engine, now| {
             let done = command(engine, now);
@@ -157,7 +158,7 @@ impl<E: Engine> Owner<E> {
         })
     }
 
-    /// As `with`, for a command that knows by when the engine has to be handled on its account.
+    /// As `with`, for a command that returns when the engine must next be woken because of it.
     pub fn apply<R>(&self, command: impl FnOnce(&mut E, Now) -> (R, Option<Instant>)) -> Result<R, Error> {
         let inner = &self.0;
         let mut held = inner.lock();
@@ -179,9 +180,10 @@ impl<E: Engine> Owner<E> {
         self.0.trouble.lock().unwrap_or_else(PoisonError::into_inner).problem.clone()
     }
 
-    /// Whether there is any use in waiting for a broker.
+    /// Fails if authentication has failed, so that waiting for a broker is pointless.
     ///
     /// # Errors
+    ///
     /// [`Error::Authentication`]
     pub fn admitted(&self) -> Result<(), Error> {
         let trouble = self.0.trouble.lock().unwrap_or_else(PoisonError::into_inner);
@@ -189,7 +191,7 @@ impl<E: Engine> Owner<E> {
         denied.map_or(Ok(()), |problem| Err(Error::Authentication(problem)))
     }
 
-    /// Waits in the engine's runtime, whichever is current.
+    /// Sleeps on the engine's runtime, whichever runtime is current.
     pub fn sleep(&self, timeout: Duration) -> Sleep {
         let _inside = self.0.runtime.enter();
         tokio::time::sleep(timeout)
@@ -200,11 +202,11 @@ struct Driver<E: Engine> {
     inner: Arc<Inner<E>>,
     dialer: Dialer,
     links: BTreeMap<LinkId, Connection>,
-    /// What the sockets have brought and the engine has not seen.
-    heard: Vec<(LinkId, SocketEvent)>,
-    news: E::Completions,
+    /// The socket events that the engine has not handled yet.
+    events: Vec<(LinkId, SocketEvent)>,
+    completions: E::Completions,
     timer: Pin<Box<Sleep>>,
-    /// When an engine without users ends, whatever is open.
+    /// When an abandoned engine stops, even with work pending.
     deadline: Option<Instant>,
 }
 
@@ -225,11 +227,11 @@ impl<E: Engine> Driver<E> {
                 if is_done && self.links.values().all(Connection::is_flushed) {
                     return Poll::Ready(());
                 }
-                if !is_busy && self.heard.is_empty() {
+                if !is_busy && self.events.is_empty() {
                     return Poll::Pending;
                 }
                 is_done = self.turn();
-                E::tell(&mut self.news);
+                E::deliver_completions(&mut self.completions);
             }
         })
         .await;
@@ -237,13 +239,13 @@ impl<E: Engine> Driver<E> {
 
     fn poll_links(&mut self, context: &mut Context<'_>) {
         for (id, link) in &mut self.links {
-            if let Poll::Ready(heard) = link.poll(context) {
-                self.heard.push((*id, heard));
+            if let Poll::Ready(event) = link.poll(context) {
+                self.events.push((*id, event));
             }
         }
     }
 
-    /// Lets the engine work on what has happened. True where it has come to its end.
+    /// Passes the pending events to the engine and executes its output. Returns whether it has finished.
     fn turn(&mut self) -> bool {
         let inner = self.inner.clone();
         let mut held = inner.lock();
@@ -254,28 +256,28 @@ impl<E: Engine> Driver<E> {
             self.deadline = Some(now.at.plus_ms(SHUTDOWN_TIMEOUT_MS));
             held.engine.abandon(now);
         }
-        if self.heard.is_empty() {
+        if self.events.is_empty() {
             held.engine.handle(now, Event::Wake);
         }
-        for (id, heard) in std::mem::take(&mut self.heard) {
-            self.hand_over(&mut held.engine, now, id, heard);
+        for (id, event) in std::mem::take(&mut self.events) {
+            self.handle_socket_event(&mut held.engine, now, id, event);
         }
-        held.engine.settle(now, &mut self.news);
+        held.engine.settle(now, &mut self.completions);
         while let Some(transmit) = held.engine.poll_transmit() {
             self.transmit(&mut held.engine, transmit);
         }
         let wake = held.engine.next_wake().into_iter().chain(self.deadline).min();
-        // Never in the past, so that the others have their turn, and never out of the timer's reach.
+        // Never in the past, so that other tasks can run, and never beyond the timer's range.
         let soonest = Instant(now.at.0 + 1000);
         held.armed = wake.unwrap_or(Instant(u64::MAX)).clamp(soonest, now.at.plus_ms(3_600_000));
         self.timer.as_mut().reset(inner.clock.moment(held.armed));
         self.deadline.is_some_and(|deadline| held.engine.is_done() || deadline <= now.at)
     }
 
-    fn hand_over(&mut self, engine: &mut E, now: Now, id: LinkId, heard: SocketEvent) {
-        // What the engine closed itself is no news.
+    fn handle_socket_event(&mut self, engine: &mut E, now: Now, id: LinkId, socket_event: SocketEvent) {
+        // The engine has already closed this connection itself.
         let Some(link) = self.links.get_mut(&id) else { return };
-        match heard {
+        match socket_event {
             SocketEvent::Connected => engine.handle(now, Event::Connected(id)),
             SocketEvent::Received => engine.handle(now, Event::Received(id, &mut link.inbox)),
             SocketEvent::Identified(credentials) => engine.handle(now, Event::Identified(id, credentials)),
@@ -328,8 +330,8 @@ impl<E: Engine> Drop for Driver<E> {
     fn drop(&mut self) {
         let mut held = self.inner.lock();
         held.has_ended = true;
-        held.engine.end(&mut self.news);
+        held.engine.end(&mut self.completions);
         drop(held);
-        E::tell(&mut self.news);
+        E::deliver_completions(&mut self.completions);
     }
 }

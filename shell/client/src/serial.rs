@@ -100,9 +100,9 @@ pub fn number<N: Number>(_topic: &str, data: &N) -> Result<Option<Bytes>, Error>
 
 /// Deserializes a big-endian number.
 pub fn read_number<N: Number>(topic: &str, data: Option<&Bytes>) -> Result<Option<N>, Error> {
-    let wrong =
+    let wrong_length =
         |bytes: &Bytes| bad(topic, format!("expected a {}-byte number, found {} bytes", size_of::<N>(), bytes.len()));
-    data.map(|bytes| N::from_bytes(bytes).ok_or_else(|| wrong(bytes))).transpose()
+    data.map(|bytes| N::from_bytes(bytes).ok_or_else(|| wrong_length(bytes))).transpose()
 }
 
 /// A producer that serializes keys and values.
@@ -178,7 +178,7 @@ impl<K, V> TypedConsumer<K, V> {
             problem = Some(error);
             break;
         }
-        // What comes after it has not been handed over.
+        // The records after the failed one were not returned, so seek back to them.
         for rest in polled {
             if let Some(first) = rest.records.first() {
                 self.consumer.seek(rest.spot.clone(), first.offset).await?;
@@ -187,7 +187,7 @@ impl<K, V> TypedConsumer<K, V> {
         problem.filter(|_| typed.is_empty()).map_or(Ok(typed), Err)
     }
 
-    /// Reads records up to one that cannot be read: its offset, and why.
+    /// Deserializes records until one fails, and returns that one's offset and error.
     fn read(
         &self,
         spot: &TopicPartition,
@@ -213,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_what_kafka_writes_and_reads_back() {
+    fn serializers_match_kafkas_format_and_round_trip() {
         let written = |bytes: Result<Option<Bytes>, Error>| bytes.expect("it is right").expect("it is no null");
         assert_eq!(written(number("t", &1_i32))[..], [0, 0, 0, 1]);
         assert_eq!(written(number("t", &1.5_f64))[..], [0x3f, 0xf8, 0, 0, 0, 0, 0, 0]);
@@ -225,8 +225,8 @@ mod tests {
         let form = written(uuid("t", &id));
         assert_eq!(form, "01234567-89ab-cdef-0123-456789abcdef");
         assert_eq!(read_uuid("t", Some(&form)), Ok(Some(id)));
-        for wrong in ["01234567-89ab-cdef-0123+456789abcdef", "+1234567-89ab-cdef-0123-456789abcdef", "", "0-1"] {
-            assert!(read_uuid("t", Some(&wrong.into())).is_err(), "{wrong}");
+        for invalid in ["01234567-89ab-cdef-0123+456789abcdef", "+1234567-89ab-cdef-0123-456789abcdef", "", "0-1"] {
+            assert!(read_uuid("t", Some(&invalid.into())).is_err(), "{invalid}");
         }
         assert_eq!(read_text("t", Some(&written(text("t", "Praha")))), Ok(Some("Praha".to_owned())));
         assert!(read_text("t", Some(&Bytes::from_static(&[0xff]))).is_err());

@@ -21,11 +21,11 @@ impl Client {
     {
         let deadline = self.deadline();
         loop {
-            let asked = match self.call_until(deadline, Target::Any, &find).await {
+            let result = match self.call_until(deadline, Target::Any, &find).await {
                 Ok(node) => self.call_once(deadline, Target::Node(node), &request).await,
                 Err(error) => Err(error),
             };
-            match asked {
+            match result {
                 Err(error) => self.may_retry(error, deadline)?,
                 done => return done,
             }
@@ -89,18 +89,19 @@ impl Client {
         request: Request,
         call: fn(&mut Admin, client::Instant, Target, Request, u64) -> u64,
     ) -> Result<Response, Error> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         let left = deadline.saturating_duration_since(tokio::time::Instant::now());
         let timeout_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX).max(1);
         self.shared.with(|state, now| {
-            // Who did not connect at first knows no node yet that an answer may name.
+            // A client that connects lazily has no metadata yet, and so does not know the nodes that a response may
+            // name.
             if state.engine.cluster.metadata_epoch() == 0 {
                 state.engine.cluster.learn(now.at);
             }
             let task = call(&mut state.engine, now.at, target, request, timeout_ms);
             state.open.insert(task, reply);
         })?;
-        let result = answer.await.map_err(|_| Error::Closed)?;
+        let result = receiver.await.map_err(|_| Error::Closed)?;
         result.map_err(|failure| Error::of_failure(failure, self.shared.trouble()))
     }
 

@@ -33,9 +33,9 @@ impl Client {
     /// [`Error::Unsupported`] if the cluster has no KRaft quorum.
     pub async fn quorum(&self) -> Result<Quorum, Error> {
         match self.call(Target::Any, DescribeQuorum).await {
-            // Its metadata is in a ZooKeeper.
+            // The cluster keeps its metadata in ZooKeeper.
             Err(Error::Refused(refused)) if refused.code == ErrorCode::UNSUPPORTED_VERSION => Err(Error::Unsupported),
-            answered => answered,
+            result => result,
         }
     }
 
@@ -173,7 +173,7 @@ impl Client {
     /// Call this on a new client with one bootstrap address, before any request that opens a connection to another
     /// node.
     pub async fn is_node(&self, node: NodeId) -> Result<Result<(), String>, Error> {
-        // A broker answers for its own settings and for no other's.
+        // A broker describes only its own configuration.
         let request = DescribeConfigs(Resource::Broker(Text::from(node.0.to_string().as_str())));
         let configs = match self.call(Target::Any, request).await {
             Err(Error::Refused(refused)) if refused.code == ErrorCode::INVALID_REQUEST => {

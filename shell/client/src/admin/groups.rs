@@ -64,7 +64,7 @@ impl Client {
         let id = id.into();
         let unknown = Error::of_code(ErrorCode::GROUP_ID_NOT_FOUND);
         match self.call_coordinator(&id, DescribeGroup(id.clone())).await {
-            // Older brokers have no error for that.
+            // Older brokers report an unknown group as `Dead`, without an error code.
             Ok(group) if group.state != "Dead" => return Ok(group),
             Err(error) if error.code() != unknown.code() => return Err(error),
             Ok(_) | Err(_) => {}
@@ -92,7 +92,9 @@ impl Client {
         let known = self.overview().await?.topics;
         let topics = known.iter().map(|topic| (topic.id, topic.name.clone())).collect();
         let mut offsets = self.call_coordinator(&group.clone(), CommittedOffsets { group, is_stable, topics }).await?;
-        offsets.retain(|spot, _| known.iter().any(|topic| topic.name == spot.0 && topic.partition(spot.1).is_some()));
+        offsets.retain(|partition, _| {
+            known.iter().any(|topic| topic.name == partition.0 && topic.partition(partition.1).is_some())
+        });
         Ok(offsets)
     }
 

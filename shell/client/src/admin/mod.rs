@@ -72,15 +72,15 @@ impl Client {
 
     async fn bootstrap(config: AdminConfig, discovery: Discovery) -> Result<Client, Error> {
         let (options, dialer) = config.ready(|options| options)?;
-        let (reply, answer) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         let left = options.bootstrap.iter().map(|(host, port)| address(host, *port)).collect();
         let client = Client::start_with(options, dialer, discovery, Some(Bootstrap { left, reply }));
         let timeout = Duration::from_millis(client.options.connect_timeout_ms);
-        match tokio::time::timeout(timeout, answer).await {
-            Ok(answered) => answered.map_err(|_| Error::Closed)??,
+        match tokio::time::timeout(timeout, receiver).await {
+            Ok(result) => result.map_err(|_| Error::Closed)??,
             Err(_) => {
-                let asked = client.options.bootstrap.iter().map(|(host, port)| format!("{host}:{port}: no response"));
-                let problems = client.shared.trouble().map_or_else(|| asked.collect(), |problem| vec![problem]);
+                let silent = client.options.bootstrap.iter().map(|(host, port)| format!("{host}:{port}: no response"));
+                let problems = client.shared.trouble().map_or_else(|| silent.collect(), |problem| vec![problem]);
                 return Err(Error::Unreachable { problems });
             }
         }
@@ -172,10 +172,10 @@ impl Engine for AdminState {
 
     forward!(now => now.at);
 
-    fn settle(&mut self, _now: Now, _news: &mut ()) {
+    fn settle(&mut self, _now: Now, _completions: &mut ()) {
         while let Some((task, result)) = self.engine.poll() {
             if let Some(reply) = self.open.remove(&task) {
-                // Who no longer waits does not care.
+                // The caller may have stopped waiting.
                 let _ = reply.send(result);
             }
         }
@@ -209,7 +209,7 @@ impl Engine for AdminState {
         true
     }
 
-    fn end(&mut self, _news: &mut ()) {
+    fn end(&mut self, _completions: &mut ()) {
         self.open.clear();
         self.bootstrap = None;
     }
@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_hosts_and_ports() {
+    fn parses_bootstrap_addresses() {
         let good = addresses("a:1, [::1]:9092").expect("both are addresses");
         assert_eq!(good, [("a".to_owned(), 1), ("::1".to_owned(), 9092)]);
         for bad in ["", "a", "a:", ":1", "a:0", "a:70000", "::1:9092", "http://a:1", "a:1,"] {

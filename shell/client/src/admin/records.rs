@@ -32,10 +32,10 @@ impl Client {
         read_committed: bool,
     ) -> Result<BTreeMap<TopicPartition, Option<Offset>>, Error> {
         let timeout_ms = self.timeout_ms();
-        let each = self
+        let results = self
             .call_leaders(partitions, |partitions| ListOffsets { spots: partitions, at, read_committed, timeout_ms })
             .await?;
-        each.into_iter().map(|(spot, result)| Ok((spot, result?))).collect()
+        results.into_iter().map(|(partition, result)| Ok((partition, result?))).collect()
     }
 
     /// Deletes each partition's records before the given offset, or before the high watermark for `None`. Returns the
@@ -48,8 +48,10 @@ impl Client {
         let may_repeat = before.values().all(Option::is_some);
         let timeout_ms = if may_repeat { self.timeout_ms().min(DELETE_WAIT_MS) } else { self.timeout_ms() };
         let request = |partitions: Vec<TopicPartition>| {
-            let before =
-                partitions.into_iter().map(|spot| (spot.clone(), before.get(&spot).copied().flatten())).collect();
+            let before = partitions
+                .into_iter()
+                .map(|partition| (partition.clone(), before.get(&partition).copied().flatten()))
+                .collect();
             DeleteRecords { before, timeout_ms }
         };
         self.call_leaders_with(before.keys().cloned(), request, may_repeat).await
@@ -95,31 +97,32 @@ impl Client {
         let mut done = BTreeMap::new();
         let deadline = self.deadline();
         while !left.is_empty() {
-            // A broker may leave a partition out of its answer, or be gone, which others are told of.
+            // A broker may omit a partition from its response, or be down, in which case new metadata has the new
+            // leader.
             let mut problem = Error::of_code(ErrorCode::LEADER_NOT_AVAILABLE);
             for (leader, partitions) in self.by_leader(&left, deadline).await? {
-                let asked = match leader {
+                let response = match leader {
                     Some(leader) => self.call_once(deadline, Target::Node(leader), &request(partitions)).await,
                     None => Ok(partitions
                         .into_iter()
-                        .map(|spot| (spot, Err(refused(ErrorCode::LEADER_NOT_AVAILABLE))))
+                        .map(|partition| (partition, Err(refused(ErrorCode::LEADER_NOT_AVAILABLE))))
                         .collect()),
                 };
-                let each = match asked {
-                    Ok(each) => each,
+                let results = match response {
+                    Ok(results) => results,
                     Err(error) => {
                         self.may_retry(error.clone(), deadline)?;
                         problem = error;
                         continue;
                     }
                 };
-                for (spot, result) in each {
+                for (partition, result) in results {
                     let may_retry = |refused: &Refused| match refused.code {
                         ErrorCode::REQUEST_TIMED_OUT => repeats_timeouts && tokio::time::Instant::now() < deadline,
                         _ => self.may_retry(refused.clone().into(), deadline).is_ok(),
                     };
-                    if !result.as_ref().is_err_and(may_retry) && left.remove(&spot) {
-                        done.insert(spot, result);
+                    if !result.as_ref().is_err_and(may_retry) && left.remove(&partition) {
+                        done.insert(partition, result);
                     }
                 }
             }
@@ -131,7 +134,7 @@ impl Client {
         Ok(done.into_iter().collect())
     }
 
-    /// Partitions by their leaders; None leads those that have none for now.
+    /// Groups partitions by leader. Those that currently have none are under `None`.
     async fn by_leader(
         &self,
         partitions: &BTreeSet<TopicPartition>,
@@ -141,11 +144,11 @@ impl Client {
         let request = DescribeTopics { names: Some(names.into_iter().collect()) };
         let overview = self.call_until(deadline, Target::Any, &request).await?;
         let mut leaders: BTreeMap<Option<NodeId>, Vec<TopicPartition>> = BTreeMap::new();
-        for spot in partitions {
-            let topic = overview.topics.iter().find(|topic| topic.name == spot.0);
-            let partition = topic.and_then(|topic| topic.partition(spot.1));
+        for topic_partition in partitions {
+            let topic = overview.topics.iter().find(|topic| topic.name == topic_partition.0);
+            let partition = topic.and_then(|topic| topic.partition(topic_partition.1));
             let known = partition.ok_or_else(|| refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))?;
-            leaders.entry(known.leader).or_default().push(spot.clone());
+            leaders.entry(known.leader).or_default().push(topic_partition.clone());
         }
         Ok(leaders)
     }

@@ -31,7 +31,7 @@ impl Client {
         self.call_leaders(partitions, |partitions| request(partitions).at_timestamp(timestamp)).await
     }
 
-    /// As `eligible`, with at most so many partitions in each response.
+    /// As `eligible`, with at most `partitions_max` partitions in each response.
     pub async fn eligible_in_pages(&self, topic: Text, partitions_max: i32) -> Result<Vec<Eligible>, Error> {
         let (mut all, mut cursor) = (Vec::new(), Some(PartitionIndex(0)));
         while let Some(from) = cursor {

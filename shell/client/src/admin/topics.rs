@@ -30,7 +30,7 @@ impl Client {
     pub async fn create_topic(&self, topic: NewTopic) -> Result<(), Error> {
         let name = topic.name.clone();
         self.try_create_topic(topic, false).await?;
-        // Brokers learn of it one after the other.
+        // The new topic's metadata reaches the brokers at different times.
         for _ in 0..50 {
             match self.topic(name.clone()).await {
                 Ok(topic) if topic.partitions.iter().all(|partition| partition.leader.is_some()) => break,

@@ -19,7 +19,7 @@ impl Client {
             listed.extend(self.call(Target::Node(broker.node), request.clone()).await?);
         }
         listed.sort();
-        // Who leads the coordinators' partitions may have changed meanwhile.
+        // An id can be listed twice if its coordinator changed between the requests.
         listed.dedup_by(|one, other| one.id == other.id);
         Ok(listed)
     }
@@ -52,7 +52,7 @@ impl Client {
             producer_epoch: i16::try_from(producer.epoch).unwrap_or(i16::MAX),
             coordinator_epoch: producer.coordinator_epoch.max(0),
         };
-        let each = self.call_leaders([partition], request).await?;
-        each.into_iter().try_for_each(|(_, result)| Ok(result?))
+        let results = self.call_leaders([partition], request).await?;
+        results.into_iter().try_for_each(|(_, result)| Ok(result?))
     }
 }

@@ -45,7 +45,7 @@ impl Client {
     }
 }
 
-/// The mechanism of SCRAM with this name.
+/// Looks up a SCRAM mechanism by name.
 fn scram(name: &str) -> Result<SaslMechanism, Error> {
     let named = SaslMechanism::named(name).filter(|mechanism| mechanism.digest().is_some());
     named.ok_or_else(|| {

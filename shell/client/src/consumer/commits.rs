@@ -33,12 +33,12 @@ impl Consumer {
     ) -> Result<(), Error> {
         let mut deadline = pin!(self.shared.sleep(self.client.api_timeout()));
         loop {
-            let (reply, answer) = oneshot::channel();
+            let (reply, receiver) = oneshot::channel();
             self.send_commit(offsets.clone(), move |result| {
-                // Who no longer waits does not care.
+                // The caller may have stopped waiting.
                 let _ = reply.send(result);
             })?;
-            let result = answer.await.map_err(|_| Error::Closed)?;
+            let result = receiver.await.map_err(|_| Error::Closed)?;
             let is_retriable = match result {
                 Err(CommitError::Failed(failure)) => failure != client::Failure::Unsupported,
                 Err(CommitError::Refused(code)) => Refused { code, message: None }.is_retriable(),

@@ -40,11 +40,11 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub struct Consumer {
     shared: Shared<ConsumerState>,
-    /// Tells that there may be something to poll.
-    news: Arc<Notify>,
-    /// Whoever polls holds it.
+    /// Signals that a poll may have something to return.
+    wakeup: Arc<Notify>,
+    /// Locked for the duration of a poll.
     listener: Mutex<Box<dyn RebalanceListener>>,
-    /// What the group is called, and where else things are asked.
+    /// The group id, if one is configured.
     group: Option<Text>,
     read_committed: bool,
     client: Client,
@@ -63,15 +63,15 @@ impl Consumer {
     }
 
     pub(crate) fn start(options: ConsumerOptions, client: Client) -> Consumer {
-        let news = Arc::new(Notify::new());
+        let wakeup = Arc::new(Notify::new());
         let read_committed = options.read_committed;
         let state = ConsumerState {
             group: options.group.as_ref().map(|group| group.id.clone()),
             engine: client::Consumer::new(options),
-            news: news.clone(),
+            wakeup: wakeup.clone(),
             events: VecDeque::new(),
             commits: HashMap::new(),
-            answered: Vec::new(),
+            completed_commits: Vec::new(),
             is_revoking: false,
             missing: None,
             closing: None,
@@ -80,7 +80,7 @@ impl Consumer {
         let (clock, dialer) = client.parts();
         Consumer {
             shared: Owner::start(state, clock, dialer),
-            news,
+            wakeup,
             listener: Mutex::new(Box::new(())),
             group,
             read_committed,
@@ -134,12 +134,12 @@ impl Consumer {
 
     /// Leaves the group and clears the assignment.
     pub async fn unsubscribe(&self) -> Result<(), Error> {
-        self.give_up_all().await?;
+        self.revoke_all().await?;
         self.shared.with(|state, now| state.engine.unsubscribe(now))
     }
 
-    /// Tells the listener that everything is given back.
-    async fn give_up_all(&self) -> Result<(), Error> {
+    /// Calls the listener's `revoked` with the whole assignment.
+    async fn revoke_all(&self) -> Result<(), Error> {
         let partitions: Vec<TopicPartition> = self.assignment()?.into_iter().collect();
         if self.group.is_some() && !partitions.is_empty() {
             self.listener.lock().await.revoked(self, &partitions).await;
@@ -171,24 +171,24 @@ impl Consumer {
         let _polling = Polling(self);
         let mut deadline = pin!(self.shared.sleep(timeout));
         loop {
-            let news = self.news.notified();
+            let wakeup = self.wakeup.notified();
             match self.act(&poll)? {
                 PollStep::Records(records) => return Ok(records),
                 PollStep::Event(event) => {
-                    self.told(&mut **listener, event).await?;
+                    self.handle_event(&mut **listener, event).await?;
                     continue;
                 }
                 PollStep::Nothing => {}
             }
             self.shared.admitted()?;
             tokio::select! {
-                () = news => {}
+                () = wakeup => {}
                 () = deadline.as_mut() => return Ok(ConsumerRecords::default()),
             }
         }
     }
 
-    async fn told(&self, listener: &mut dyn RebalanceListener, event: ConsumerEvent) -> Result<(), Error> {
+    async fn handle_event(&self, listener: &mut dyn RebalanceListener, event: ConsumerEvent) -> Result<(), Error> {
         match event {
             ConsumerEvent::Assigned { added, .. } => listener.assigned(self, &added).await,
             ConsumerEvent::Revoked { spots: partitions } => {
@@ -206,9 +206,9 @@ impl Consumer {
             }
             ConsumerEvent::Refused { code, message } => {
                 let group = self.group.as_deref().unwrap_or_default();
-                let why = message.as_ref().map(|words| format!(": {words}")).unwrap_or_default();
+                let why = message.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
                 let error = Error::refused(code, &format!("failed to join group `{group}`{why}"));
-                // The next poll is told it again.
+                // The next poll reports it again.
                 self.shared.with(|state, _| state.events.push_back(ConsumerEvent::Refused { code, message }))?;
                 return Err(error);
             }
@@ -221,20 +221,21 @@ impl Consumer {
         Ok(())
     }
 
-    /// The next record, or none; where a rebalance or anything else is in the way, too, which is for `poll_one`.
+    /// The next buffered record. None if there is none, or if a rebalance or another event is pending, which needs
+    /// `poll_one`.
     fn next_record(&self) -> Option<(TopicPartition, ConsumedRecord)> {
-        let _alone = self.listener.try_lock().ok()?;
+        let _exclusive = self.listener.try_lock().ok()?;
         let next = |state: &mut ConsumerState, now| {
             if state.is_revoking || !state.events.is_empty() {
                 return (None, None);
             }
-            let (next, is_news) = state.engine.next_record(now);
-            (next, is_news.then(|| state.engine.next_wake()).flatten())
+            let (next, needs_wake) = state.engine.next_record(now);
+            (next, needs_wake.then(|| state.engine.next_wake()).flatten())
         };
         self.shared.apply(next).ok()?
     }
 
-    /// As `poll`, of one record.
+    /// As `poll`, for at most one record.
     async fn poll_one(&self, timeout: Duration) -> Result<ConsumerRecords, Error> {
         self.poll_by(timeout, |state, now| state.poll(now, 1)).await
     }
@@ -270,14 +271,14 @@ impl Consumer {
 
 /// Closing.
 impl Consumer {
-    /// Has the engine do something, and tells those who waited for what came of it at once.
+    /// Runs a command on the engine, then the commit callbacks that it made due, outside the lock.
     fn act<R>(&self, command: impl FnOnce(&mut ConsumerState, Now) -> R) -> Result<R, Error> {
-        let (done, mut answered) = self.shared.with(|state, now| {
+        let (done, mut completed_commits) = self.shared.with(|state, now| {
             let done = command(state, now);
             state.take_events();
-            (done, std::mem::take(&mut state.answered))
+            (done, std::mem::take(&mut state.completed_commits))
         })?;
-        ConsumerState::tell(&mut answered);
+        ConsumerState::deliver_completions(&mut completed_commits);
         Ok(done)
     }
 
@@ -291,8 +292,8 @@ impl Consumer {
 
     /// Like [`Consumer::close`], with a timeout. Returns `false` if the coordinator may not have been notified.
     pub async fn close_within(self, timeout: Duration) -> bool {
-        let (reply, answer) = oneshot::channel();
-        let told = self.give_up_all().await.and_then(|()| {
+        let (reply, receiver) = oneshot::channel();
+        let result = self.revoke_all().await.and_then(|()| {
             self.shared.with(|state, now| {
                 state.engine.close(now);
                 if !state.engine.is_closed() {
@@ -300,20 +301,20 @@ impl Consumer {
                 }
             })
         });
-        if told.is_err() {
+        if result.is_err() {
             return false;
         }
-        // An engine that has ended has left.
-        tokio::select! { _ = answer => true, () = self.shared.sleep(timeout) => false }
+        // The sender is dropped if the engine has stopped, which also counts as having left.
+        tokio::select! { _ = receiver => true, () = self.shared.sleep(timeout) => false }
     }
 }
 
-/// The user polls for as long as it lives.
+/// Ends the poll in the engine when its future completes or is cancelled.
 struct Polling<'a>(&'a Consumer);
 
 impl Drop for Polling<'_> {
     fn drop(&mut self) {
-        // A consumer that has ended has nobody to tell.
+        // This fails only if the engine has already stopped.
         let _ = self.0.shared.with(|state, now| state.engine.end_poll(now));
     }
 }

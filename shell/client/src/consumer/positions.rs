@@ -33,17 +33,17 @@ impl Consumer {
         partitions: impl IntoIterator<Item = TopicPartition>,
         to: Result<Position, Reset>,
     ) -> Result<(), Error> {
-        self.each(partitions, |engine, now, spot| engine.seek(now, spot, to))
+        self.each(partitions, |engine, now, partition| engine.seek(now, partition, to))
     }
 
     /// Stops returning records from these partitions. They stay assigned.
     pub fn pause(&self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<(), Error> {
-        self.each(partitions, |engine, now, spot| engine.pause(now, spot, true))
+        self.each(partitions, |engine, now, partition| engine.pause(now, partition, true))
     }
 
     /// Resumes paused partitions.
     pub fn resume(&self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<(), Error> {
-        self.each(partitions, |engine, now, spot| engine.pause(now, spot, false))
+        self.each(partitions, |engine, now, partition| engine.pause(now, partition, false))
     }
 
     fn each(
@@ -61,14 +61,14 @@ impl Consumer {
 
     /// Returns the assigned partitions, except those whose committed offset is still being fetched.
     pub fn assignment(&self) -> Result<BTreeSet<TopicPartition>, Error> {
-        self.shared.with(|state, _| state.engine.assigned().map(|(spot, _)| spot.clone()).collect())
+        self.shared.with(|state, _| state.engine.assigned().map(|(partition, _)| partition.clone()).collect())
     }
 
     /// Returns the paused partitions.
     pub fn paused(&self) -> Result<BTreeSet<TopicPartition>, Error> {
         self.shared.with(|state, _| {
             let paused = state.engine.assigned().filter(|(_, is_paused)| *is_paused);
-            paused.map(|(spot, _)| spot.clone()).collect()
+            paused.map(|(partition, _)| partition.clone()).collect()
         })
     }
 
@@ -94,7 +94,7 @@ impl Consumer {
     ) -> Result<BTreeMap<TopicPartition, Option<Offset>>, Error> {
         let mut found = BTreeMap::new();
         for time in times.values().collect::<BTreeSet<_>>() {
-            let partitions = times.iter().filter(|(_, of)| *of == time).map(|(spot, _)| spot.clone());
+            let partitions = times.iter().filter(|(_, of)| *of == time).map(|(partition, _)| partition.clone());
             found.extend(self.client.list_offsets_for(partitions, OffsetAt::Time(*time), self.read_committed).await?);
         }
         Ok(found)
@@ -122,7 +122,7 @@ impl Consumer {
         at: OffsetAt,
     ) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
         let found = self.client.list_offsets_for(partitions, at, self.read_committed).await?;
-        Ok(found.into_iter().filter_map(|(spot, offset)| Some((spot, offset?))).collect())
+        Ok(found.into_iter().filter_map(|(partition, offset)| Some((partition, offset?))).collect())
     }
 
     /// Returns the group's committed offsets. Partitions without one are omitted.
@@ -132,6 +132,6 @@ impl Consumer {
     ) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
         self.check_group()?;
         let mut all = self.client.committed_offsets_of(self.group.clone().unwrap_or_default(), true).await?;
-        Ok(partitions.into_iter().filter_map(|spot| all.remove_entry(&spot)).collect())
+        Ok(partitions.into_iter().filter_map(|partition| all.remove_entry(&partition)).collect())
     }
 }

@@ -15,21 +15,21 @@ pub(super) enum PollStep {
 
 type Done = Box<dyn FnOnce(Result<(), CommitError>) + Send>;
 
-/// Commits that were answered.
-type Answered = Vec<(Done, Result<(), CommitError>)>;
+/// The callbacks of completed commits, with their results.
+type CompletedCommits = Vec<(Done, Result<(), CommitError>)>;
 
 /// The engine, with the events and commit callbacks that await the application.
 pub(super) struct ConsumerState {
     pub(super) engine: client::Consumer,
     pub(super) group: Option<Text>,
-    pub(super) news: Arc<Notify>,
-    /// What whoever polls is to be told.
+    pub(super) wakeup: Arc<Notify>,
+    /// The events for the next poll.
     pub(super) events: VecDeque<ConsumerEvent>,
     pub(super) commits: HashMap<u64, Done>,
-    pub(super) answered: Answered,
-    /// The listener was told what is revoked.
+    pub(super) completed_commits: CompletedCommits,
+    /// A poll has passed a revocation to the listener, and the partitions are not released yet.
     pub(super) is_revoking: bool,
-    /// What was not there when it was to be read.
+    /// Describes the last topic or partition that did not exist.
     pub(super) missing: Option<String>,
     pub(super) closing: Option<oneshot::Sender<()>>,
 }
@@ -40,7 +40,7 @@ impl ConsumerState {
             match event {
                 ConsumerEvent::Committed { number, result, .. } => {
                     let done = number.and_then(|number| self.commits.remove(&number));
-                    self.answered.extend(done.map(|done| (done, result)));
+                    self.completed_commits.extend(done.map(|done| (done, result)));
                     if let (None, Err(error)) = (number, result) {
                         tracing::warn!(group = %self.group.as_deref().unwrap_or_default(), ?error, "failed to auto-commit offsets");
                     }
@@ -58,7 +58,7 @@ impl ConsumerState {
                     self.missing = Some(missing);
                 }
                 event => {
-                    // Nobody has to hand over what is lost.
+                    // Lost partitions need no revocation.
                     if matches!(event, ConsumerEvent::Lost { .. }) {
                         self.events.retain(|event| !matches!(event, ConsumerEvent::Revoked { .. }));
                     }
@@ -70,7 +70,7 @@ impl ConsumerState {
 
     /// At most `records_max` records, and `max.poll.records`.
     pub(super) fn poll(&mut self, now: Now, records_max: usize) -> PollStep {
-        // Whoever was told what is revoked went away.
+        // The poll that reported the revocation was cancelled.
         if self.is_revoking {
             self.release(now);
         }
@@ -93,15 +93,15 @@ impl ConsumerState {
 }
 
 impl Engine for ConsumerState {
-    type Completions = Answered;
+    type Completions = CompletedCommits;
 
     forward!(now => now);
 
-    fn settle(&mut self, _now: Now, answered: &mut Answered) {
+    fn settle(&mut self, _now: Now, completed_commits: &mut CompletedCommits) {
         self.take_events();
-        answered.append(&mut self.answered);
-        // Whether records have come is for the poll to see.
-        self.news.notify_one();
+        completed_commits.append(&mut self.completed_commits);
+        // The poll checks whether records have arrived.
+        self.wakeup.notify_one();
         if self.engine.is_closed()
             && let Some(reply) = self.closing.take()
         {
@@ -110,11 +110,11 @@ impl Engine for ConsumerState {
     }
 
     fn denied(&mut self, _problem: &str) {
-        self.news.notify_one();
+        self.wakeup.notify_one();
     }
 
-    fn tell(answered: &mut Answered) {
-        answered.drain(..).for_each(|(done, result)| done(result));
+    fn deliver_completions(completed_commits: &mut CompletedCommits) {
+        completed_commits.drain(..).for_each(|(done, result)| done(result));
     }
 
     fn abandon(&mut self, now: Now) {
@@ -125,10 +125,10 @@ impl Engine for ConsumerState {
         self.engine.is_closed()
     }
 
-    fn end(&mut self, answered: &mut Answered) {
+    fn end(&mut self, completed_commits: &mut CompletedCommits) {
         let gone = Err(CommitError::Failed(client::Failure::Disconnected));
-        answered.extend(self.commits.drain().map(|(_, done)| (done, gone)));
+        completed_commits.extend(self.commits.drain().map(|(_, done)| (done, gone)));
         self.closing = None;
-        self.news.notify_one();
+        self.wakeup.notify_one();
     }
 }

@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-/// How long one poll of a stream lasts; the next one follows at once.
+/// The timeout of each poll of a stream. The next one starts immediately.
 const POLL: Duration = Duration::from_secs(60);
 
 type Polled<'a> = Pin<Box<dyn Future<Output = Result<ConsumerRecords, Error>> + Send + 'a>>;
@@ -45,7 +45,7 @@ impl Stream for RecordStream<'_> {
                     }
                 }
                 Err(error) => {
-                    // A topic that is refused is no end of the others.
+                    // An error in one topic does not end the stream for the others.
                     let of_topic = [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::INVALID_TOPIC_EXCEPTION];
                     self.is_over = match &error {
                         Error::Refused(refused) => !of_topic.contains(&refused.code),

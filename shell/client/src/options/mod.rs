@@ -157,7 +157,7 @@ impl<O: Kind> Config<O> {
         Ok(self)
     }
 
-    /// What a client is started with.
+    /// Validates the configuration, and returns the options and the dialer to start a client with.
     pub(crate) fn ready(mut self, cluster: impl Fn(&mut O) -> &mut Options) -> Result<(O, Dialer), Error> {
         let cluster = cluster(&mut self.options);
         if cluster.bootstrap.is_empty() {
@@ -206,7 +206,7 @@ impl Kind for ProducerOptions {
     const CLIENTS: u8 = PRODUCER;
 
     fn check(&mut self) -> Result<(), String> {
-        agree(self, &BTreeSet::new())
+        reconcile(self, &BTreeSet::new())
     }
 
     fn build(settings: Settings) -> Result<ProducerOptions, String> {
@@ -219,13 +219,13 @@ impl Kind for ProducerOptions {
         let Settings { cluster, producer, given, .. } = settings;
         let codec = (producer.codec.0, level);
         let mut producer = ProducerOptions { cluster, codec, ..producer };
-        agree(&mut producer, &given)?;
+        reconcile(&mut producer, &given)?;
         Ok(producer)
     }
 }
 
 /// Rejects conflicts between explicit producer options, and adjusts defaults that conflict with them.
-fn agree(producer: &mut ProducerOptions, given: &BTreeSet<&'static str>) -> Result<(), String> {
+fn reconcile(producer: &mut ProducerOptions, given: &BTreeSet<&'static str>) -> Result<(), String> {
     let codec = producer.codec.0;
     if !codec.is_built() {
         return Err(format!(
@@ -238,31 +238,31 @@ fn agree(producer: &mut ProducerOptions, given: &BTreeSet<&'static str>) -> Resu
             "transactional.id needs enable.idempotence=true: enable idempotence, or remove transactional.id".to_owned()
         );
     }
-    let obstacles = [
+    let conflicts = [
         (producer.acks != Acks::All, "acks is not all: set acks=all"),
         (producer.cluster.retries_max == 0, "retries is 0: set retries to 1 or more"),
         (producer.in_flight_max > 5, "max.in.flight.requests.per.connection is above 5: set 5 or less"),
     ];
     let is_wanted = is_transactional || given.contains("enable.idempotence") && producer.idempotent;
-    let wish = if is_transactional { "transactional.id" } else { "enable.idempotence=true" };
-    for (_, why) in obstacles.iter().filter(|(stands, _)| *stands) {
+    let requirement = if is_transactional { "transactional.id" } else { "enable.idempotence=true" };
+    for (_, why) in conflicts.iter().filter(|(applies, _)| *applies) {
         if is_wanted {
             return Err(format!(
-                "{wish} cannot be used when {why}; or set enable.idempotence=false and remove transactional.id"
+                "{requirement} cannot be used when {why}; or set enable.idempotence=false and remove transactional.id"
             ));
         }
         producer.idempotent = false;
     }
-    let least_ms = producer.linger_ms.saturating_add(producer.cluster.request_timeout_ms);
-    if producer.delivery_timeout_ms < least_ms {
+    let minimum_ms = producer.linger_ms.saturating_add(producer.cluster.request_timeout_ms);
+    if producer.delivery_timeout_ms < minimum_ms {
         if given.contains("delivery.timeout.ms") {
             let given = producer.delivery_timeout_ms;
             return Err(format!(
-                "delivery.timeout.ms={given} is less than linger.ms + request.timeout.ms: set it to {least_ms} or \
+                "delivery.timeout.ms={given} is less than linger.ms + request.timeout.ms: set it to {minimum_ms} or \
                  more, or reduce those"
             ));
         }
-        producer.delivery_timeout_ms = least_ms;
+        producer.delivery_timeout_ms = minimum_ms;
     }
     Ok(())
 }
@@ -277,13 +277,13 @@ impl Kind for ConsumerOptions {
 
     fn build(settings: Settings) -> Result<ConsumerOptions, String> {
         let Settings { cluster, consumer, mut group, given, .. } = settings;
-        let (other, of_one) = match group.protocol {
+        let (other, inapplicable) = match group.protocol {
             GroupProtocol::Classic => ("consumer", &["group.remote.assignor"][..]),
             GroupProtocol::Consumer => {
                 ("classic", &["session.timeout.ms", "heartbeat.interval.ms", "partition.assignment.strategy"][..])
             }
         };
-        if let Some(name) = of_one.iter().find(|name| given.contains(*name)) {
+        if let Some(name) = inapplicable.iter().find(|name| given.contains(*name)) {
             return Err(format!("{name} requires group.protocol={other}: remove it, or change the protocol"));
         }
         check_heartbeat(&group)?;
@@ -353,7 +353,7 @@ struct Settings {
     group: GroupOptions,
     dialer: Dialer,
     security: Security,
-    /// Of gzip, lz4 and zstd.
+    /// The compression levels of gzip, lz4 and zstd.
     levels: [i32; 3],
     auto_commits: bool,
     auto_commit_ms: u64,
@@ -365,7 +365,7 @@ struct Settings {
 
 impl Settings {
     fn new() -> Settings {
-        // Kafka's consumers may create topics; the typed options are more careful.
+        // As in Kafka, a consumer may auto-create topics by default. The typed options default to false.
         let mut consumer = ConsumerOptions::default();
         consumer.cluster.allow_auto_create_topics = true;
         Settings {
@@ -384,7 +384,7 @@ impl Settings {
         }
     }
 
-    /// Takes options of one kind of client.
+    /// Parses the options of one type of client.
     fn read<K: AsRef<str>, V: AsRef<str>>(
         clients: u8,
         options: impl IntoIterator<Item = (K, V)>,
@@ -414,10 +414,10 @@ impl Settings {
     }
 }
 
-/// Why there is no option of this name.
+/// The error message for an unknown option.
 fn unknown(clients: u8, name: &str, value: &str) -> String {
-    let refused = table::REFUSED.iter().find(|(beginning, whose, _)| {
-        whose & clients != 0 && (name == *beginning || beginning.ends_with('.') && name.starts_with(beginning))
+    let refused = table::REFUSED.iter().find(|(prefix, client_types, _)| {
+        client_types & clients != 0 && (name == *prefix || prefix.ends_with('.') && name.starts_with(prefix))
     });
     if let Some((_, _, reason)) = refused {
         return format!("{name}: {reason}");

@@ -45,7 +45,7 @@ pub struct Property {
     pub value: String,
 }
 
-/// The names and values. A name that comes twice has its last value, as in Java.
+/// The names and values. As in Java, the last value of a repeated name wins.
 pub fn parse(text: &str) -> Result<Vec<(String, String)>, String> {
     let mut options = Vec::new();
     for Property { name, value, .. } in entries(text)? {
@@ -140,8 +140,8 @@ fn escaped(rest: &mut Chars<'_>) -> Result<char, String> {
                 code_unit(rest)
             });
             let decoded = first.and_then(|first| char::decode_utf16([first].into_iter().chain(second)).next()?.ok());
-            let wrong = || "invalid \\u escape; double the backslash, or write the character in UTF-8".to_owned();
-            decoded.ok_or_else(wrong)?
+            let invalid = || "invalid \\u escape; double the backslash, or write the character in UTF-8".to_owned();
+            decoded.ok_or_else(invalid)?
         }
         Some(other) => other,
         None => '\\',
@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_read_as_java_reads_them() {
+    fn properties_are_parsed_as_in_java() {
         let text = "# a comment\n! another\n\nlinger.ms=5\n batch.size : 1 \\\n   000\nacks all\nempty=\nbare\n\
                     path=C:\\\\logs\\u00e9\nsasl.jaas.config=A required \\\n  user=\"x=y\";\nlinger.ms=7\n\
                     a\\ b\\=c=d=e";

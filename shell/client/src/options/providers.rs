@@ -18,7 +18,7 @@ pub struct Providers {
     environment: BTreeMap<String, String>,
 }
 
-/// The environment holds secrets.
+/// Omits the environment, which contains secrets.
 impl fmt::Debug for Providers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.settings.keys()).finish()
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn providers_resolve_what_they_are_allowed_to() {
+    fn providers_resolve_only_allowed_references() {
         let root = std::env::temp_dir().join(format!("vltava-providers-{}", std::process::id()));
         std::fs::create_dir_all(&root).expect("the directory is writable");
         std::fs::write(root.join("secrets"), "# comment\r\nkey:a=b").expect("the directory is writable");

@@ -37,7 +37,7 @@ pub struct Definition {
 
 type Field<T> = fn(&mut Settings) -> &mut T;
 
-/// What an option's text is read as, and where that goes.
+/// The type of an option's value, and the field that it sets.
 #[derive(Clone, Copy)]
 enum Kind {
     Ms(Field<u64>),
@@ -46,10 +46,10 @@ enum Kind {
     /// A number in a range.
     Number(Field<i32>, i32, i32),
     Boolean(Field<bool>),
-    /// The size of a socket's buffer; -1 is the system's own.
+    /// The size of a socket buffer, or -1 for the OS default.
     Buffer(Field<Option<u32>>),
     Text(Field<String>),
-    /// As `Text`, and never shown.
+    /// As `Text`, but never printed.
     Hidden(Field<Secret>),
     Other(fn(&mut Settings, &str) -> Result<(), String>),
 }
@@ -59,7 +59,7 @@ impl Definition {
         match self.kind {
             Kind::Ms(field) => put(field(settings), number(text, 0..=u64::MAX >> 1)),
             Kind::Bytes(field) => put(field(settings), number(text, 0..=usize::MAX >> 1)),
-            Kind::Number(field, least, most) => put(field(settings), number(text, least..=most)),
+            Kind::Number(field, min, max) => put(field(settings), number(text, min..=max)),
             Kind::Boolean(field) => put(field(settings), choice(text, &[("true", true), ("false", false)])),
             Kind::Buffer(field) if text == "-1" => put(field(settings), Ok(None)),
             Kind::Buffer(field) => put(field(settings), number(text, 0..=i32::MAX.cast_unsigned()).map(Some)),
@@ -283,9 +283,9 @@ pub const REFUSED: &[(&str, u8, &str)] = &[
 
 const GROUP_CONFIG: &str = "this is a group config, not a client option: set it on the group";
 
-/// Takes no other value, whose reason is given.
-fn only(text: &str, words: &[&str], why: &str) -> Result<(), String> {
-    if words.contains(&text) { Ok(()) } else { Err(why.to_owned()) }
+/// Accepts only one of `values`, and fails with `why` otherwise.
+fn only(text: &str, values: &[&str], why: &str) -> Result<(), String> {
+    if values.contains(&text) { Ok(()) } else { Err(why.to_owned()) }
 }
 
 fn assignor(name: &str) -> Result<Assignor, String> {
@@ -302,7 +302,7 @@ fn reset(text: &str) -> Result<Reset, String> {
     }
 }
 
-/// Serializers and deserializers of Java, by what they do to bytes: nothing.
+/// Accepts only Java's serializers and deserializers that pass bytes through.
 fn serializer(_: &mut Settings, name: &str) -> Result<(), String> {
     let name = name.rsplit('.').next().unwrap_or_default();
     let why =

@@ -7,7 +7,7 @@ fn problem<T: std::fmt::Debug>(result: Result<T, Error>) -> String {
 }
 
 #[test]
-fn typed_options_are_checked_as_well() {
+fn typed_options_are_validated_too() {
     let cluster = Options { bootstrap: vec![("127.0.0.1".into(), 9092)], ..Options::default() };
     let transactional = ProducerOptions {
         cluster: cluster.clone(),
@@ -25,7 +25,7 @@ fn typed_options_are_checked_as_well() {
 }
 
 #[test]
-fn each_default_is_what_stands_where_nothing_is_said() {
+fn documented_defaults_match_the_initial_settings() {
     for row in table::TABLE {
         if row.name == "bootstrap.servers" {
             continue;
@@ -38,7 +38,7 @@ fn each_default_is_what_stands_where_nothing_is_said() {
 }
 
 #[test]
-fn each_option_is_there_once_and_says_what_it_is() {
+fn every_option_is_unique_and_has_a_description() {
     let mut names: Vec<&str> = table::TABLE.iter().map(|row| row.name).collect();
     names.sort_unstable();
     names.windows(2).for_each(|pair| assert_ne!(pair[0], pair[1]));
@@ -46,7 +46,7 @@ fn each_option_is_there_once_and_says_what_it_is() {
 }
 
 #[test]
-fn options_are_taken_by_their_names() {
+fn options_are_parsed_by_their_kafka_names() {
     let text = "bootstrap.servers=a:1,b:2\nlinger.ms=20\ncompression.type=ZSTD\ncompression.zstd.level=7\nacks=1";
     let ProducerConfig { options, .. } = ProducerConfig::from_text(text).expect("it is right");
     assert_eq!(options.cluster.bootstrap, [("a".to_owned(), 1), ("b".to_owned(), 2)]);
@@ -65,7 +65,7 @@ fn options_are_taken_by_their_names() {
 }
 
 #[test]
-fn what_is_wrong_is_said_with_its_remedy() {
+fn invalid_options_are_reported_with_a_fix() {
     for (options, expected) in [
         (&[("linger.mss", "5")][..], "unknown option linger.mss: did you mean linger.ms?"),
         (&[("linger.ms", "-5")], "linger.ms=-5: expected an integer from 0 to"),
@@ -87,8 +87,8 @@ fn what_is_wrong_is_said_with_its_remedy() {
         (&[("delivery.timeout.ms", "100")], "set it to 30005 or more"),
         (&[("bootstrap.servers", "localhost")], "`localhost` is not a list of HOST:PORT"),
     ] {
-        let said = problem(ProducerConfig::from_map(options.iter().copied()));
-        assert!(said.contains(expected), "{options:?}: {said}");
+        let message = problem(ProducerConfig::from_map(options.iter().copied()));
+        assert!(message.contains(expected), "{options:?}: {message}");
     }
     let late = ConsumerConfig::from_map([("heartbeat.interval.ms", "9000"), ("session.timeout.ms", "6000")]);
     assert!(problem(late).contains("set it to 2000 or less"));

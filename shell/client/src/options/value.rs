@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Sets a field, or says what is wrong with the text.
+/// Sets a field, or returns the parse error.
 pub fn put<T>(field: &mut T, value: Result<T, String>) -> Result<(), String> {
     *field = value?;
     Ok(())
@@ -16,7 +16,7 @@ pub fn number<T: FromStr + PartialOrd + Display>(text: &str, range: RangeInclusi
     value.ok_or_else(|| format!("expected an integer from {} to {}", range.start(), range.end()))
 }
 
-/// One of these words, in any case.
+/// Looks up one of these keywords, ignoring case.
 pub fn choice<T: Clone>(text: &str, words: &[(&str, T)]) -> Result<T, String> {
     let found = words.iter().find(|(word, _)| word.eq_ignore_ascii_case(text));
     found.map(|(_, value)| value.clone()).ok_or_else(|| {
@@ -25,11 +25,11 @@ pub fn choice<T: Clone>(text: &str, words: &[(&str, T)]) -> Result<T, String> {
     })
 }
 
-/// A span of time in the form of ISO 8601, such as P1DT2H30M or PT0.5S, in milliseconds.
+/// Parses an ISO 8601 duration, such as P1DT2H30M or PT0.5S, to milliseconds.
 pub fn duration_ms(text: &str) -> Result<u64, String> {
-    let wrong = || format!("`{text}` is not an ISO 8601 duration, such as P1D, PT1H or PT90S");
+    let invalid = || format!("`{text}` is not an ISO 8601 duration, such as P1D, PT1H or PT90S");
     let (days, times) =
-        text.strip_prefix('P').and_then(|rest| rest.split_once('T').or(Some((rest, "")))).ok_or_else(wrong)?;
+        text.strip_prefix('P').and_then(|rest| rest.split_once('T').or(Some((rest, "")))).ok_or_else(invalid)?;
     let mut ms = 0.0;
     for (part, units) in [
         (days, [("D", 86_400_000.0), ("", 0.0), ("", 0.0)]),
@@ -38,14 +38,14 @@ pub fn duration_ms(text: &str) -> Result<u64, String> {
         let mut rest = part;
         for (unit, factor) in units {
             if let Some((number, after)) = rest.split_once(unit).filter(|_| !unit.is_empty()) {
-                ms += number.parse::<f64>().ok().filter(|number| *number >= 0.0).ok_or_else(wrong)? * factor;
+                ms += number.parse::<f64>().ok().filter(|number| *number >= 0.0).ok_or_else(invalid)? * factor;
                 rest = after;
             }
         }
         if !rest.is_empty() {
-            return Err(wrong());
+            return Err(invalid());
         }
     }
     let ms = Duration::try_from_secs_f64(ms / 1000.0).ok().and_then(|span| u64::try_from(span.as_millis()).ok());
-    ms.filter(|_| text.len() > 1 && !text.ends_with('T')).ok_or_else(wrong)
+    ms.filter(|_| text.len() > 1 && !text.ends_with('T')).ok_or_else(invalid)
 }

@@ -61,7 +61,7 @@ pub struct DeliveryFuture {
     pub(super) index: i32,
     pub(super) timestamp: Timestamp,
     pub(super) sizes: (Option<u32>, Option<u32>),
-    /// Which of the batch's wakers is this one's.
+    /// The index of this future's waker in the batch.
     pub(super) waiting: Option<usize>,
 }
 
@@ -83,7 +83,7 @@ impl DeliveryFuture {
     pub(super) fn call_back(self, callback: Callback) {
         let batch = self.batch.clone();
         let mut waiting = batch.waiting();
-        // The outcome is set before those who wait are looked at.
+        // `resolve` sets the outcome before it takes the waiters, so check it under the lock.
         let Some(outcome) = batch.outcome.get() else { return waiting.callbacks.push((self, callback)) };
         drop(waiting);
         callback(self.metadata(outcome));
@@ -94,13 +94,13 @@ impl Future for DeliveryFuture {
     type Output = Result<RecordMetadata, Error>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let sending = &mut *self;
-        let outcome = std::task::ready!(sending.batch.poll(&mut sending.waiting, context));
-        Poll::Ready(sending.metadata(outcome))
+        let future = &mut *self;
+        let outcome = std::task::ready!(future.batch.poll(&mut future.waiting, context));
+        Poll::Ready(future.metadata(outcome))
     }
 }
 
-/// Where the first record of each part went, by its index; a batch is seldom more than one.
+/// The location of the first record of each part of a batch, by that record's index. A batch is rarely split.
 pub(super) type Outcome = Vec<(i32, Result<RecordLocation, Error>)>;
 
 type Callback = Box<dyn FnOnce(Result<RecordMetadata, Error>) + Send>;
@@ -135,7 +135,7 @@ impl Batch {
             return Poll::Ready(outcome);
         }
         let mut waiting = self.waiting();
-        // The outcome is set before those who wait are looked at.
+        // `resolve` sets the outcome before it takes the waiters, so check it again under the lock.
         if let Some(outcome) = self.outcome.get() {
             return Poll::Ready(outcome);
         }
@@ -155,12 +155,12 @@ impl Batch {
     }
 
     pub(super) fn resolve(&self, outcome: Outcome) {
-        // A batch has one end.
+        // The first outcome wins.
         let outcome = self.outcome.get_or_init(|| outcome);
         let Waiting { wakers, callbacks } = std::mem::take(&mut *self.waiting());
         wakers.into_iter().for_each(Waker::wake);
-        for (sending, callback) in callbacks {
-            callback(sending.metadata(outcome));
+        for (future, callback) in callbacks {
+            callback(future.metadata(outcome));
         }
     }
 }

@@ -29,8 +29,8 @@ use tokio::sync::Notify;
 #[derive(Clone, Debug)]
 pub struct Producer {
     shared: Shared<ProducerState>,
-    /// Tells that a record may be taken that was not.
-    room: Arc<Notify>,
+    /// Signals that a blocked call may now succeed.
+    progress: Arc<Notify>,
     block: Duration,
 }
 
@@ -58,17 +58,17 @@ impl Producer {
     }
 
     pub(crate) fn start(options: ProducerOptions, clock: Clock, dialer: Dialer) -> Producer {
-        let room = Arc::new(Notify::new());
+        let progress = Arc::new(Notify::new());
         let block = Duration::from_millis(options.block_ms_max);
         let sender = ProducerState {
             is_transactional: options.transactional_id.is_some(),
             engine: client::Producer::new(options),
-            room: room.clone(),
+            progress: progress.clone(),
             metadata_epoch: 0,
             offsets: BTreeMap::new(),
             trouble: None,
         };
-        Producer { shared: Owner::start(sender, clock, dialer), room, block }
+        Producer { shared: Owner::start(sender, clock, dialer), progress, block }
     }
 
     /// Enqueues a record, waiting for topic metadata and for space in `buffer.memory` if necessary.
@@ -83,15 +83,15 @@ impl Producer {
     /// The returned future fails with [`Error::Refused`] if the broker rejects the record, or with [`Error::TimedOut`]
     /// after `delivery.timeout.ms` (default two minutes).
     pub async fn send(&self, record: ProducerRecord) -> Result<DeliveryFuture, Error> {
-        // A loop that never has to wait would keep this thread from its other tasks.
+        // A send loop that never has to wait would starve the other tasks of this thread.
         tokio::task::consume_budget().await;
         match self.offer(&record)? {
-            Ok(sending) => Ok(sending),
+            Ok(future) => Ok(future),
             Err(_) => {
                 let taken = self.when_possible(|| self.offer(&record), &record.topic, record.partition).await;
                 if taken.is_err() {
-                    let late = SendError::TimedOut { was_sent: false };
-                    self.shared.with(|sender, _| sender.engine.spoil(&late))?;
+                    let timed_out = SendError::TimedOut { was_sent: false };
+                    self.shared.with(|sender, _| sender.engine.spoil(&timed_out))?;
                 }
                 taken
             }
@@ -118,7 +118,7 @@ impl Producer {
     pub async fn deliver(&self, record: ProducerRecord) -> Result<RecordMetadata, Undelivered> {
         // Keys and values are shared, not copied.
         let stored = match self.send(record.clone()).await {
-            Ok(sending) => sending.await,
+            Ok(future) => future.await,
             Err(error) => Err(error),
         };
         stored.map_err(|error| Undelivered { error, record: Box::new(record) })
@@ -132,7 +132,7 @@ impl Producer {
         callback: impl FnOnce(Result<RecordMetadata, Error>) + Send + 'static,
     ) {
         match self.send(record).await {
-            Ok(sending) => sending.call_back(Box::new(callback)),
+            Ok(future) => future.call_back(Box::new(callback)),
             Err(error) => callback(Err(error)),
         }
     }
@@ -143,8 +143,8 @@ impl Producer {
     /// [`Error::TimedOut`] after `max.block.ms`, or [`Error::Refused`] if the topic does not exist.
     pub async fn partitions_for(&self, topic: impl Into<Text>) -> Result<Vec<Partition>, Error> {
         let topic = topic.into();
-        let ask = || self.shared.apply(|sender, now| (sender.engine.partitions(now, &topic), Some(now.at)));
-        self.when_possible(ask, &topic, None).await
+        let lookup = || self.shared.apply(|sender, now| (sender.engine.partitions(now, &topic), Some(now.at)));
+        self.when_possible(lookup, &topic, None).await
     }
 
     /// Returns a snapshot of the producer's metrics.
@@ -153,7 +153,7 @@ impl Producer {
         self.shared.with(|sender, _| sender.engine.metrics()).unwrap_or_default()
     }
 
-    /// Tries until it is taken, as long as `max.block.ms` allows.
+    /// Retries `attempt` until it succeeds or `max.block.ms` expires.
     async fn when_possible<R>(
         &self,
         attempt: impl Fn() -> Result<Result<R, EnqueueError>, Error>,
@@ -163,7 +163,7 @@ impl Producer {
         let attempt = || {
             Ok(match attempt()? {
                 Ok(done) => Ok(Ok(done)),
-                // Waiting does not help.
+                // Waiting does not fix these errors.
                 Err(EnqueueError::Unknown(
                     code @ (ErrorCode::INVALID_TOPIC_EXCEPTION | ErrorCode::TOPIC_AUTHORIZATION_FAILED),
                 )) => Ok(Err(Error::of_code(code))),
@@ -173,19 +173,19 @@ impl Producer {
         self.until_done(attempt).await?.unwrap_or_else(|reason| Err(self.blocked(topic, partition, &reason)))
     }
 
-    /// Tries until it has come to something; after `max.block.ms`, to why it has not.
+    /// Retries `attempt` until it has a result. After `max.block.ms`, returns the last reason why it has none.
     async fn until_done<R, W>(&self, attempt: impl Fn() -> Result<Result<R, W>, Error>) -> Result<Result<R, W>, Error> {
         let mut deadline = pin!(self.shared.sleep(self.block));
         loop {
-            let mut room = pin!(self.room.notified());
-            room.as_mut().enable();
+            let mut progress = pin!(self.progress.notified());
+            progress.as_mut().enable();
             let tried = attempt()?;
             if tried.is_ok() {
                 return Ok(tried);
             }
             self.shared.admitted()?;
             tokio::select! {
-                () = room => {}
+                () = progress => {}
                 () = deadline.as_mut() => return Ok(tried),
             }
         }
@@ -195,7 +195,7 @@ impl Producer {
         let offered = self.shared.apply(|sender, now| match sender.engine.send(now, record) {
             Ok(taken) => {
                 if taken.index == 0 {
-                    // A batch has one topic.
+                    // All records of a batch have the same topic.
                     let _ = taken.ticket.topic.set(record.topic.detached());
                 }
                 let (batch, index, timestamp) = (taken.ticket.clone(), taken.index, taken.timestamp);
@@ -218,7 +218,7 @@ impl Producer {
         }
     }
 
-    /// What a record waited for in vain.
+    /// The error for a record that timed out waiting for metadata or buffer space.
     fn blocked(&self, topic: &Text, partition: Option<PartitionIndex>, reason: &EnqueueError) -> Error {
         let what = match (reason, partition) {
             (EnqueueError::Unknown(code), _) if !code.is_ok() => return Error::of_code(*code),
@@ -228,10 +228,10 @@ impl Producer {
             (EnqueueError::Unknown(_), None) => format!("no metadata for topic `{topic}`"),
             (EnqueueError::Full | EnqueueError::Refused(_), _) => "buffer.memory is full".to_owned(),
         };
-        self.late(&what)
+        self.timed_out(&what)
     }
 
-    fn late(&self, what: &str) -> Error {
+    fn timed_out(&self, what: &str) -> Error {
         let cause = self.shared.trouble().map_or_else(String::new, |trouble| format!("; {trouble}"));
         Error::TimedOut { problem: Some(format!("{what} after max.block.ms ({} ms){cause}", self.block.as_millis())) }
     }
@@ -243,7 +243,7 @@ impl Producer {
             sender.engine.flush(now);
             sender.engine.open().cloned().collect::<Vec<_>>()
         });
-        // An engine that has ended has nothing left.
+        // An engine that has stopped has no open batches.
         for batch in open.unwrap_or_default() {
             batch.done().await;
         }
@@ -256,7 +256,7 @@ impl Producer {
 
     async fn finish(&self) {
         self.flush().await;
-        // At least one of these is of no use, and says so at once.
+        // At least one of these does not apply, and fails immediately.
         let _ = self.abort_transaction().await;
         let _ = self.commit_transaction().await;
     }

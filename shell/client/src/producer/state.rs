@@ -21,9 +21,9 @@ pub(super) fn failed(error: SendError, trouble: Option<&str>) -> Error {
 /// The engine, with the callers that wait for buffer space, metadata or a transaction.
 pub(super) struct ProducerState {
     pub(super) engine: client::Producer<Arc<Batch>>,
-    pub(super) room: Arc<Notify>,
+    pub(super) progress: Arc<Notify>,
     pub(super) metadata_epoch: u64,
-    /// Who waits for offsets to become part of a transaction.
+    /// The callers that wait for their offsets to be added to a transaction.
     pub(super) offsets: BTreeMap<u64, oneshot::Sender<Result<(), TransactionError>>>,
     pub(super) is_transactional: bool,
     pub(super) trouble: Option<String>,
@@ -34,24 +34,24 @@ impl Engine for ProducerState {
 
     forward!(now => now);
 
-    fn settle(&mut self, _now: Now, news: &mut Self::Completions) {
-        let before = (news.len(), self.metadata_epoch);
+    fn settle(&mut self, _now: Now, completions: &mut Self::Completions) {
+        let before = (completions.len(), self.metadata_epoch);
         while let Some(Delivery { ticket, results, .. }) = self.engine.poll_delivery() {
-            let told = |result: Result<_, _>| result.map_err(|error| failed(error, self.trouble.as_deref()));
-            news.push((ticket, results.into_iter().map(|(first, result)| (first, told(result))).collect()));
+            let convert = |result: Result<_, _>| result.map_err(|error| failed(error, self.trouble.as_deref()));
+            completions.push((ticket, results.into_iter().map(|(first, result)| (first, convert(result))).collect()));
         }
         while let Some((number, result)) = self.engine.poll_offsets() {
-            // Nobody may wait for it any more.
-            let _ = self.offsets.remove(&number).map(|tell| tell.send(result));
+            // The caller may have stopped waiting.
+            let _ = self.offsets.remove(&number).map(|reply| reply.send(result));
         }
         self.metadata_epoch = self.engine.cluster().metadata_epoch();
-        if before != (news.len(), self.metadata_epoch) || self.is_transactional {
-            self.room.notify_waiters();
+        if before != (completions.len(), self.metadata_epoch) || self.is_transactional {
+            self.progress.notify_waiters();
         }
     }
 
-    fn tell(news: &mut Self::Completions) {
-        for (batch, outcome) in news.drain(..) {
+    fn deliver_completions(completions: &mut Self::Completions) {
+        for (batch, outcome) in completions.drain(..) {
             batch.resolve(outcome);
         }
     }
@@ -62,12 +62,12 @@ impl Engine for ProducerState {
 
     fn denied(&mut self, problem: &str) {
         self.trouble = Some(problem.to_owned());
-        self.room.notify_waiters();
+        self.progress.notify_waiters();
     }
 
     fn abandon(&mut self, now: Now) {
         self.engine.flush(now);
-        // Where none is open, or one is being committed, it is not for this to change.
+        // This fails, harmlessly, if no transaction is open or a commit is in progress.
         let _ = self.engine.end_transaction(now, Ending::Abort);
     }
 
@@ -75,9 +75,9 @@ impl Engine for ProducerState {
         self.engine.is_idle() && !self.engine.is_ending()
     }
 
-    fn end(&mut self, news: &mut Self::Completions) {
-        news.extend(self.engine.open().map(|batch| (batch.clone(), vec![(0, Err(Error::Closed))])));
+    fn end(&mut self, completions: &mut Self::Completions) {
+        completions.extend(self.engine.open().map(|batch| (batch.clone(), vec![(0, Err(Error::Closed))])));
         self.offsets.clear();
-        self.room.notify_waiters();
+        self.progress.notify_waiters();
     }
 }

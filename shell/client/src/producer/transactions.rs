@@ -51,15 +51,15 @@ impl Producer {
         if offsets.is_empty() {
             return Ok(());
         }
-        let asked = self.shared.with(|sender, now| {
+        let requested = self.shared.with(|sender, now| {
             let number = sender.engine.send_offsets(now, offsets, group)?;
-            let (tell, told) = oneshot::channel();
-            sender.offsets.insert(number, tell);
-            Ok(told)
+            let (reply, result) = oneshot::channel();
+            sender.offsets.insert(number, reply);
+            Ok(result)
         })?;
         tokio::select! {
-            told = asked.map_err(Error::Transaction)? => told.map_err(|_| Error::Closed)?.map_err(Error::Transaction),
-            () = self.shared.sleep(self.block) => Err(self.late("the offsets are not part of the transaction yet")),
+            result = requested.map_err(Error::Transaction)? => result.map_err(|_| Error::Closed)?.map_err(Error::Transaction),
+            () = self.shared.sleep(self.block) => Err(self.timed_out("the offsets are not part of the transaction yet")),
         }
     }
 
@@ -78,15 +78,15 @@ impl Producer {
     async fn until_ready(
         &self,
         what: &str,
-        ask: impl Fn(&mut client::Producer<Arc<Batch>>, Now) -> Poll<Result<(), TransactionError>>,
+        operation: impl Fn(&mut client::Producer<Arc<Batch>>, Now) -> Poll<Result<(), TransactionError>>,
     ) -> Result<(), Error> {
         let attempt = || {
-            let asked = self.shared.with(|sender, now| ask(&mut sender.engine, now))?;
-            Ok(if let Poll::Ready(done) = asked { Ok(done) } else { Err(()) })
+            let polled = self.shared.with(|sender, now| operation(&mut sender.engine, now))?;
+            Ok(if let Poll::Ready(done) = polled { Ok(done) } else { Err(()) })
         };
         match self.until_done(attempt).await? {
             Ok(done) => done.map_err(Error::Transaction),
-            Err(()) => Err(self.late(what)),
+            Err(()) => Err(self.timed_out(what)),
         }
     }
 }

@@ -13,23 +13,23 @@ pub struct Certificate<'a> {
 }
 
 impl<'a> Certificate<'a> {
-    /// None where it is none.
+    /// None if `der` is not a valid certificate.
     pub fn read(der: &'a CertificateDer<'a>) -> Option<Certificate<'a>> {
         let (_, parsed) = X509Certificate::from_der(der).ok()?;
         Some(Certificate { der, parsed })
     }
 
-    /// Whether it is as `openssl x509 -req` makes it, without extensions.
+    /// Whether it is X.509 v1, without extensions, as `openssl x509 -req` creates it.
     pub fn is_first_version(&self) -> bool {
         self.parsed.version() == X509Version::V1
     }
 
-    /// Whose it is, as Java writes it.
+    /// The subject, formatted as in Java.
     pub fn subject(&self) -> Option<String> {
         subject::text(self.parsed.subject().as_raw())
     }
 
-    /// When it ends, in seconds since 1970.
+    /// The expiry time, in seconds since the Unix epoch.
     pub fn ends(&self) -> i64 {
         self.parsed.validity().not_after.timestamp()
     }
@@ -46,7 +46,7 @@ impl<'a> Certificate<'a> {
         if now > validity.not_after.timestamp() { Err(CertificateError::Expired) } else { Ok(()) }
     }
 
-    /// Whether it is for this host: by its alternative names, and only where it has none at all by its common name.
+    /// Whether it matches this host: by its subject alternative names, or by its common name if it has none at all.
     pub fn is_for(&self, host: &ServerName<'_>) -> bool {
         if ParsedCertificate::try_from(self.der).is_ok_and(|parsed| verify_server_name(&parsed, host).is_ok()) {
             return true;
@@ -93,7 +93,7 @@ impl<'a> Certificate<'a> {
         is_authority && signs
     }
 
-    /// Its key's algorithm, and the key.
+    /// The algorithm identifier and the bytes of its public key.
     pub(super) fn key(&self) -> Option<(&[u8], &[u8])> {
         let (content, _) = split(self.parsed.public_key().raw)?;
         let (algorithm, _) = split(content)?;
@@ -101,7 +101,7 @@ impl<'a> Certificate<'a> {
     }
 }
 
-/// Whether a common name, which may begin with `*.` for one word, is this host's.
+/// Whether a common name matches a host. A leading `*.` matches one label.
 pub(super) fn is_named(name: &str, host: &str) -> bool {
     match name.strip_prefix("*.") {
         Some(domain) => {
@@ -111,8 +111,8 @@ pub(super) fn is_named(name: &str, host: &str) -> bool {
     }
 }
 
-/// The certificates that go with a key, its own first and then who has signed each: a store may have others beside them.
-/// None where the key has none.
+/// The chain of a key: its certificate, then each issuer in turn. The store may contain other certificates too. None if
+/// the key has no certificate.
 pub fn chain(
     key: &SubjectPublicKeyInfoDer<'_>,
     store: &[CertificateDer<'static>],
@@ -130,8 +130,8 @@ pub fn chain(
     Some(chain)
 }
 
-/// A key of an elliptic curve as keytool writes it, without its public half, together with that of a certificate: ring
-/// takes no other, and finds out whether they belong together.
+/// Adds a certificate's public key to an EC private key, which keytool writes without it. ring requires both, and
+/// verifies that they match.
 pub fn complete(key: &PrivateKeyDer<'_>, certificate: &CertificateDer<'_>) -> Option<PrivateKeyDer<'static>> {
     let PrivateKeyDer::Pkcs8(key) = key else { return None };
     let certificate = Certificate::read(certificate)?;
@@ -149,7 +149,7 @@ pub fn complete(key: &PrivateKeyDer<'_>, certificate: &CertificateDer<'_>) -> Op
     Some(PrivateKeyDer::Pkcs8(join(0x30, &[head, &join(0x04, &[&private])]).into()))
 }
 
-/// What is in the first value of DER, and what comes after it.
+/// Splits off the first DER element. Returns its content and the bytes after it.
 pub fn split(der: &[u8]) -> Option<(&[u8], &[u8])> {
     let (_, rest) = der.split_first()?;
     let (first, rest) = rest.split_first()?;
@@ -164,7 +164,7 @@ pub fn split(der: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(length)
 }
 
-/// A value of DER with these parts in it.
+/// Encodes a DER element whose content is the concatenated parts.
 pub fn join(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     let length: Vec<u8> = content.len().to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect();

@@ -13,10 +13,10 @@ use std::io::{Error, Result};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-/// A file with a token is not longer.
+/// The maximum size of a token file.
 const TOKEN_BYTES_MAX: u64 = 1 << 20;
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
-/// Claims of tokens that are not signed, for brokers that are only tried out.
+/// The option prefix for the claims of unsigned tokens, which only test brokers accept.
 const CLAIM: &str = "unsecuredLoginStringClaim_";
 const LIFETIME: &str = "unsecuredLoginLifetimeSeconds";
 const EXTENSION: &str = "extension_";
@@ -30,7 +30,7 @@ impl std::fmt::Debug for Login {
 pub struct Login {
     pub mechanism: SaslMechanism,
     pub source: Source,
-    /// Of OAUTHBEARER's first message.
+    /// The SASL extensions of OAUTHBEARER's initial response.
     extensions: Vec<(String, String)>,
 }
 
@@ -44,9 +44,9 @@ pub enum Source {
     Supplier(Arc<dyn TokenSupplier>),
     Endpoint(Box<Endpoint>),
     File(String),
-    /// A token with these claims that is not signed, for a time.
+    /// An unsigned token with these claims and this lifetime.
     Unsecured(Map<String, Value>, Duration),
-    /// The user's program is to set a supplier.
+    /// The application must set a token supplier.
     Missing,
 }
 
@@ -65,7 +65,7 @@ impl Login {
         Some(Login { mechanism, source, extensions: Vec::new() })
     }
 
-    /// What the options make of it; `tls` is for a token's endpoint.
+    /// Builds the login from the SASL options. `tls` is for the token endpoint.
     pub fn new(options: Sasl, tls: Option<Arc<Tls>>) -> std::result::Result<Login, String> {
         let mechanism = options.mechanism.unwrap_or(SaslMechanism::Gssapi);
         let module = match mechanism {
@@ -193,10 +193,10 @@ fn check_unused(name: &str) -> std::result::Result<(), String> {
     })
 }
 
-/// Options that begin alike, without that.
-fn take_all(jaas: &mut Option<Jaas>, beginning: &str) -> Vec<(String, String)> {
-    let options = jaas.iter_mut().flat_map(|jaas| jaas.options.extract_if(.., |name, _| name.starts_with(beginning)));
-    options.map(|(name, value)| (name[beginning.len()..].to_owned(), value)).collect()
+/// Removes the options with this prefix, and returns them without it.
+fn take_all(jaas: &mut Option<Jaas>, prefix: &str) -> Vec<(String, String)> {
+    let options = jaas.iter_mut().flat_map(|jaas| jaas.options.extract_if(.., |name, _| name.starts_with(prefix)));
+    options.map(|(name, value)| (name[prefix.len()..].to_owned(), value)).collect()
 }
 
 fn bearer(

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Blocks until the response has arrived. `tls` says whom to trust; `http://` needs `allows_http`.
+/// Blocks until the response has arrived. `tls` has the trust store, and `http://` needs `allows_http`.
 pub fn get(url: &str, tls: &Options, allows_http: bool, bytes_max: usize) -> Result<Vec<u8>, String> {
     // The caller's thread may be running an async runtime, in which no other can start.
     let fetched = std::thread::scope(|scope| scope.spawn(|| fetch(url, tls, allows_http, bytes_max)).join());
@@ -37,14 +37,14 @@ fn fetch(url: &str, tls: &Options, allows_http: bool, bytes_max: usize) -> Resul
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let authority = uri.authority().map_or(host, |authority| authority.as_str());
         let request = Request::get(path).header(HOST, authority).body(Empty::<Bytes>::new()).map_err(Error::other)?;
-        let answered = async move {
+        let exchange = async move {
             let response = sender.send_request(request).await.map_err(Error::other)?;
             let status = response.status();
             let body = Limited::new(response.into_body(), bytes_max).collect().await.map_err(Error::other)?;
             if status.is_success() { Ok(body.to_bytes().to_vec()) } else { Err(Error::other(status.to_string())) }
         };
-        // The connection ends once nobody can send over it any more.
-        tokio::join!(connection, answered).1
+        // The connection future ends when the sender is dropped.
+        tokio::join!(connection, exchange).1
     };
     let fetched =
         runtime.map_err(|error| error.to_string())?.block_on(async { tokio::time::timeout(TIMEOUT, fetching).await });

@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-/// An answer with a token is not longer.
+/// The maximum size of a token response.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// `sasl.oauthbearer.token.endpoint.url`
@@ -26,7 +26,7 @@ pub struct Endpoint {
     port: u16,
     authority: String,
     path: String,
-    /// As the header says it.
+    /// The value of the Authorization header.
     authorization: Secret,
     body: String,
     dialer: Dialer,
@@ -37,7 +37,7 @@ pub struct Endpoint {
 /// The last token.
 struct CachedToken {
     token: String,
-    /// When another is asked for, and until when this one is good where none is to be had.
+    /// When to refresh the token, and until when it stays usable if the refresh fails.
     fresh_until: Instant,
     good_until: Instant,
 }
@@ -52,14 +52,14 @@ impl Endpoint {
         backoff: Backoff,
     ) -> std::result::Result<Endpoint, String> {
         const NAME: &str = "sasl.oauthbearer.token.endpoint.url";
-        let wrong = || format!("{NAME}={url}: expected https://HOST:PORT/PATH or file:///PATH");
-        let uri: Uri = url.parse().map_err(|_| wrong())?;
+        let invalid = || format!("{NAME}={url}: expected https://HOST:PORT/PATH or file:///PATH");
+        let uri: Uri = url.parse().map_err(|_| invalid())?;
         let tls = match uri.scheme_str() {
-            Some("https") => Some(tls.ok_or_else(wrong)?),
+            Some("https") => Some(tls.ok_or_else(invalid)?),
             Some("http") => None,
-            _ => return Err(wrong()),
+            _ => return Err(invalid()),
         };
-        let (host, authority) = (uri.host().ok_or_else(wrong)?, uri.authority().ok_or_else(wrong)?.to_string());
+        let (host, authority) = (uri.host().ok_or_else(invalid)?, uri.authority().ok_or_else(invalid)?.to_string());
         if id.is_empty() || secret.0.is_empty() {
             let names =
                 "sasl.oauthbearer.client.credentials.client.id and sasl.oauthbearer.client.credentials.client.secret";
@@ -87,43 +87,45 @@ impl Endpoint {
         })
     }
 
-    /// The token that is kept, or a new one; connections that need one together wait for one answer.
+    /// The cached token, or a new one. Concurrent callers share one request.
     pub async fn token(&self) -> Result<String> {
         let mut cached = self.cached.lock().await;
         if let Some(last) = cached.as_ref().filter(|last| Instant::now() < last.fresh_until) {
             return Ok(last.token.clone());
         }
-        let asked = Instant::now();
-        let said = |error: Error| Error::new(error.kind(), format!("failed to get a token from {}: {error}", self.url));
-        let answer = match (self.fetch_with_retries().await, cached.as_ref()) {
+        let requested_at = Instant::now();
+        let describe =
+            |error: Error| Error::new(error.kind(), format!("failed to get a token from {}: {error}", self.url));
+        let response = match (self.fetch_with_retries().await, cached.as_ref()) {
             (Err(_), Some(last)) if Instant::now() < last.good_until => return Ok(last.token.clone()),
-            (answer, _) => answer.map_err(said)?,
+            (response, _) => response.map_err(describe)?,
         };
-        let token =
-            answer["access_token"].as_str().ok_or_else(|| said(Error::other("the response has no access_token")))?;
-        // Four fifths of its time, as in Kafka.
-        let seconds = answer["expires_in"].as_u64().unwrap_or(0).min(86_400 * 365);
+        let token = response["access_token"]
+            .as_str()
+            .ok_or_else(|| describe(Error::other("the response has no access_token")))?;
+        // As in Kafka, a token is refreshed after 80% of its lifetime.
+        let seconds = response["expires_in"].as_u64().unwrap_or(0).min(86_400 * 365);
         let (token, lifetime) = (token.to_owned(), Duration::from_secs(seconds));
         *cached = Some(CachedToken {
             token: token.clone(),
-            fresh_until: asked + lifetime * 4 / 5,
-            good_until: asked + lifetime,
+            fresh_until: requested_at + lifetime * 4 / 5,
+            good_until: requested_at + lifetime,
         });
         Ok(token)
     }
 
-    /// Asks again where the server, or the way to it, may be better a moment later.
+    /// Retries after transient server and network errors.
     async fn fetch_with_retries(&self) -> Result<Value> {
         let give_up = Instant::now() + Duration::from_millis(self.backoff.most_ms);
         let mut wait = Duration::from_millis(self.backoff.first_ms);
         loop {
-            let answer = self.fetch().await;
+            let response = self.fetch().await;
             let left = give_up.saturating_duration_since(Instant::now()).min(wait);
-            match answer {
+            match response {
                 Err(error) if error.kind() != ErrorKind::PermissionDenied && !left.is_zero() => {
                     tracing::warn!("failed to get a token from {}, retrying: {error}", self.url);
                 }
-                answer => return answer,
+                response => return response,
             }
             tokio::time::sleep(left).await;
             wait = wait.saturating_mul(2);
@@ -141,21 +143,21 @@ impl Endpoint {
             .header(ACCEPT, "application/json")
             .body(Full::new(Bytes::from(self.body.clone())))
             .map_err(Error::other)?;
-        let answered = async move {
+        let exchange = async move {
             let response = sender.send_request(request).await.map_err(Error::other)?;
             let status = response.status();
             let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await.map_err(Error::other)?;
             Ok::<_, Error>((status, body.to_bytes()))
         };
-        // The connection ends once nobody can send over it any more.
-        let (_, answered) = tokio::join!(connection, answered);
-        let (status, body) = answered?;
+        // The connection future ends when the sender is dropped.
+        let (_, exchange) = tokio::join!(connection, exchange);
+        let (status, body) = exchange?;
         if !status.is_success() {
-            // The server is busy, or late: that is nobody's fault here.
-            let may_pass = matches!(status.as_u16(), 408 | 425 | 429) || !status.is_client_error();
-            let kind = if may_pass { ErrorKind::Other } else { ErrorKind::PermissionDenied };
-            let said: String = String::from_utf8_lossy(&body).chars().take(300).collect();
-            return Err(Error::new(kind, format!("HTTP {status}: {said}")));
+            // Timeouts, rate limits and server errors are transient.
+            let is_retriable = matches!(status.as_u16(), 408 | 425 | 429) || !status.is_client_error();
+            let kind = if is_retriable { ErrorKind::Other } else { ErrorKind::PermissionDenied };
+            let excerpt: String = String::from_utf8_lossy(&body).chars().take(300).collect();
+            return Err(Error::new(kind, format!("HTTP {status}: {excerpt}")));
         }
         serde_json::from_slice(&body).map_err(|error| Error::other(format!("the response is not valid JSON: {error}")))
     }

@@ -76,8 +76,8 @@ pub struct Sasl {
     pub kerberos_renewal: kerberos::Renewal,
 }
 
-/// `sasl.login.retry.backoff.ms` and `sasl.login.retry.backoff.max.ms`: the first wait after a failure, and for how long it
-/// is tried.
+/// `sasl.login.retry.backoff.ms` and `sasl.login.retry.backoff.max.ms`: the initial backoff, and the time limit for
+/// retries.
 #[derive(Clone, Copy, Debug)]
 pub struct Backoff {
     pub first_ms: u64,
@@ -94,19 +94,19 @@ impl Security {
     /// Applies the options to a dialer. `given` names those that were set explicitly.
     pub fn secure(self, dialer: &mut Dialer, given: &BTreeSet<&'static str>) -> Result<(), String> {
         let (is_tls, is_sasl) = self.protocol;
-        let set = |beginning: &str| given.iter().find(|name| name.starts_with(beginning));
+        let set = |prefix: &str| given.iter().find(|name| name.starts_with(prefix));
         if let Some(name) = set("sasl.").filter(|_| !is_sasl) {
             return Err(format!("{name} requires SASL: set security.protocol to SASL_SSL or SASL_PLAINTEXT"));
         }
         // `sasl.kerberos.service.name` is common in files for other mechanisms.
-        let strange: &[&str] = match self.sasl.mechanism {
+        let inapplicable: &[&str] = match self.sasl.mechanism {
             None => &["sasl.username", "sasl.password", "sasl.oauthbearer."],
             Some(SaslMechanism::OAuthBearer) => {
                 &["sasl.username", "sasl.password", "sasl.kerberos.ticket.", "sasl.kerberos.min."]
             }
             Some(_) => &["sasl.oauthbearer.", "sasl.kerberos.ticket.", "sasl.kerberos.min."],
         };
-        if let Some(name) = strange.iter().find_map(|beginning| set(beginning)) {
+        if let Some(name) = inapplicable.iter().find_map(|prefix| set(prefix)) {
             return Err(format!("{name} does not apply to this sasl.mechanism: remove it, or change the mechanism"));
         }
         let is_used = is_tls || self.sasl.token_url.starts_with("https:");

@@ -13,11 +13,11 @@ pub enum Kind {
 /// `ssl.truststore.*` or `ssl.keystore.*`
 #[derive(Clone, Debug, Default)]
 pub struct Store {
-    /// None for JKS, the default, with which the content decides.
+    /// None for JKS, the default, with which the type is detected from the content.
     pub kind: Option<Kind>,
     pub location: String,
     pub password: Secret,
-    /// PEM in the option itself.
+    /// Inline PEM.
     pub certificates: Secret,
     pub key: Secret,
 }
@@ -31,9 +31,9 @@ pub struct Options {
     pub key_password: Secret,
     /// `ssl.endpoint.identification.algorithm` is https.
     pub names_are_checked: bool,
-    /// `ssl.enabled.protocols`: whether version 1.2 and version 1.3 are.
+    /// `ssl.enabled.protocols`: whether TLS 1.2 and TLS 1.3 are enabled.
     pub versions: [bool; 2],
-    /// `ssl.cipher.suites`; all where there are none.
+    /// `ssl.cipher.suites`. Empty enables all.
     pub suites: Vec<String>,
 }
 

@@ -5,8 +5,8 @@ use super::certificate::split;
 use std::fmt::Write;
 use x509_parser::oid_registry::asn1_rs::Oid;
 
-/// What has a word of its own; the rest is named by number.
-const WORDS: [(&[u8], &str); 9] = [
+/// The attribute types that have a keyword. Others are written as their OID.
+const KEYWORDS: [(&[u8], &str); 9] = [
     (&[0x55, 4, 3], "CN"),
     (&[0x55, 4, 6], "C"),
     (&[0x55, 4, 7], "L"),
@@ -19,7 +19,7 @@ const WORDS: [(&[u8], &str); 9] = [
 ];
 const SPECIAL: &str = ",=+<>#;\"\\";
 
-/// The text of a name in DER: its last part first. None where it is no name.
+/// Formats a DER-encoded name, with its last RDN first. None if it is malformed.
 pub fn text(name: &[u8]) -> Option<String> {
     let (mut rest, _) = split(name)?;
     let mut parts = Vec::new();
@@ -40,14 +40,14 @@ pub fn text(name: &[u8]) -> Option<String> {
     Some(parts.join(","))
 }
 
-/// `KIND=value`; the value as its bytes where the kind has no word, or it is no text.
+/// `TYPE=value`. The value is in hex if the type has no keyword or the value is not a string.
 fn attribute(kind: &[u8], value: &[u8]) -> Option<String> {
-    let word = WORDS.iter().find(|(known, _)| *known == kind).map(|(_, word)| *word);
+    let keyword = KEYWORDS.iter().find(|(known, _)| *known == kind).map(|(_, keyword)| *keyword);
     let (content, _) = split(value)?;
-    match (word, decoded(*value.first()?, content)) {
-        (Some(word), Some(text)) => Some(format!("{word}={}", escaped(&text))),
-        (word, _) => {
-            let kind = word.map_or_else(|| Oid::new(kind.into()).to_id_string(), str::to_owned);
+    match (keyword, decoded(*value.first()?, content)) {
+        (Some(keyword), Some(text)) => Some(format!("{keyword}={}", escaped(&text))),
+        (keyword, _) => {
+            let kind = keyword.map_or_else(|| Oid::new(kind.into()).to_id_string(), str::to_owned);
             let hex = value.iter().fold(String::new(), |mut hex, byte| {
                 write!(hex, "{byte:02x}").expect("writing to a string does not fail");
                 hex
@@ -57,7 +57,7 @@ fn attribute(kind: &[u8], value: &[u8]) -> Option<String> {
     }
 }
 
-/// The text that Java sees in a value: whatever kind of string it is, it takes the bytes for UTF-8.
+/// Decodes a value as Java does, which reads every string type as UTF-8.
 fn decoded(tag: u8, bytes: &[u8]) -> Option<String> {
     // UTF8String, PrintableString, T61String, IA5String, GeneralString and BMPString.
     [12, 19, 20, 22, 27, 30].contains(&tag).then(|| String::from_utf8_lossy(bytes).into_owned())
@@ -91,9 +91,10 @@ mod tests {
             .collect()
     }
 
-    /// Names in DER, made by `openssl req -subj` and by hand, with what `X500Principal.getName()` of Java 21 says of them.
+    /// DER-encoded names from `openssl req -subj` or written directly, with the output of Java 21's
+    /// `X500Principal.getName()`.
     #[test]
-    fn names_are_as_java_has_them() {
+    fn names_are_formatted_as_in_java() {
         for (der, expected) in [
             (
                 "303f310b300906035504061302435a310f300d060355040a0c06566c74617661310f300d060355040b0c06726976657273310e300c060355\
@@ -130,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_name_has_no_text() {
+    fn malformed_names_are_rejected() {
         for bytes in [&[][..], &[0x30], &[0x30, 5, 0x31], &[0x30, 2, 0x31, 9], &[0x30, 4, 0x31, 2, 0x30, 0]] {
             assert_eq!(text(bytes), None, "{bytes:?}");
         }

@@ -22,7 +22,7 @@ const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule req
 const TOKEN: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
 
 #[test]
-fn options_that_do_not_go_together_are_refused_with_their_remedy() {
+fn conflicting_options_are_rejected_with_a_fix() {
     let sasl = ("security.protocol", "SASL_PLAINTEXT");
     for (options, expected) in [
         (&[("security.protocol", "TLS")][..], "expected one of `PLAINTEXT`, `SSL`, `SASL_PLAINTEXT`, `SASL_SSL`"),
@@ -65,8 +65,8 @@ fn options_that_do_not_go_together_are_refused_with_their_remedy() {
             "client.credentials.client.secret: set them",
         ),
     ] {
-        let said = problem(options);
-        assert!(said.contains(expected), "{options:?}: {said}");
+        let message = problem(options);
+        assert!(message.contains(expected), "{options:?}: {message}");
     }
     let hidden = problem(&[sasl, ("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "x required a=\"hunter2\"")]);
     assert!(!hidden.contains("hunter2"), "{hidden}");
@@ -85,11 +85,11 @@ async fn credentials(config: &AdminConfig) -> client::Credentials {
 }
 
 #[tokio::test]
-async fn credentials_are_those_of_the_options() {
+async fn credentials_come_from_the_options() {
     let jaas = login(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", PLAIN)]);
-    let words = login(&[("sasl.mechanism", "SCRAM-SHA-512"), ("sasl.username", "a"), ("sasl.password", "b")]);
+    let scram = login(&[("sasl.mechanism", "SCRAM-SHA-512"), ("sasl.username", "a"), ("sasl.password", "b")]);
     let mut nonces = BTreeSet::new();
-    for config in [&jaas, &words, &words] {
+    for config in [&jaas, &scram, &scram] {
         let client::Credentials::Password { username, password, nonce, .. } = credentials(config).await else {
             panic!("it is no password")
         };
@@ -106,11 +106,11 @@ async fn credentials_are_those_of_the_options() {
 }
 
 #[tokio::test]
-async fn tokens_are_the_programs_or_a_files() {
+async fn tokens_come_from_a_supplier_or_a_file() {
     let bare = format!("{TOKEN};");
     let missing = login(&[("sasl.mechanism", "OAUTHBEARER"), ("sasl.jaas.config", &bare)]);
-    let said = missing.clone().ready(|options| options).expect_err("there is no token").to_string();
-    assert!(said.contains("use `token_supplier`"), "{said}");
+    let message = missing.clone().ready(|options| options).expect_err("there is no token").to_string();
+    assert!(message.contains("use `token_supplier`"), "{message}");
     let supplied = missing.token_supplier(|| async { Ok(Token::from("t".to_owned())) }).expect("it is OAUTHBEARER");
     let token = |token: &str| client::Credentials::Token { token: token.to_owned(), extensions: Vec::new() };
     assert!(credentials(&supplied).await == token("t"));
@@ -124,12 +124,12 @@ async fn tokens_are_the_programs_or_a_files() {
     assert!(credentials(&file).await == token("second"));
     std::fs::remove_file(path).expect("it is there");
     let plain = login(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", PLAIN)]);
-    let said = plain.token_supplier(|| async { Err("none".to_owned()) }).expect_err("PLAIN takes none").to_string();
-    assert!(said.contains("set sasl.mechanism=OAUTHBEARER"), "{said}");
+    let message = plain.token_supplier(|| async { Err("none".to_owned()) }).expect_err("PLAIN takes none").to_string();
+    assert!(message.contains("set sasl.mechanism=OAUTHBEARER"), "{message}");
 }
 
 #[tokio::test]
-async fn an_oauth_server_is_asked_once_for_as_long_as_its_token_is_good() {
+async fn oauth_token_is_cached_until_it_needs_a_refresh() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("there is a free port");
     let url = format!("http://{}/oauth/token", listener.local_addr().expect("it is bound"));
     let names = [
@@ -141,22 +141,22 @@ async fn an_oauth_server_is_asked_once_for_as_long_as_its_token_is_good() {
     ];
     let config = login(&names);
     let server = tokio::spawn(async move {
-        let answers = [
+        let responses = [
             ("200 OK", r#"{"access_token":"short","expires_in":0}"#),
             ("200 OK", r#"{"access_token":"long","expires_in":3600}"#),
         ];
-        let mut heard = Vec::new();
-        for (status, body) in answers {
-            heard.push(answer(&listener, status, body).await);
+        let mut received = Vec::new();
+        for (status, body) in responses {
+            received.push(respond(&listener, status, body).await);
         }
-        (listener, heard)
+        (listener, received)
     });
     let token = |token: &str| client::Credentials::Token { token: token.to_owned(), extensions: Vec::new() };
     for expected in ["short", "long", "long"] {
         assert!(credentials(&config).await == token(expected), "{expected}");
     }
-    let (listener, heard) = server.await.expect("it ends");
-    let first = heard[0].to_ascii_lowercase();
+    let (listener, received) = server.await.expect("it ends");
+    let first = received[0].to_ascii_lowercase();
     for expected in [
         "post /oauth/token http/1.1",
         "authorization: basic bwu6cw==",
@@ -165,7 +165,7 @@ async fn an_oauth_server_is_asked_once_for_as_long_as_its_token_is_good() {
         assert!(first.contains(expected), "{first}");
     }
     let refused = login(&names);
-    let server = tokio::spawn(async move { answer(&listener, "401 Unauthorized", "no such client").await });
+    let server = tokio::spawn(async move { respond(&listener, "401 Unauthorized", "no such client").await });
     let error = refused.dialer.identify("a").await.expect_err("it is refused");
     assert_eq!(error.kind(), ErrorKind::PermissionDenied);
     assert!(error.to_string().contains("401 Unauthorized: no such client"), "{error}");
@@ -173,7 +173,7 @@ async fn an_oauth_server_is_asked_once_for_as_long_as_its_token_is_good() {
 }
 
 #[tokio::test]
-async fn an_oauth_server_that_is_busy_is_asked_again() {
+async fn token_request_is_retried_while_the_server_is_busy() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("there is a free port");
     let url = format!("http://{}/oauth/token", listener.local_addr().expect("it is bound"));
     let config = login(&[
@@ -191,29 +191,29 @@ async fn an_oauth_server_that_is_busy_is_asked_again() {
             ("503 Service Unavailable", "later"),
             ("200 OK", r#"{"access_token":"t","expires_in":3600}"#),
         ] {
-            answer(&listener, status, body).await;
+            respond(&listener, status, body).await;
         }
     });
     assert!(credentials(&config).await == client::Credentials::Token { token: "t".to_owned(), extensions: Vec::new() });
     server.await.expect("it ends");
 }
 
-/// Answers one request, and returns it.
-async fn answer(listener: &TcpListener, status: &str, body: &str) -> String {
+/// Responds to one request, and returns it.
+async fn respond(listener: &TcpListener, status: &str, body: &str) -> String {
     let (mut stream, _) = listener.accept().await.expect("somebody connects");
-    let mut heard = Vec::new();
-    while !heard.ends_with(b"read") {
-        assert!(stream.read_buf(&mut heard).await.expect("it can be read") > 0, "a request ends with its scope");
+    let mut received = Vec::new();
+    while !received.ends_with(b"read") {
+        assert!(stream.read_buf(&mut received).await.expect("it can be read") > 0, "a request ends with its scope");
     }
     let head = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n", body.len());
     stream.write_all(format!("{head}{body}").as_bytes()).await.expect("it can be written");
-    String::from_utf8(heard).expect("it is text")
+    String::from_utf8(received).expect("it is text")
 }
 
-/// An authority and its certificates, in a folder that goes with it.
+/// A CA and its certificates, in a temporary directory that is deleted on drop.
 struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Authority {
@@ -222,15 +222,15 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let issuer =
             CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it signs itself");
-        let folder = std::env::temp_dir().join(format!("vltava-tls-{}-{name}", std::process::id()));
-        std::fs::create_dir_all(&folder).expect("the temporary folder can be written to");
-        let authority = Authority { issuer, folder };
+        let directory = std::env::temp_dir().join(format!("vltava-tls-{}-{name}", std::process::id()));
+        std::fs::create_dir_all(&directory).expect("the temporary folder can be written to");
+        let authority = Authority { issuer, directory };
         authority.write("ca.pem", &authority.issuer.pem());
         authority
     }
 
     fn write(&self, name: &str, text: &str) -> String {
-        let path = self.folder.join(name);
+        let path = self.directory.join(name);
         std::fs::write(&path, text).expect("it can be written");
         path.display().to_string()
     }
@@ -243,19 +243,19 @@ impl Authority {
     }
 
     fn options(&self, more: &[(&'static str, &str)]) -> AdminConfig {
-        let trusted = self.folder.join("ca.pem").display().to_string();
+        let trusted = self.directory.join("ca.pem").display().to_string();
         let options = [("security.protocol", "SSL"), ("ssl.truststore.location", trusted.as_str())];
         AdminConfig::from_map(options.into_iter().chain(more.iter().copied())).expect("it is right")
     }
 
-    /// As `options`, trusting who is in this text instead.
+    /// As `options`, but trusts the certificates in `pem` instead.
     fn trusting(&self, pem: &str, more: &[(&'static str, &str)]) -> AdminConfig {
         let trusted = self.write("trusted.pem", pem);
         let options = [("security.protocol", "SSL"), ("ssl.truststore.location", trusted.as_str())];
         AdminConfig::from_map(options.into_iter().chain(more.iter().copied())).expect("it is right")
     }
 
-    /// A server whose certificate is for these names; it wants one of clients as well, where it is to.
+    /// A server with a certificate for these names, which requires a client certificate if `wants_client`.
     fn acceptor(&self, names: &[&str], wants_client: bool) -> TlsAcceptor {
         let (_, key, certificate) = self.issue(names);
         let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -275,12 +275,12 @@ impl Authority {
 
 impl Drop for Authority {
     fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.folder);
+        let _ = std::fs::remove_dir_all(&self.directory);
     }
 }
 
-/// A server that shows this certificate, whatever it is.
-fn showing(certificate: CertificateDer<'static>, key: PrivateKeyDer<'static>) -> TlsAcceptor {
+/// A server that presents this certificate without validating it.
+fn acceptor_with(certificate: CertificateDer<'static>, key: PrivateKeyDer<'static>) -> TlsAcceptor {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let key = provider.key_provider.load_private_key(key).expect("it is a key");
     let shown = SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key));
@@ -289,18 +289,18 @@ fn showing(certificate: CertificateDer<'static>, key: PrivateKeyDer<'static>) ->
     Arc::new(builder.with_cert_resolver(Arc::new(shown))).into()
 }
 
-/// Connects to a server that says one byte; what the client reads, or why not.
-async fn meet(acceptor: &TlsAcceptor, config: &AdminConfig) -> Result<u8, Error> {
-    meet_at("127.0.0.1", acceptor, config).await
+/// Connects to a server that sends one byte. Returns that byte, or the client's error.
+async fn connect(acceptor: &TlsAcceptor, config: &AdminConfig) -> Result<u8, Error> {
+    connect_to("127.0.0.1", acceptor, config).await
 }
 
-async fn meet_at(host: &str, acceptor: &TlsAcceptor, config: &AdminConfig) -> Result<u8, Error> {
+async fn connect_to(host: &str, acceptor: &TlsAcceptor, config: &AdminConfig) -> Result<u8, Error> {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("there is a free port");
     let port = listener.local_addr().expect("it is bound").port();
     let acceptor = acceptor.clone();
     let server = tokio::spawn(async move {
         let (stream, _) = listener.accept().await.expect("somebody connects");
-        // Who is refused hears of it by the client.
+        // The test checks a failed handshake on the client's side.
         if let Ok(mut stream) = acceptor.accept(stream).await {
             let _ = stream.write_u8(7).await;
             let _ = stream.shutdown().await;
@@ -316,47 +316,55 @@ async fn meet_at(host: &str, acceptor: &TlsAcceptor, config: &AdminConfig) -> Re
 }
 
 #[track_caller]
-fn said(result: Result<u8, Error>, expected: &str) {
+fn assert_denied(result: Result<u8, Error>, expected: &str) {
     let error = result.expect_err(expected);
     assert_eq!(error.kind(), ErrorKind::PermissionDenied, "{error}");
     assert!(error.to_string().contains(expected), "{error}");
 }
 
 #[tokio::test]
-async fn brokers_are_trusted_by_their_authority_and_name() {
+async fn broker_certificate_is_verified_by_ca_and_host_name() {
     let (ours, theirs) = (Authority::new("ours"), Authority::new("theirs"));
     let good = ours.acceptor(&["127.0.0.1"], false);
-    assert_eq!(meet(&good, &ours.options(&[])).await.ok(), Some(7));
+    assert_eq!(connect(&good, &ours.options(&[])).await.ok(), Some(7));
     let old = ours.options(&[("ssl.enabled.protocols", "TLSv1.2")]);
-    assert_eq!(meet(&good, &old).await.ok(), Some(7));
-    said(meet(&good, &theirs.options(&[])).await, "broker's certificate is not signed by a trusted CA");
+    assert_eq!(connect(&good, &old).await.ok(), Some(7));
+    assert_denied(connect(&good, &theirs.options(&[])).await, "broker's certificate is not signed by a trusted CA");
     let other = ours.acceptor(&["kafka.example"], false);
-    said(meet(&other, &ours.options(&[])).await, "ssl.endpoint.identification.algorithm");
-    let careless = [("ssl.endpoint.identification.algorithm", "")];
-    assert_eq!(meet(&other, &ours.options(&careless)).await.ok(), Some(7));
-    said(meet(&other, &theirs.options(&careless)).await, "broker's certificate is not signed by a trusted CA");
+    assert_denied(connect(&other, &ours.options(&[])).await, "ssl.endpoint.identification.algorithm");
+    let no_host_check = [("ssl.endpoint.identification.algorithm", "")];
+    assert_eq!(connect(&other, &ours.options(&no_host_check)).await.ok(), Some(7));
+    assert_denied(
+        connect(&other, &theirs.options(&no_host_check)).await,
+        "broker's certificate is not signed by a trusted CA",
+    );
 }
 
 #[tokio::test]
-async fn clients_show_a_certificate_which_may_change() {
+async fn client_certificate_is_presented_and_reloaded() {
     let (ours, theirs) = (Authority::new("clients"), Authority::new("strangers"));
-    let wary = ours.acceptor(&["127.0.0.1"], true);
-    said(meet(&wary, &ours.options(&[])).await, "set ssl.keystore.location");
+    let mtls_acceptor = ours.acceptor(&["127.0.0.1"], true);
+    assert_denied(connect(&mtls_acceptor, &ours.options(&[])).await, "set ssl.keystore.location");
     let path = ours.write("client.pem", &theirs.issue(&["a stranger"]).0);
     let config = ours.options(&[("ssl.keystore.location", &path), ("ssl.keystore.type", "PEM")]);
-    said(meet(&wary, &config).await, "set ssl.keystore.location to a certificate from a CA that it trusts");
+    assert_denied(
+        connect(&mtls_acceptor, &config).await,
+        "set ssl.keystore.location to a certificate from a CA that it trusts",
+    );
     ours.write("client.pem", &ours.issue(&["a client with a longer name"]).0);
-    assert_eq!(meet(&wary, &config).await.ok(), Some(7), "the file is read anew");
+    assert_eq!(connect(&mtls_acceptor, &config).await.ok(), Some(7), "the file is read anew");
     ours.write("client.pem", "half");
-    let half = meet(&wary, &config).await.expect_err("the file is being written");
+    let half = connect(&mtls_acceptor, &config).await.expect_err("the file is being written");
     assert!(half.to_string().contains("client.pem: it is not a JKS, PKCS #12 or PEM file"), "{half}");
 }
 
-/// An authority, and what it signed, by the commands of Kafka's guide: `openssl req -new -x509`, `keytool -certreq` and
-/// `openssl x509 -req -CA`. That has version 1 and its host in its common name alone, `localhost`. Good until 2126.
+/// A CA and a certificate that it signed, created with the commands of Kafka's guide: `openssl req -new -x509`,
+/// `keytool -certreq` and `openssl x509 -req -CA`. The certificate is X.509 v1, has its host `localhost` only in the
+/// common name, and is valid until 2126.
 const GUIDE_AUTHORITY: &str = include_str!("../../tests/guide/authority.pem");
 const GUIDE_CERTIFICATE: &str = include_str!("../../tests/guide/broker.pem");
-/// The key of that as keytool keeps it, and the key store after both were imported, under the password `pencil`.
+/// That certificate's key as keytool stores it, and the key store with both certificates imported. The password is
+/// `pencil`.
 const GUIDE_KEY: &str = "-----BEGIN PRIVATE KEY-----
 MEECAQAwEwYHKoZIzj0CAQYIKoZIzj0DAQcEJzAlAgEBBCA1EWLVDZs7Lz0Dbz8j
 FBW1uc4kzPoQ0YCJqVLLv0+MnA==
@@ -370,30 +378,30 @@ fn first(pem: &str) -> CertificateDer<'static> {
 }
 
 #[tokio::test]
-async fn brokers_are_taken_as_kafkas_guide_makes_them() {
-    let (folder, certificate) = (Authority::new("guide"), first(GUIDE_CERTIFICATE));
+async fn certificates_from_kafkas_guide_are_accepted() {
+    let (directory, certificate) = (Authority::new("guide"), first(GUIDE_CERTIFICATE));
     let store = ssl_options::Store { key: Secret(GUIDE_KEY.to_owned()), ..Default::default() };
     let key = store.read("it", Some(&Secret::default())).expect("it is PEM").keys.remove(0).key;
     let key = certificate::complete(&key, &certificate).expect("it is of a curve");
-    let broker = showing(certificate, key);
+    let broker = acceptor_with(certificate, key);
     for versions in ["TLSv1.2", "TLSv1.3"] {
         let versions = [("ssl.enabled.protocols", versions)];
-        let trusting = folder.trusting(GUIDE_AUTHORITY, &versions);
-        assert_eq!(meet_at("localhost", &broker, &trusting).await.ok(), Some(7), "{versions:?}");
-        said(meet(&broker, &trusting).await, "is for another host");
-        // Who trusts the certificate itself needs no authority.
-        let itself = folder.trusting(GUIDE_CERTIFICATE, &versions);
-        assert_eq!(meet_at("localhost", &broker, &itself).await.ok(), Some(7), "{versions:?}");
-        said(
-            meet_at("localhost", &broker, &folder.options(&versions)).await,
+        let trusting = directory.trusting(GUIDE_AUTHORITY, &versions);
+        assert_eq!(connect_to("localhost", &broker, &trusting).await.ok(), Some(7), "{versions:?}");
+        assert_denied(connect(&broker, &trusting).await, "is for another host");
+        // A certificate that is itself in the trust store needs no CA.
+        let itself = directory.trusting(GUIDE_CERTIFICATE, &versions);
+        assert_eq!(connect_to("localhost", &broker, &itself).await.ok(), Some(7), "{versions:?}");
+        assert_denied(
+            connect_to("localhost", &broker, &directory.options(&versions)).await,
             "broker's certificate is not signed by a trusted CA",
         );
     }
 }
 
 #[tokio::test]
-async fn certificates_that_sign_themselves_are_trusted_where_they_are_known() {
-    let folder = Authority::new("themselves");
+async fn self_signed_certificate_is_accepted_only_if_it_is_in_the_trust_store() {
+    let directory = Authority::new("themselves");
     let make = |names: &[&str], years: [i32; 2]| {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let mut params = CertificateParams::new(names).expect("names");
@@ -404,50 +412,53 @@ async fn certificates_that_sign_themselves_are_trusted_where_they_are_known() {
         let key = KeyPair::generate().expect("a key");
         let certificate = params.self_signed(&key).expect("it signs itself");
         let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
-        (certificate.pem(), showing(certificate.der().clone(), key))
+        (certificate.pem(), acceptor_with(certificate.der().clone(), key))
     };
     let (pem, broker) = make(&["127.0.0.1", "kafka.example"], [2000, 2200]);
-    let trusting = folder.trusting(&pem, &[]);
-    assert_eq!(meet(&broker, &trusting).await.ok(), Some(7));
-    said(meet_at("localhost", &broker, &trusting).await, "is for another host");
-    said(meet(&broker, &folder.options(&[])).await, "broker's certificate is not signed by a trusted CA");
+    let trusting = directory.trusting(&pem, &[]);
+    assert_eq!(connect(&broker, &trusting).await.ok(), Some(7));
+    assert_denied(connect_to("localhost", &broker, &trusting).await, "is for another host");
+    assert_denied(
+        connect(&broker, &directory.options(&[])).await,
+        "broker's certificate is not signed by a trusted CA",
+    );
     let (nameless, broker) = make(&[], [2000, 2200]);
-    assert_eq!(meet_at("localhost", &broker, &folder.trusting(&nameless, &[])).await.ok(), Some(7));
-    said(
-        meet_at("localhost", &broker, &folder.trusting(&pem, &[])).await,
+    assert_eq!(connect_to("localhost", &broker, &directory.trusting(&nameless, &[])).await.ok(), Some(7));
+    assert_denied(
+        connect_to("localhost", &broker, &directory.trusting(&pem, &[])).await,
         "broker's certificate is not signed by a trusted CA",
     );
     let (old, broker) = make(&["127.0.0.1"], [2000, 2001]);
-    said(meet(&broker, &folder.trusting(&old, &[])).await, "the broker's certificate has expired");
+    assert_denied(connect(&broker, &directory.trusting(&old, &[])).await, "the broker's certificate has expired");
 }
 
 #[tokio::test]
-async fn names_are_common_ones_only_where_there_are_no_others() {
+async fn common_name_counts_only_without_alternative_names() {
     let ours = Authority::new("names");
     let issue = |names: &[&str]| {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let (mut params, key) = (CertificateParams::new(names).expect("names"), KeyPair::generate().expect("a key"));
         params.distinguished_name.push(DnType::CommonName, "localhost");
         let certificate = params.signed_by(&key, &ours.issuer).expect("it is signed");
-        showing(certificate.der().clone(), PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der())))
+        acceptor_with(certificate.der().clone(), PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der())))
     };
-    assert_eq!(meet_at("localhost", &issue(&[]), &ours.options(&[])).await.ok(), Some(7));
-    said(meet_at("localhost", &issue(&["kafka.example"]), &ours.options(&[])).await, "is for another host");
-    said(meet(&issue(&[]), &ours.options(&[])).await, "is for another host");
+    assert_eq!(connect_to("localhost", &issue(&[]), &ours.options(&[])).await.ok(), Some(7));
+    assert_denied(connect_to("localhost", &issue(&["kafka.example"]), &ours.options(&[])).await, "is for another host");
+    assert_denied(connect(&issue(&[]), &ours.options(&[])).await, "is for another host");
 }
 
 #[tokio::test]
-async fn key_stores_may_have_authorities_beside() {
+async fn key_store_may_also_contain_ca_certificates() {
     let ours = Authority::new("beside");
-    let store = ours.folder.join("kafka.p12").display().to_string();
+    let store = ours.directory.join("kafka.p12").display().to_string();
     let letters: String = GUIDE_STORE.split_whitespace().collect();
     std::fs::write(&store, Base64::decode_vec(&letters).expect("it is base64")).expect("it can be written");
-    // It was refused when the options were read.
+    // Parsing the options loads the store, and must accept it.
     ours.options(&[("ssl.keystore.location", &store), ("ssl.keystore.password", "pencil")]);
-    let wary = ours.acceptor(&["127.0.0.1"], true);
+    let mtls_acceptor = ours.acceptor(&["127.0.0.1"], true);
     let path = ours.write("client.pem", &format!("{}{}", ours.issuer.pem(), ours.issue(&["a client"]).0));
-    assert_eq!(meet(&wary, &ours.options(&[("ssl.keystore.location", &path)])).await.ok(), Some(7));
-    let strange = ours.write("strange.pem", &format!("{}{}", ours.issuer.pem(), GUIDE_KEY));
-    let options = [("security.protocol", "SSL"), ("ssl.keystore.location", strange.as_str())];
+    assert_eq!(connect(&mtls_acceptor, &ours.options(&[("ssl.keystore.location", &path)])).await.ok(), Some(7));
+    let mismatched = ours.write("strange.pem", &format!("{}{}", ours.issuer.pem(), GUIDE_KEY));
+    let options = [("security.protocol", "SSL"), ("ssl.keystore.location", mismatched.as_str())];
     assert!(problem(&options).contains("ssl.keystore: its key"), "{}", problem(&options));
 }

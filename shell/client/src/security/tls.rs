@@ -28,7 +28,7 @@ impl fmt::Debug for Tls {
 }
 
 impl Tls {
-    /// Reads what the options name.
+    /// Loads the stores that the options name.
     pub fn new(options: Options) -> Checked<Tls> {
         let tls = Tls { options, made: Mutex::default() };
         tls.config()?;
@@ -48,21 +48,21 @@ impl Tls {
         })
     }
 
-    /// How TLS is spoken, by what the files say now.
+    /// The client configuration for the current content of the stores.
     fn config(&self) -> Checked<Arc<ClientConfig>> {
         let stamps = self.options.stamps();
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, config)) = made.as_ref().filter(|(read, _)| *read == stamps) {
+        let mut cached = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, config)) = cached.as_ref().filter(|(read, _)| *read == stamps) {
             return Ok(config.clone());
         }
         let config = Arc::new(self.options.config()?);
-        *made = Some((stamps, config.clone()));
+        *cached = Some((stamps, config.clone()));
         Ok(config)
     }
 }
 
 impl Options {
-    /// How TLS is spoken with brokers. Reads the stores.
+    /// The client configuration for connections to brokers. Reads the stores.
     pub fn config(&self) -> Checked<ClientConfig> {
         self.config_with(Arc::new(Trust::read(&self.truststore)?))
     }
@@ -157,7 +157,7 @@ pub fn explain(error: Error) -> Error {
         rustls::Error::InvalidCertificate(why) => (
             ErrorKind::PermissionDenied,
             match why {
-                // An authority that was made anew under its old name has another key.
+                // A CA that was regenerated under the same name has a different key.
                 CertificateError::UnknownIssuer | CertificateError::BadSignature => {
                     "the broker's certificate is not signed by a trusted CA: add its CA to \
                      ssl.truststore.location"

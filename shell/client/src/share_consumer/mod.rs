@@ -124,7 +124,7 @@ impl ShareConsumer {
             state.take_events(&mut completions);
             result
         })?;
-        ShareState::tell(&mut completions);
+        ShareState::deliver_completions(&mut completions);
         Ok(result)
     }
 }

@@ -142,7 +142,7 @@ impl Engine for ShareState {
         self.wakeup.notify_one();
     }
 
-    fn tell(completions: &mut Completions) {
+    fn deliver_completions(completions: &mut Completions) {
         completions.callbacks.drain(..).for_each(|(callback, result)| callback(result));
         // A send fails only if the caller has stopped waiting.
         for (reply, results) in completions.commits.drain(..) {

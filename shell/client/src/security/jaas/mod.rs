@@ -20,7 +20,7 @@ pub struct Jaas {
     pub options: BTreeMap<String, String>,
 }
 
-/// The options hold passwords.
+/// Omits the options, which contain passwords.
 impl fmt::Debug for Jaas {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Jaas").field("module", &self.module).finish_non_exhaustive()

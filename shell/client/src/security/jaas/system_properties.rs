@@ -5,7 +5,8 @@ use std::sync::OnceLock;
 
 static FOR_TLS: OnceLock<SystemProperties> = OnceLock::new();
 
-/// Weakest first. `EXTRA_ARGS` is meant for the broker, and must not override the `KAFKA_OPTS` of a tool in its container.
+/// In order of increasing precedence. `EXTRA_ARGS` is meant for the broker, and must not override the `KAFKA_OPTS` of a
+/// tool in its container.
 const VARIABLES: [&str; 8] = [
     "JAVA_TOOL_OPTIONS",
     "JDK_JAVA_OPTIONS",

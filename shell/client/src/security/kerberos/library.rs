@@ -14,7 +14,7 @@ const KDC_UNAVAILABLE: i32 = -1_765_328_355;
 #[derive(Clone, Debug)]
 pub struct Error {
     pub message: String,
-    /// No KDC answered, so a retry may succeed.
+    /// No KDC responded, so a retry may succeed.
     pub is_transient: bool,
 }
 

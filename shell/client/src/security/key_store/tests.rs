@@ -49,7 +49,7 @@ fn inline(certificates: &str, key: &str) -> Store {
     Store { certificates: Secret(certificates.to_owned()), key: Secret(key.to_owned()), ..Store::default() }
 }
 
-/// A store in a file, which goes with it.
+/// A store in a temporary file, which is deleted on drop.
 struct File(Store);
 
 impl File {
@@ -80,12 +80,12 @@ fn pem_is_read_from_options_and_files_encrypted_or_on_one_line() {
     let file = File::new("both.pem", format!("a comment\n{CERTIFICATE}{CERTIFICATE}{KEY}").as_bytes());
     let both = read(&file.0, "").expect("it is right");
     assert_eq!((both.certificates.len(), &both.keys), (2, &plain.keys));
-    let wrong = read(&inline(CERTIFICATE, ENCRYPTED), "wrong").expect_err("it is the wrong password");
-    assert!(wrong.contains("ssl.key.password is incorrect"), "{wrong}");
+    let error = read(&inline(CERTIFICATE, ENCRYPTED), "wrong").expect_err("it is the wrong password");
+    assert!(error.contains("ssl.key.password is incorrect"), "{error}");
 }
 
 #[test]
-fn pkcs12_of_java_is_read() {
+fn reads_pkcs12_written_by_keytool() {
     let letters: String = KEYTOOL.split_whitespace().collect();
     let bytes = Base64::decode_vec(&letters).expect("it is base64");
     let mut file = File::new("java.p12", &bytes);
@@ -93,18 +93,18 @@ fn pkcs12_of_java_is_read() {
     let content = read(&file.0, "").expect("it is right");
     assert_eq!((content.keys.len(), content.keys[0].chain.len()), (1, 1));
     file.0.password = Secret("wrong".to_owned());
-    let wrong = read(&file.0, "").expect_err("it is the wrong password");
-    assert!(wrong.contains("ssl.keystore.password is incorrect"), "{wrong}");
+    let error = read(&file.0, "").expect_err("it is the wrong password");
+    assert!(error.contains("ssl.keystore.password is incorrect"), "{error}");
     file.0.kind = Some(Kind::Pem);
-    let wrong = read(&file.0, "").expect_err("it is no PEM");
-    assert!(wrong.contains("set ssl.keystore.type=PKCS12"), "{wrong}");
+    let error = read(&file.0, "").expect_err("it is no PEM");
+    assert!(error.contains("set ssl.keystore.type=PKCS12"), "{error}");
 }
 
 #[test]
-fn what_cannot_be_read_is_said_with_its_remedy() {
+fn unreadable_stores_are_reported_with_a_fix() {
     let jceks = File::new("old.jceks", &[0xce, 0xce, 0xce, 0xce, 0, 0, 0, 2]);
-    let said = read(&jceks.0, "").expect_err("it is JCEKS");
-    assert!(said.contains("keytool -importkeystore -srckeystore"), "{said}");
+    let error = read(&jceks.0, "").expect_err("it is JCEKS");
+    assert!(error.contains("keytool -importkeystore -srckeystore"), "{error}");
     let noise = File::new("noise", b"noise");
     assert!(read(&noise.0, "").is_err_and(|why| why.contains("not a JKS, PKCS #12 or PEM file")));
     let gone = Store { location: "/nowhere/at/all.pem".to_owned(), ..Store::default() };

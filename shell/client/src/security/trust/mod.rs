@@ -95,11 +95,11 @@ impl Trust {
     }
 }
 
-/// How a file looked when it was read.
+/// A file's modification time and size, for detecting changes.
 pub type Stamp = Option<(SystemTime, u64)>;
 
 impl Options {
-    /// How the files of both stores look now.
+    /// The current stamps of the trust store and the key store.
     pub fn stamps(&self) -> [Stamp; 2] {
         [&self.truststore, &self.keystore].map(|store| {
             let about = std::fs::metadata(&store.location).ok()?;
@@ -107,7 +107,7 @@ impl Options {
         })
     }
 
-    /// What is computed with: the suites that were named, in their order, or all.
+    /// A crypto provider with the configured cipher suites in their order, or with all.
     pub fn provider(&self) -> Arc<CryptoProvider> {
         let mut provider = ring::default_provider();
         let place = |suite: &rustls::SupportedCipherSuite| self.suites.iter().position(|named| *named == name(*suite));
@@ -136,7 +136,7 @@ impl Options {
     }
 }
 
-/// The name that Kafka has for a cipher suite.
+/// Kafka's name for a cipher suite.
 fn name(suite: rustls::SupportedCipherSuite) -> String {
     suite.suite().as_str().unwrap_or_default().replacen("TLS13_", "TLS_", 1)
 }
