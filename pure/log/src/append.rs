@@ -6,7 +6,7 @@ use record::{Batch, EndTransaction, Header};
 use std::hash::Hasher;
 use types::{ErrorCode, LeaderEpoch, Now, Offset, Timestamp};
 
-/// Who made the batches, which decides how far they are trusted.
+/// The source of the batches, which determines how they are validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// A producer: sequences and epochs are checked.
@@ -17,18 +17,18 @@ pub enum Origin {
     Controller,
 }
 
-/// Where batches went.
+/// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
     pub base_offset: Offset,
     pub last_offset: Offset,
-    /// They were there before: the producer sent them again.
+    /// The batches are a producer's retry and were already in the log.
     pub duplicate: bool,
-    /// The largest timestamp of the batches, which is the time of appending where the topic says so.
+    /// The largest timestamp of the batches, which is the append time with `LogAppendTime`.
     pub max_timestamp: Timestamp,
 }
 
-/// What is about to be written, as far as it decides whether a new segment begins.
+/// The properties of a pending write that determine whether to roll the segment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Incoming {
     /// The largest timestamp.
@@ -42,7 +42,7 @@ pub(crate) struct Incoming {
 pub(crate) const RELATIVE_MAX: i64 = i32::MAX as i64;
 
 impl<D: Disk> Log<D> {
-    /// Appends batches that were validated, as one write. They get the next offsets and `epoch`.
+    /// Assigns the next offsets and `epoch` to validated batches and appends them in one write.
     pub fn append(
         &mut self,
         now: Now,
@@ -75,13 +75,13 @@ impl<D: Disk> Log<D> {
         Ok(Appended { base_offset, last_offset: Offset(self.end.0 - 1), duplicate: false, max_timestamp })
     }
 
-    /// A client's batches could not be stored for now. Their producers have more under way: what follows must not be taken
-    /// for their beginning.
+    /// Records that a client's batches could not be stored, so that a new producer's later in-flight batches are not
+    /// accepted as its first.
     pub fn refuse(&mut self, headers: impl Iterator<Item = Header>) {
         headers.for_each(|header| self.producers.refuse(&header));
     }
 
-    /// Gives batches their offsets and writes them.
+    /// Assigns offsets to the batches and writes them.
     fn store(
         &mut self,
         now: Now,
@@ -93,16 +93,16 @@ impl<D: Disk> Log<D> {
         let mut next = base_offset;
         let mut max_timestamp = Timestamp::NONE;
         for batch in batches.iter_mut() {
-            batch.place(next, epoch);
+            batch.dir(next, epoch);
             next = batch.header.next_offset();
             max_timestamp = max_timestamp.max(batch.header.max_timestamp);
         }
         (self.used_at, self.resting) = (now.at, false);
-        self.make()?;
-        // Before the records, so that a full disk refuses both. An epoch without records must not stay: a follower that
-        // tells it to its leader is told that their logs differ, and has nothing to cut off.
-        let news = self.epochs.assign(epoch, base_offset) || self.epochs_stale;
-        let stored = if news { self.write_epochs() } else { Ok(()) };
+        self.create_directory()?;
+        // Write the epochs first, so that a full disk rejects both. An epoch without records must not remain: a
+        // follower that reports it would be told that its log has diverged, with nothing to truncate.
+        let epochs_changed = self.epochs.assign(epoch, base_offset) || self.epochs_stale;
+        let stored = if epochs_changed { self.write_epochs() } else { Ok(()) };
         let incoming = Incoming { newest: max_timestamp, bytes, next };
         let written = stored.and_then(|()| match batches {
             [batch] => self.write(now, &[&batch.head, &batch.body], incoming),
@@ -127,7 +127,7 @@ impl<D: Disk> Log<D> {
         })
     }
 
-    /// The markers among the batches, checked; one for each batch, or none at all where there is no control batch.
+    /// The validated transaction markers: one entry per batch, or none if there is no control batch.
     fn markers(&self, batches: &[Batch]) -> Result<Vec<Option<EndTransaction>>, Error> {
         if !batches.iter().any(|batch| batch.header.attributes.is_control() && batch.header.has_producer()) {
             return Ok(Vec::new());
@@ -146,17 +146,16 @@ impl<D: Disk> Log<D> {
         Ok(markers)
     }
 
-    /// Writes pieces of batches at the end of the active segment, or of a new one. A write that fails leaves the log as it
-    /// was.
+    /// Appends to the active segment, rolling it if necessary. A failed write leaves the log unchanged.
     pub(crate) fn write(&mut self, now: Now, pieces: &[&[u8]], incoming: Incoming) -> Result<(), Error> {
         if self.must_roll(now.wall, incoming) {
             self.roll(now.wall)?;
         }
         let preallocate = self.config.preallocate.then_some(self.config.segment_bytes);
-        let place = Self::place(&self.disk, &self.identity);
+        let dir = Self::partition_dir(&self.disk, &self.identity);
         let active = self.segments.last_mut().expect("a log always has an active segment");
         let position = active.bytes;
-        let file = active.open(place, Open::Create)?;
+        let file = active.open(dir, Open::Create)?;
         if position == 0
             && let Some(length) = preallocate
         {
@@ -165,17 +164,17 @@ impl<D: Disk> Log<D> {
         file.write_at(u64::from(position), pieces).map_err(|error| undo(file, position, error))
     }
 
-    /// Takes batches out of the log again that are written and could not be noted. Without its entry in the transaction
-    /// index, readers would take what a marker aborts for committed.
+    /// Removes batches that were written but could not be indexed. Without its entry in the transaction index,
+    /// consumers would treat an aborted transaction as committed.
     pub(crate) fn roll_back_append(&mut self, now: Now, end: Offset, error: Error) -> Error {
         if end <= self.segments[0].base {
-            // Nothing would be left to tell who its producers are.
+            // Nothing would be left to rebuild the producer state from.
             return if let Error::Full(error) = error { Error::Failed(error) } else { error };
         }
         let before = std::mem::take(&mut self.producers);
         match self.truncate_to(now, end) {
             Ok(()) => {
-                self.producers.go_on_after(before);
+                self.producers.carry_over_from(before);
                 error
             }
             Err(Error::Full(second)) => Error::Failed(second),
@@ -183,7 +182,7 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Notes a batch that is at the end of the active segment now.
+    /// Updates the indexes and producer state for a batch just written to the active segment.
     pub(crate) fn note(
         &mut self,
         header: &Header,
@@ -193,7 +192,7 @@ impl<D: Disk> Log<D> {
         let position = self.active_ref().bytes;
         let interval = self.config.index_interval_bytes;
         self.active().note(header, interval, now);
-        self.remember(header.last_offset(), position);
+        self.cache_tail_position(header.last_offset(), position);
         self.unsnapshotted_bytes += header.size_bytes() as u64;
         self.end = header.next_offset();
         match marker {
@@ -218,9 +217,8 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// How long a segment is written to: what is compacted must not wait in the active segment for ever. Partitions that
-    /// began together roll apart by up to `segment.jitter.ms`: a number that follows from the segment, so that no chance
-    /// is needed.
+    /// The roll time of a segment, capped by `max.compaction.lag.ms` because the active segment is never compacted. The
+    /// jitter (`segment.jitter.ms`) is a hash of the partition and base offset, so it needs no randomness.
     fn segment_ms(&self, base: Offset) -> u64 {
         let config = &self.config;
         let lag = if config.cleanup.compact { config.max_compaction_lag_ms } else { u64::MAX };
@@ -241,14 +239,14 @@ impl<D: Disk> Log<D> {
         (bytes / 8).saturating_sub(active.offsets.len()).min((bytes / 12).saturating_sub(active.times.len() + 1))
     }
 
-    /// Kafka's reasons to begin a new segment.
+    /// Kafka's conditions for rolling a segment.
     fn must_roll(&self, now: Timestamp, incoming: Incoming) -> bool {
         let Incoming { newest, bytes, next } = incoming;
         let active = self.active_ref();
         if active.bytes == 0 {
             return false;
         }
-        // By the records' own clock where they have one, else by how long the segment is open.
+        // Use the record timestamps if there are any, otherwise the segment's age.
         let waited = match active.first_timestamp {
             Timestamp::NONE => now.0.saturating_sub(active.created.0),
             first => newest.0.saturating_sub(first.0),
@@ -260,7 +258,7 @@ impl<D: Disk> Log<D> {
     }
 }
 
-/// Cuts off what a failed write left behind. Where even that fails, the file's end is unknown and the log is lost.
+/// Truncates the remains of a failed write. If that also fails, the end of the file is unknown and the error is fatal.
 fn undo<F: DiskFile>(file: &F, position: u32, error: DiskError) -> Error {
     match file.truncate(u64::from(position)) {
         Ok(()) if error.kind == ErrorKind::Full => Error::Full(error),

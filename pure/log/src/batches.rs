@@ -6,13 +6,13 @@ use record::{Header, Invalid};
 
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// Walks whole batches of a file, checking each checksum.
+/// Iterates over the complete batches of a file and verifies each checksum.
 pub(crate) struct BatchReader<'a, F> {
     file: &'a F,
     at: u32,
     end: u32,
     buffer: Vec<u8>,
-    /// Where in the file the buffer begins.
+    /// The file position of the start of the buffer.
     from: u32,
 }
 
@@ -50,7 +50,7 @@ impl<'a, F: DiskFile> BatchReader<'a, F> {
         &self.buffer[(self.at - self.from) as usize..]
     }
 
-    /// Reads on until `bytes` bytes from the current position are in the buffer, or the file ends.
+    /// Reads until the buffer holds `bytes` bytes from the current position, or the file ends.
     fn hold(&mut self, bytes: usize) -> Result<(), Stop> {
         if self.buffer.len() >= (self.at - self.from) as usize + bytes {
             return Ok(());

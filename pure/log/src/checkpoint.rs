@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use types::{Offset, PartitionIndex, Text, Uuid};
 
-/// Offsets by topic name and partition, as a checkpoint of the root holds them.
+/// Offsets by topic name and partition, as stored in a log directory's checkpoint files.
 pub type Offsets = BTreeMap<(Text, PartitionIndex), Offset>;
 
 pub(crate) fn encode(lines: impl Iterator<Item = String>) -> Vec<u8> {
@@ -18,7 +18,7 @@ pub(crate) fn encode(lines: impl Iterator<Item = String>) -> Vec<u8> {
     format!("0\n{count}\n{body}").into_bytes()
 }
 
-/// The lines of a checkpoint whose version and count are right.
+/// The entry lines of a checkpoint, if its version and count are valid.
 pub(crate) fn decode(bytes: &[u8]) -> Option<Vec<&str>> {
     let mut lines = std::str::from_utf8(bytes).ok()?.lines();
     if lines.next()? != "0" {
@@ -29,7 +29,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<Vec<&str>> {
     (lines.len() == count).then_some(lines)
 }
 
-/// The text of `recovery-point-offset-checkpoint` and its kin: `topic partition offset` in each line.
+/// The format of `recovery-point-offset-checkpoint` and similar files: `topic partition offset` on each line.
 #[must_use]
 pub fn encode_offsets(offsets: &Offsets) -> Vec<u8> {
     encode(offsets.iter().map(|((topic, partition), offset)| format!("{topic} {partition} {offset}")))
@@ -51,7 +51,7 @@ pub(crate) fn encode_partition_metadata(topic: Uuid) -> Vec<u8> {
     format!("version: 0\ntopic_id: {topic}\n").into_bytes()
 }
 
-/// The topic id that a folder's `partition.metadata` names.
+/// The topic id in a `partition.metadata` file.
 #[must_use]
 pub fn decode_partition_metadata(bytes: &[u8]) -> Option<Uuid> {
     let mut lines = std::str::from_utf8(bytes).ok()?.lines();
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn root_checkpoints_are_kafkas_text() {
+    fn offset_checkpoints_use_kafkas_format() {
         let mut offsets = Offsets::new();
         offsets.insert((Text::from("b"), PartitionIndex(0)), Offset(7));
         offsets.insert((Text::from("a"), PartitionIndex(11)), Offset(42));
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn partition_metadata_is_kafkas_text() {
+    fn partition_metadata_uses_kafkas_format() {
         let text = encode_partition_metadata(Uuid([1; 16]));
         assert_eq!(text, b"version: 0\ntopic_id: AQEBAQEBAQEBAQEBAQEBAQ\n");
         assert_eq!(decode_partition_metadata(&text), Some(Uuid([1; 16])));

@@ -14,21 +14,22 @@ use std::sync::Arc;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
-/// What an entry of the map costs besides its key.
+/// The memory overhead of an offset map entry, excluding its key.
 const ENTRY_BYTES: u64 = 64;
 /// Output is written in pieces of about this size.
 const WRITE_BYTES: usize = 1 << 20;
 
-/// Keys by a hash that an attacker cannot easily steer; looked up only, so its order does not matter.
+/// The latest offset of each key. The hash is hard for an attacker to steer. Used only for lookups, so order is
+/// irrelevant.
 #[expect(clippy::disallowed_types, reason = "its hasher is fixed and it is never iterated")]
 type Latest = std::collections::HashMap<Box<[u8]>, Offset, std::hash::BuildHasherDefault<std::hash::DefaultHasher>>;
 
-/// A segment that is read.
+/// An input segment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Source {
     pub base: Offset,
     pub bytes: u32,
-    /// Of its larger index.
+    /// The size of its larger index.
     pub index_bytes: u64,
     pub changed: Timestamp,
 }
@@ -40,21 +41,21 @@ pub struct CleanJob<D: Disk> {
     pub(crate) config: Arc<Config>,
     pub(crate) now: Timestamp,
     pub(crate) sources: Vec<Source>,
-    /// Below, each key's records were compared with each other before.
+    /// The log is already compacted below this offset.
     pub(crate) first_dirty: Offset,
-    /// The base of the first segment that must stay as it is.
+    /// The base offset of the first uncleanable segment.
     pub(crate) end: Offset,
-    /// The batches by which each producer's repetitions are known: they must stay, even empty, for a start that reads
-    /// them from the log. A client repeats up to five after a crash.
+    /// The batches needed to detect each producer's duplicates. They must be retained, even if empty, because recovery
+    /// may rebuild the producer state from the log. A client retries up to five after a crash.
     pub(crate) producers: BTreeMap<ProducerId, (Vec<Offset>, ProducerEpoch)>,
-    /// The segments that have a transaction index, those from `end` on too: what they abort may have begun below.
+    /// The segments with a transaction index, including those from `end` on, whose transactions may have begun earlier.
     pub(crate) aborted: Vec<Offset>,
     /// Tombstones and markers from here on stay, because they are not uploaded yet.
     pub(crate) tombstones_from: Option<Offset>,
     pub(crate) truncations: u32,
 }
 
-/// New segments that wait to be put in the place of those they cover.
+/// Cleaned segments that are ready to replace their sources.
 #[derive(Debug)]
 pub struct Cleaned {
     pub(crate) groups: Vec<Group>,
@@ -83,16 +84,16 @@ struct Map {
     end: Offset,
 }
 
-/// Which transactions the cleaner is within as it walks the log, and whether it has passed over a batch.
+/// The transaction state at the cleaner's position, and whether it has skipped a batch.
 #[derive(Default)]
 struct Transactions {
-    /// A batch could not be cleaned, and may hold what a later tombstone deletes.
-    passed_over: bool,
-    /// Still ahead, by first offset.
+    /// A batch could not be cleaned, and may hold a key that a later tombstone deletes.
+    skipped_batch: bool,
+    /// Aborted transactions that are not reached yet, by first offset.
     ahead: BTreeMap<(Offset, ProducerId), Aborted>,
-    /// Under way and aborted in the end, with whether a record of them was seen.
+    /// Ongoing transactions that will abort, and whether one of their records was seen.
     aborted: BTreeMap<ProducerId, (Aborted, bool)>,
-    /// Under way and committed in the end.
+    /// Ongoing transactions that will commit.
     committed: BTreeSet<ProducerId>,
 }
 
@@ -106,7 +107,7 @@ impl Transactions {
         }
     }
 
-    /// True where the batch's records were aborted.
+    /// Returns whether the batch's records were aborted.
     fn data(&mut self, header: &Header) -> bool {
         self.advance(header.last_offset());
         if !header.attributes.is_transactional() {
@@ -124,8 +125,8 @@ impl Transactions {
         }
     }
 
-    /// Whether the marker may go, for no record of its transaction is left; and the aborted transaction that must stay
-    /// in the index.
+    /// Returns whether the marker can be discarded because no record of its transaction remains, and the aborted
+    /// transaction to keep in the index.
     fn marker(&mut self, header: &Header, batch: &[u8]) -> (bool, Option<Aborted>) {
         self.advance(header.last_offset());
         if header.record_count == 0 {
@@ -147,7 +148,7 @@ impl<D: Disk> CleanJob<D> {
         self.clean().inspect_err(|_| self.remove_output())
     }
 
-    /// Gives back the space of what was written in vain. What cannot be removed is at the next start.
+    /// Deletes the output of a failed compaction. Files that cannot be deleted are removed at the next startup.
     fn remove_output(&self) {
         for source in &self.sources {
             for suffix in [names::LOG, names::INDEX, names::TIMEINDEX, names::TXNINDEX] {
@@ -172,17 +173,17 @@ impl<D: Disk> CleanJob<D> {
         Ok(Cleaned { groups, cleaned_to: map.end, truncations: self.truncations })
     }
 
-    fn place(&self) -> PartitionDir<'_, D> {
-        PartitionDir { disk: &self.disk, folder: &self.identity.folder }
+    fn partition_dir(&self) -> PartitionDir<'_, D> {
+        PartitionDir { disk: &self.disk, path: &self.identity.folder }
     }
 
-    /// All transactions that are aborted from `from` on, in these segments or behind them: their records come before their
-    /// marker, whose segment's index names them. One whose marker is below would seem to go on for ever, and hide what
-    /// its producer committed later.
+    /// Collects the transactions whose abort marker is at or after `from`, in these segments or later ones: a
+    /// transaction is indexed in its marker's segment. One with an earlier marker would never appear to end, and would
+    /// hide its producer's later commits.
     fn transactions(&self, from: Offset) -> Result<Transactions, Error> {
         let mut transactions = Transactions::default();
         for base in &self.aborted {
-            for entry in txn_index::read(self.place(), *base)? {
+            for entry in txn_index::read(self.partition_dir(), *base)? {
                 if entry.first_offset < self.end && entry.last_offset >= from {
                     transactions.ahead.insert((entry.first_offset, entry.producer_id), entry);
                 }
@@ -195,7 +196,7 @@ impl<D: Disk> CleanJob<D> {
         Ok(self.disk.open(&names::path(&self.identity.folder, base, names::LOG), Open::Read)?)
     }
 
-    /// Learns the latest offset of each key, until all was read or the memory is used up.
+    /// Maps each key to its latest offset, until the dirty range or the memory budget is exhausted.
     fn build_map(&self) -> Result<Map, Error> {
         let mut map = Map { latest: Latest::default(), end: self.first_dirty };
         let first = self.sources.partition_point(|source| source.base <= self.first_dirty).saturating_sub(1);
@@ -208,7 +209,7 @@ impl<D: Disk> CleanJob<D> {
             while let Some((header, batch)) = self.next(&mut reader, source.base)? {
                 if header.attributes.is_control() {
                     transactions.marker(&header, batch);
-                } else if !transactions.data(&header) && !self.learn(&mut map, &header, batch, &mut budget)? {
+                } else if !transactions.data(&header) && !self.map_keys(&mut map, &header, batch, &mut budget)? {
                     return Ok(map);
                 }
                 map.end = map.end.max(header.next_offset());
@@ -218,13 +219,13 @@ impl<D: Disk> CleanJob<D> {
         Ok(map)
     }
 
-    /// Puts a batch's keys into the map; false where they do not fit. The first batch always does, so that every
-    /// compaction gets on.
-    fn learn(&self, map: &mut Map, header: &Header, batch: &[u8], budget: &mut u64) -> Result<bool, Error> {
+    /// Adds a batch's keys to the map. Returns false if they do not fit. The first batch always fits, so that every
+    /// compaction makes progress.
+    fn map_keys(&self, map: &mut Map, header: &Header, batch: &[u8], budget: &mut u64) -> Result<bool, Error> {
         if header.last_offset() < self.first_dirty {
             return Ok(true);
         }
-        // Where nobody can read a record, it must not supersede another.
+        // An unreadable record must not supersede another.
         if !is_cleanable(batch) {
             return Ok(true);
         }
@@ -266,7 +267,7 @@ impl<D: Disk> CleanJob<D> {
         reader: &'r mut BatchReader<'_, D::File>,
         base: Offset,
     ) -> Result<Option<(Header, &'r [u8])>, Error> {
-        reader.next().map_err(|stop| stop.into_error(|| log_path(self.place(), base)))
+        reader.next().map_err(|stop| stop.into_error(|| log_path(self.partition_dir(), base)))
     }
 
     /// Cleans the first of `sources` into one segment: as many as fit `segment.bytes` and an index.
@@ -297,7 +298,7 @@ impl<D: Disk> CleanJob<D> {
             let file = self.open(source.base)?;
             let mut reader = BatchReader::new(&file, source.bytes);
             while let Some((header, batch)) = self.next(&mut reader, source.base)? {
-                // The group's last batch must stay for the sake of its offset.
+                // The group's last batch is retained to preserve its last offset.
                 last_batch = self.clean_batch(&header, batch, map, transactions, &mut output)?;
             }
         }
@@ -307,7 +308,7 @@ impl<D: Disk> CleanJob<D> {
         output.finish(&sources[..count])
     }
 
-    /// Writes what stays of a batch; returns its header where nothing does.
+    /// Writes the retained part of a batch. Returns its header if it was dropped.
     fn clean_batch(
         &self,
         header: &Header,
@@ -327,7 +328,7 @@ impl<D: Disk> CleanJob<D> {
             false => transactions.data(header),
         };
         if header.base_offset >= map.end && !control && !discard {
-            // Nothing is known of its keys; a tombstone, however old, may still be needed by records below.
+            // Its keys are not in the map, and even an expired tombstone may still be needed for earlier records.
             output.append(batch, header)?;
             return Ok(None);
         }
@@ -335,8 +336,8 @@ impl<D: Disk> CleanJob<D> {
             now: self.now,
             delete_retention_ms: i64::try_from(self.config.delete_retention_ms).unwrap_or(i64::MAX),
             discard,
-            keep_tombstones: transactions.passed_over || awaits_upload,
-            retain_empty: self.is_remembered(header),
+            keep_tombstones: transactions.skipped_batch || awaits_upload,
+            retain_empty: self.is_needed_for_producer_state(header),
             limit_bytes: DECOMPRESSED_BATCH_BYTES_MAX,
         };
         let is_latest = |record: &record::Record<'_>| {
@@ -346,16 +347,16 @@ impl<D: Disk> CleanJob<D> {
             Ok(record::Cleaned::Kept) => output.append(batch, header)?,
             Ok(record::Cleaned::Rewritten(bytes) | record::Cleaned::Emptied(bytes)) => output.append(&bytes, header)?,
             Ok(record::Cleaned::Dropped) => return Ok(Some(*header)),
-            // What cannot be read stays as it is: it is no reason to stop serving the rest.
+            // Keep an unreadable batch unchanged: it is no reason to stop serving the rest.
             Err(_) => {
-                transactions.passed_over = true;
+                transactions.skipped_batch = true;
                 output.append(batch, header)?;
             }
         }
         Ok(None)
     }
 
-    fn is_remembered(&self, header: &Header) -> bool {
+    fn is_needed_for_producer_state(&self, header: &Header) -> bool {
         match self.producers.get(&header.producer_id) {
             Some((kept, epoch)) if kept.is_empty() => header.attributes.is_control() && header.producer_epoch == *epoch,
             Some((kept, _)) => kept.contains(&header.last_offset()),
@@ -364,7 +365,7 @@ impl<D: Disk> CleanJob<D> {
     }
 }
 
-/// Whether compaction opens the batch at all: it holds what it keeps of one in memory.
+/// Whether the batch is small enough to decompress. Compaction holds its retained records in memory.
 fn is_cleanable(batch: &[u8]) -> bool {
     record::plain_bytes(batch).is_ok_and(|bytes| bytes <= DECOMPRESSED_BATCH_BYTES_MAX as u64)
 }
@@ -397,7 +398,7 @@ impl<'a, D: Disk> Output<'a, D> {
         format!("{}{}", names::path(&job.identity.folder, base, suffix), names::CLEANED)
     }
 
-    /// Appends a batch; `source` is the header it had before.
+    /// Appends a batch; `source` is its header before cleaning.
     fn append(&mut self, batch: &[u8], source: &Header) -> Result<(), Error> {
         let header = Header::parse(batch).map_err(|why| self.job.corrupt(source, why))?;
         self.segment.note(&header, self.job.config.index_interval_bytes, self.job.now);
@@ -416,7 +417,7 @@ impl<'a, D: Disk> Output<'a, D> {
         Ok(())
     }
 
-    /// Writes what is left and makes all of it durable, for the segments it replaces are removed.
+    /// Flushes and syncs all files, because the segments that they replace will be deleted.
     fn finish(mut self, sources: &[Source]) -> Result<Group, Error> {
         self.flush()?;
         self.file.sync()?;

@@ -7,9 +7,9 @@ use crate::segment::Segment;
 use crate::{Disk, Error, Job, Log, RemoveJob, names};
 use types::{Instant, Now, Offset, Timestamp};
 
-/// How long to wait after a compaction that failed.
+/// The backoff after a failed compaction.
 const BACKOFF_MS: u64 = 15_000;
-/// The files of a segment that compaction writes anew.
+/// The segment files that compaction rewrites.
 const CLEANED_SUFFIXES: [&str; 4] = [names::INDEX, names::TIMEINDEX, names::TXNINDEX, names::LOG];
 
 impl<D: Disk> Log<D> {
@@ -18,7 +18,7 @@ impl<D: Disk> Log<D> {
         self.is_cleaning_paused = is_paused;
     }
 
-    /// Begins a compaction where one is due and none is under way.
+    /// Starts a compaction if one is due and none is running.
     pub(crate) fn start_cleaning(&mut self, now: Now) -> Option<CleanJob<D>> {
         if !self.may_clean() || now.at < self.clean_after {
             return None;
@@ -44,7 +44,7 @@ impl<D: Disk> Log<D> {
             sources: sources.collect(),
             first_dirty,
             end,
-            producers: self.producers.remembered(),
+            producers: self.producers.retained_batches(),
             aborted: with_aborted.collect(),
             tombstones_from: self.remote.as_ref().and_then(|remote| remote.tombstones_from),
             truncations: self.truncations,
@@ -53,9 +53,9 @@ impl<D: Disk> Log<D> {
 
     fn may_clean(&self) -> bool {
         // Removing a tombstone would bring back the value of its key in the remote records.
-        let is_whole = !self.has_remote_records();
+        let is_all_local = !self.has_remote_records();
         let is_enabled = self.config.cleanup.compact && self.config.cleaner_enable && !self.is_cleaning_paused;
-        is_enabled && !self.cleaning && !self.verifying && is_whole
+        is_enabled && !self.cleaning && !self.verifying && is_all_local
     }
 
     /// When a compaction may become due by time alone.
@@ -76,7 +76,7 @@ impl<D: Disk> Log<D> {
         deadlines.flatten().min()
     }
 
-    /// The first segment that must stay as it is: the active one, one with undecided or uncommitted records, or one with
+    /// The first uncleanable segment: the active one, one with records at or above the last stable offset, or one with
     /// records younger than `min.compaction.lag.ms`.
     fn first_uncleanable(&self, now: Timestamp, first_dirty: Offset) -> Offset {
         let stable =
@@ -114,7 +114,7 @@ impl<D: Disk> Log<D> {
         dirty > 0 && (overdue || dirty as f64 / (clean + dirty) as f64 > self.config.min_cleanable_dirty_ratio)
     }
 
-    /// Puts the compacted segments in the place of those they cover.
+    /// Replaces the source segments with the cleaned ones.
     pub(crate) fn cleaning_done(
         &mut self,
         now: Now,
@@ -129,25 +129,25 @@ impl<D: Disk> Log<D> {
                 return if error.is_fatal() { Err(error) } else { Ok(()) };
             }
         };
-        let mut whole = true;
+        let mut all_swapped = true;
         for group in cleaned.groups {
             let at = self.segments.iter().position(|segment| segment.base == group.sources[0]);
-            let stands = at.filter(|at| {
+            let unchanged_at = at.filter(|at| {
                 let segments = self.segments[*at..].iter().map(|segment| segment.base);
                 cleaned.truncations == self.truncations
                     && !self.is_cleaning_paused
                     && segments.take(group.sources.len()).eq(group.sources.iter().copied())
             });
-            match stands {
-                Some(at) => self.swap(now, at, &group).map_err(stranded)?,
+            match unchanged_at {
+                Some(at) => self.swap(now, at, &group).map_err(into_fatal)?,
                 None => {
                     // Retention or truncation removed a segment meanwhile, or cleaning was paused.
-                    whole = false;
+                    all_swapped = false;
                     jobs.push(Job::Remove(self.remove_cleaned(group.base)));
                 }
             }
         }
-        if whole {
+        if all_swapped {
             self.cleaned_to = self.cleaned_to.max(cleaned.cleaned_to);
         }
         Ok(())
@@ -158,7 +158,7 @@ impl<D: Disk> Log<D> {
         RemoveJob::files(self.disk.clone(), &self.identity.folder, CLEANED_SUFFIXES.iter().map(path).collect())
     }
 
-    /// A crash in the midst of this leaves either the old segments or a `.swap` file that recovery puts in their place.
+    /// A crash during the swap leaves either the old segments or a `.swap` file from which recovery completes it.
     fn swap(&mut self, now: Now, at: usize, group: &crate::cleaner::Group) -> Result<(), Error> {
         let path = |suffix: &str| names::path(&self.identity.folder, group.base, suffix);
         let written = CLEANED_SUFFIXES.iter().filter(|suffix| group.has_aborted || **suffix != names::TXNINDEX);
@@ -183,7 +183,7 @@ impl<D: Disk> Log<D> {
             has_aborted: group.has_aborted,
             ..Segment::new(group.base, now.wall)
         };
-        // What it holds is durable, but not yet that it has this name.
+        // Its contents are durable, but the rename is not yet.
         self.sealed_unsynced = true;
         self.open_sealed.retain(|base| !group.sources.contains(base));
         self.segments.splice(at..at + group.sources.len(), [segment]);
@@ -191,8 +191,8 @@ impl<D: Disk> Log<D> {
     }
 }
 
-/// A swap that stopped half way leaves files that only recovery sorts out, so every error of it is fatal.
-fn stranded(error: Error) -> Error {
+/// Only recovery can repair a partial swap, so every error during a swap is fatal.
+fn into_fatal(error: Error) -> Error {
     match error {
         Error::Full(error) => Error::Failed(error),
         other => other,

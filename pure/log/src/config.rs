@@ -38,9 +38,9 @@ pub struct Config {
     pub segment_index_bytes: u32,
     /// `index.interval.bytes`.
     pub index_interval_bytes: u32,
-    /// `retention.ms`; `None` keeps for ever.
+    /// `retention.ms`; `None` is no limit.
     pub retention_ms: Option<u64>,
-    /// `retention.bytes`; `None` keeps all.
+    /// `retention.bytes`; `None` is no limit.
     pub retention_bytes: Option<u64>,
     /// `file.delete.delay.ms`.
     pub file_delete_delay_ms: u64,
@@ -48,7 +48,7 @@ pub struct Config {
     pub flush_messages: u64,
     /// `flush.ms`.
     pub flush_ms: u64,
-    /// `min.insync.replicas`. The log itself has no use for it; it travels with what else a topic says of its partitions.
+    /// `min.insync.replicas`. Unused by the log itself, but carried with the rest of the topic configuration.
     pub min_insync_replicas: u32,
     /// `preallocate`.
     pub preallocate: bool,
@@ -60,7 +60,7 @@ pub struct Config {
     pub min_compaction_lag_ms: u64,
     /// `max.compaction.lag.ms`.
     pub max_compaction_lag_ms: u64,
-    /// `delete.retention.ms`: how long a tombstone stays after its record is gone.
+    /// `delete.retention.ms`: how long a tombstone is retained after the record that it deletes is removed.
     pub delete_retention_ms: u64,
     /// `max.message.bytes`.
     pub max_message_bytes: u32,
@@ -74,7 +74,7 @@ pub struct Config {
     pub timestamp_after_max_ms: u64,
     /// `producer.id.expiration.ms`, of the broker.
     pub producer_id_expiration_ms: u64,
-    /// How often silent producers are looked for.
+    /// The interval between checks for expired producers.
     pub producer_id_expiration_check_interval_ms: u64,
     /// `log.cleaner.enable`, of the broker.
     pub cleaner_enable: bool,

@@ -43,11 +43,11 @@ pub enum Open {
     Read,
     /// For reading and writing; it must exist.
     Write,
-    /// For reading and writing; made empty where it does not exist.
+    /// For reading and writing; created empty if it does not exist.
     Create,
 }
 
-/// Bytes of a file system.
+/// The size and free space of a file system.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Space {
     pub total_bytes: u64,
@@ -59,28 +59,28 @@ pub trait Disk: Clone + Send + Sync + 'static {
     type File: DiskFile;
 
     fn open(&self, path: &str, how: Open) -> DiskResult<Self::File>;
-    /// The names in a folder ("" is the root), sorted; files and folders alike.
-    fn list(&self, folder: &str) -> DiskResult<Vec<String>>;
+    /// The sorted names of the files and subdirectories in a directory ("" is the root).
+    fn list(&self, directory: &str) -> DiskResult<Vec<String>>;
     fn exists(&self, path: &str) -> bool;
-    /// Makes a folder and those above it; one that exists is no error.
+    /// Creates a directory and its parents. Succeeds if it already exists.
     fn create_folder(&self, path: &str) -> DiskResult<()>;
-    /// Replaces `to` where it exists, in one step.
+    /// Atomically replaces `to` if it exists.
     fn rename(&self, from: &str, to: &str) -> DiskResult<()>;
-    /// Removes a file; one that is gone is no error.
+    /// Removes a file. Succeeds if it does not exist.
     fn remove(&self, path: &str) -> DiskResult<()>;
-    /// Removes a folder with all in it; one that is gone is no error.
+    /// Removes a directory recursively. Succeeds if it does not exist.
     fn remove_folder(&self, path: &str) -> DiskResult<()>;
-    /// Makes the names in a folder durable: a file that was created, renamed or removed stays so after power loss.
+    /// Syncs a directory, so that file creations, renames and removals in it survive a power loss.
     fn sync_folder(&self, path: &str) -> DiskResult<()>;
-    /// Reads a small file whole; one over `bytes_max` is an error.
+    /// Reads a whole file. Fails if it exceeds `bytes_max`.
     fn read_small(&self, path: &str, bytes_max: usize) -> DiskResult<Vec<u8>>;
-    /// Replaces a small file in one step (a temporary file, then rename); `durable` syncs the file and its folder.
+    /// Atomically replaces a small file by renaming a temporary one. `durable` syncs the file and its directory.
     fn write_small(&self, path: &str, bytes: &[u8], durable: bool) -> DiskResult<()>;
-    /// Names the run of the operating system: while it is the same, everything that was ever written is still there,
-    /// synced or not; with another one only what was synced is.
+    /// Identifies the current boot of the operating system. While it is unchanged, all writes survive, synced or not.
+    /// After it changes, only synced writes are certain to.
     fn boot_id(&self) -> Uuid;
     fn space(&self) -> DiskResult<Space>;
-    /// How many files should be closed, for others and connections to have room; 0 where there is enough.
+    /// How many files should be closed to leave descriptors for other files and connections; 0 if there are enough.
     fn files_too_many(&self) -> usize {
         0
     }
@@ -88,7 +88,7 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn is_congested(&self) -> bool {
         false
     }
-    /// The same disk for whom others must make way: its files are opened also where no more should be.
+    /// A priority handle to the same disk, which opens files even when the open file budget is exhausted.
     #[must_use]
     fn preferred(&self) -> Self {
         self.clone()
@@ -100,23 +100,23 @@ pub trait Disk: Clone + Send + Sync + 'static {
         self.remove(name)?;
         Ok(file)
     }
-    /// The full path, for messages to people.
+    /// The full path, for messages.
     fn describe(&self, path: &str) -> String;
 }
 
 /// An open file. Cheap to clone; clones are the same open file, closed with the last of them.
 pub trait DiskFile: Clone + Send + Sync + 'static {
-    /// Writes the pieces one after the other from `position`: all of it, or an error after which any part may be there.
+    /// Writes the pieces consecutively from `position`. After an error, any part may have been written.
     fn write_at(&self, position: u64, pieces: &[&[u8]]) -> DiskResult<()>;
-    /// Fills `into` from `position`; may wait for the disk. Fewer bytes only at the end of the file.
+    /// Fills `into` from `position`, and may block. Returns fewer bytes only at the end of the file.
     fn read_at(&self, position: u64, into: &mut [u8]) -> DiskResult<usize>;
-    /// True where `length` bytes from `position` can most likely be read without waiting.
+    /// Whether `length` bytes from `position` can probably be read without blocking.
     fn is_cached(&self, position: u64, length: u64) -> bool;
-    /// A range of it could not be sent, and nobody was there to hear why: nothing of it counts as cached until a read has
-    /// told whether the disk is well.
+    /// Marks the file as suspect because sending a range failed and the cause was not observed. None of it counts as
+    /// cached until a read has shown whether the disk is healthy.
     fn doubt(&self);
     fn is_in_doubt(&self) -> bool;
-    /// Reads the range into the page cache; waits. For jobs.
+    /// Reads the range into the page cache. Blocks, so it belongs in a job.
     fn warm(&self, position: u64, length: u64) -> DiskResult<()>;
     fn length(&self) -> DiskResult<u64>;
     /// The modification time, if the file system reports one.
@@ -126,6 +126,6 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
     fn truncate(&self, length: u64) -> DiskResult<()>;
     /// Reserves space so that the file can grow to `length` without running out.
     fn preallocate(&self, length: u64) -> DiskResult<()>;
-    /// Makes everything written so far durable; waits.
+    /// Makes all previous writes durable. Blocks.
     fn sync(&self) -> DiskResult<()>;
 }

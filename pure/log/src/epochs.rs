@@ -6,8 +6,8 @@ use types::{LeaderEpoch, Offset};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Epochs {
     entries: Vec<(LeaderEpoch, Offset)>,
-    /// While a log is opened, what may or may not be so.
-    doubted: Vec<(LeaderEpoch, Offset)>,
+    /// During recovery, the checkpointed entries that still need confirmation from the batches.
+    unconfirmed: Vec<(LeaderEpoch, Offset)>,
 }
 
 impl Epochs {
@@ -15,12 +15,12 @@ impl Epochs {
         self.entries.last().map(|(epoch, _)| *epoch)
     }
 
-    /// Notes that `epoch` begins at `start`. True where that was news.
+    /// Records that `epoch` starts at `start`. Returns whether the cache changed.
     pub(crate) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         if epoch < LeaderEpoch(0) || self.latest().is_some_and(|latest| latest >= epoch) {
             return false;
         }
-        // An epoch without a record gives way to the one that begins at the same offset.
+        // An epoch without records is replaced by one that starts at the same offset.
         while self.entries.last().is_some_and(|(_, known)| *known >= start) {
             self.entries.pop();
         }
@@ -28,46 +28,45 @@ impl Epochs {
         true
     }
 
-    /// Notes the epoch of a batch at `base` where the one before it ended at `after`. Compaction may have taken the epoch's
-    /// first batches, so it began at `base` at the latest: where it is doubted to have begun, or else right at `after`. One
-    /// that seems to begin late would let an old follower keep what was never committed; one that seems to begin early makes
-    /// it fetch some records again. What was noted beside an epoch of the epochs before it is of the same history, though
-    /// nothing of them may be left.
-    pub(crate) fn learn(&mut self, epoch: LeaderEpoch, after: Offset, base: Offset) -> bool {
+    /// Records the epoch of a batch at `base`, whose predecessor ended at `after`. Compaction may have removed the
+    /// epoch's first batches, so it starts at `base` at the latest: at its unconfirmed entry if there is one, otherwise
+    /// at `after`. Too late a start would let a stale follower keep uncommitted records; too early a start only makes
+    /// it fetch some again. Confirming an entry also confirms the earlier epochs checkpointed with it, even if none of
+    /// their records remain.
+    pub(crate) fn observe(&mut self, epoch: LeaderEpoch, after: Offset, base: Offset) -> bool {
         let after = after.min(base);
         let fits = |(known, start): &&(LeaderEpoch, Offset)| *known <= epoch && (after..=base).contains(start);
-        let noted: Vec<_> = self.doubted.iter().filter(fits).copied().collect();
-        match noted.last() {
+        let confirmed: Vec<_> = self.unconfirmed.iter().filter(fits).copied().collect();
+        match confirmed.last() {
             Some((known, _)) if *known == epoch => {
-                noted.into_iter().fold(false, |news, (known, start)| self.assign(known, start) || news)
+                confirmed.into_iter().fold(false, |changed, (known, start)| self.assign(known, start) || changed)
             }
             Some(_) | None => self.assign(epoch, after),
         }
     }
 
-    /// What begins at or after `end` was perhaps truncated since it was written down: it must be learned again.
-    pub(crate) fn doubt(&mut self, end: Offset) {
-        self.doubted = self.entries.split_off(self.entries.partition_point(|(_, start)| *start < end));
+    /// Marks the entries from `end` on as unconfirmed, because the log may have been truncated since the checkpoint.
+    pub(crate) fn mark_unconfirmed(&mut self, end: Offset) {
+        self.unconfirmed = self.entries.split_off(self.entries.partition_point(|(_, start)| *start < end));
     }
 
-    /// Nothing more is learned of what was doubted.
-    pub(crate) fn settle(&mut self) {
-        self.doubted = Vec::new();
+    pub(crate) fn drop_unconfirmed(&mut self) {
+        self.unconfirmed = Vec::new();
     }
 
-    /// The largest epoch at or below `asked` with the offset after its last record, as OffsetForLeaderEpoch answers.
-    /// `end` is the log's end.
-    pub(crate) fn end_offset(&self, asked: LeaderEpoch, end: Offset) -> Option<(LeaderEpoch, Offset)> {
-        if asked < LeaderEpoch(0) {
+    /// The largest epoch at or below `requested` and its end offset, as in an OffsetForLeaderEpoch response. `end` is
+    /// the log end offset.
+    pub(crate) fn end_offset(&self, requested: LeaderEpoch, end: Offset) -> Option<(LeaderEpoch, Offset)> {
+        if requested < LeaderEpoch(0) {
             return None;
         }
-        if self.latest() == Some(asked) {
-            return Some((asked, end));
+        if self.latest() == Some(requested) {
+            return Some((requested, end));
         }
-        let next = self.entries.partition_point(|(epoch, _)| *epoch <= asked);
+        let next = self.entries.partition_point(|(epoch, _)| *epoch <= requested);
         let (_, next_start) = self.entries.get(next)?;
-        // Below the oldest known epoch nothing is known of the epoch asked for, yet it ended where that one begins.
-        let epoch = next.checked_sub(1).map_or(asked, |at| self.entries[at].0);
+        // An epoch older than all known ones ended where the oldest known one starts.
+        let epoch = next.checked_sub(1).map_or(requested, |at| self.entries[at].0);
         Some((epoch, *next_start))
     }
 
@@ -77,18 +76,18 @@ impl Epochs {
         above.checked_sub(1).map(|at| self.entries[at].0)
     }
 
-    /// Forgets what begins at or after `end`. True where something did.
+    /// Removes the epochs that start at or after `end`. Returns whether there were any.
     pub(crate) fn truncate_end(&mut self, end: Offset) -> bool {
         let kept = self.entries.partition_point(|(_, start)| *start < end);
-        let news = kept < self.entries.len();
+        let changed = kept < self.entries.len();
         self.entries.truncate(kept);
-        news
+        changed
     }
 
-    /// Forgets epochs that ended at or before `start`. True where there were some.
+    /// Removes the epochs that ended at or before `start`. Returns whether there were any.
     pub(crate) fn truncate_start(&mut self, start: Offset) -> bool {
-        let gone = self.entries.partition_point(|(_, known)| *known <= start).saturating_sub(1);
-        self.entries.drain(..gone).len() > 0
+        let removed = self.entries.partition_point(|(_, known)| *known <= start).saturating_sub(1);
+        self.entries.drain(..removed).len() > 0
     }
 
     /// Whether `truncate_start` would remove an epoch.
@@ -140,21 +139,21 @@ mod tests {
     }
 
     #[test]
-    fn answers_exactly_for_past_and_future_epochs() {
+    fn end_offsets_of_past_and_future_epochs() {
         let known = epochs(&[(2, 0), (4, 10), (7, 25)]);
-        let ask = |epoch| known.end_offset(LeaderEpoch(epoch), Offset(40)).map(|(epoch, end)| (epoch.0, end.0));
-        assert_eq!(ask(-1), None);
-        assert_eq!(ask(1), Some((1, 0)));
-        assert_eq!(ask(2), Some((2, 10)));
-        assert_eq!(ask(3), Some((2, 10)));
-        assert_eq!(ask(6), Some((4, 25)));
-        assert_eq!(ask(7), Some((7, 40)));
-        assert_eq!(ask(8), None);
+        let lookup = |epoch| known.end_offset(LeaderEpoch(epoch), Offset(40)).map(|(epoch, end)| (epoch.0, end.0));
+        assert_eq!(lookup(-1), None);
+        assert_eq!(lookup(1), Some((1, 0)));
+        assert_eq!(lookup(2), Some((2, 10)));
+        assert_eq!(lookup(3), Some((2, 10)));
+        assert_eq!(lookup(6), Some((4, 25)));
+        assert_eq!(lookup(7), Some((7, 40)));
+        assert_eq!(lookup(8), None);
         assert_eq!(Epochs::default().end_offset(LeaderEpoch(0), Offset(9)), None);
     }
 
     #[test]
-    fn checkpoint_is_kafkas_text() {
+    fn the_checkpoint_uses_kafkas_format() {
         let known = epochs(&[(2, 0), (4, 10)]);
         assert_eq!(known.encode(), b"0\n2\n2 0\n4 10\n");
         assert_eq!(Epochs::decode(b"0\n2\n2 0\n4 10\n"), Some(known));

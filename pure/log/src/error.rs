@@ -7,24 +7,24 @@ use types::{ErrorCode, Offset};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
-    /// The disk is full: this append is refused, the log stays readable and later appends are tried again.
+    /// The disk is full. This append is rejected, but the log stays readable and later appends may succeed.
     Full(DiskError),
     /// The disk failed: the log must not be used any more.
     Failed(DiskError),
-    /// A file holds what was never written there: the log must not be used any more.
+    /// A file is corrupt: the log must not be used any more.
     Corrupt { path: String, position: u64, why: String },
-    /// A batch is what was written, but its records cannot be read: whoever asked for them is told so, and the log goes on.
+    /// A batch has a valid checksum, but its records cannot be decoded. Only the request fails; the log stays online.
     Unreadable { offset: Offset, why: Invalid },
-    /// The producer's fault, with the code that tells it so.
+    /// A producer error, with the error code to return.
     Refused { code: ErrorCode, message: String },
-    /// The offset is below the log's start or beyond what may be read.
+    /// The offset is below the log start offset or above the readable range.
     OutOfRange { asked: Offset, start: Offset, end: Offset },
     /// The offset is only in remote storage, and its chunk is not cached.
     Remote { asked: Offset },
 }
 
 impl Error {
-    /// True where nothing more may be read from or written to the log.
+    /// Whether the log must not be read or written any more.
     #[must_use]
     pub fn is_fatal(&self) -> bool {
         match self {
@@ -37,7 +37,7 @@ impl Error {
         }
     }
 
-    /// True where the disk itself does not do what it must, and no other log on it may be trusted to it.
+    /// Whether the disk itself has failed, which affects every log on it.
     #[must_use]
     pub fn is_of_disk(&self) -> bool {
         matches!(self, Error::Failed(DiskError { kind: ErrorKind::Failed, .. }))

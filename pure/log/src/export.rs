@@ -6,7 +6,7 @@ use crate::{AbortedRange, Disk, DiskFile, Error, Log, Range, producer_snapshot};
 use record::{Batches, HEADER_BYTES, Header};
 use types::{LeaderEpoch, Offset, Timestamp};
 
-/// A job that reads batches of one segment. It holds the file open, so retention and compaction may go on.
+/// A job that reads batches of one segment. It holds the file open, so retention and compaction can continue.
 #[derive(Debug)]
 pub struct Export<F> {
     file: F,
@@ -65,7 +65,7 @@ impl<D: Disk> Log<D> {
         let upper = self.offset_after(range.from, &piece)?;
         let segment = self.locate(range.from)?.map_or(0, |(at, ..)| at);
         Ok(Some(Export {
-            path: log_path(Self::place(&self.disk, &self.identity), self.segments[segment].base),
+            path: log_path(Self::partition_dir(&self.disk, &self.identity), self.segments[segment].base),
             positions: piece.position..piece.position + u64::from(piece.length),
             file: piece.file,
             from: range.from,

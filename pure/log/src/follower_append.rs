@@ -7,15 +7,15 @@ use record::{Batches, Header, Invalid};
 use std::ops::Range;
 use types::{ErrorCode, LeaderEpoch, Now, Offset, Timestamp};
 
-/// One batch among the bytes that came.
+/// One batch within the fetched bytes.
 struct Piece {
     header: Header,
     range: Range<usize>,
 }
 
 impl<D: Disk> Log<D> {
-    /// Appends whole batches as they are, with one write for each segment they go to; returns how many bytes that were. A
-    /// batch that is cut off at the end is left out. Offsets may leave gaps, for compaction does, but never go back.
+    /// Appends complete batches unchanged, with one write per segment, and returns the number of bytes appended. A
+    /// partial batch at the end is ignored. Offsets may have gaps, which compaction leaves, but must not decrease.
     pub fn append_as_is(&mut self, now: Now, records: &[u8]) -> Result<usize, Error> {
         let start = self.start;
         let pieces = self.pieces(records)?;
@@ -23,10 +23,10 @@ impl<D: Disk> Log<D> {
         let bytes = last.range.end;
         let begins_before = first.header.base_offset < self.end;
         if begins_before {
-            // The leader's log starts within a batch, which it sends whole: it begins this log.
+            // The leader's log start offset is within a batch, which it sends whole. That batch starts this log.
             self.truncate_fully_and_start_at(now, first.header.base_offset)?;
         }
-        self.make()?;
+        self.create_directory()?;
         self.delay_first_expiry(now.at);
         let mut rest = &pieces[..];
         while !rest.is_empty() {
@@ -37,14 +37,14 @@ impl<D: Disk> Log<D> {
         if begins_before {
             self.start = start;
             self.high_watermark = start;
-            // What was durable up to the start ends where the batch begins now.
+            // The synced offset has moved back from the log start offset to the batch's base offset.
             let job = self.start_sync();
             self.sync_done(job.run())?;
         }
         Ok(bytes)
     }
 
-    /// The whole batches at the front of `records`, checked.
+    /// The complete batches at the start of `records`, validated.
     fn pieces(&self, records: &[u8]) -> Result<Vec<Piece>, Error> {
         let empty = self.start == self.end;
         let mut next = self.end;
@@ -79,15 +79,16 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// How many of the batches, one at least, go to one segment.
+    /// How many of the batches fit into one segment; at least one.
     fn fitting(&self, pieces: &[Piece]) -> usize {
         let active = self.active_ref();
-        let (whole, used) = (self.config.segment_bytes as usize, active.bytes as usize);
-        let stays = used > 0 && used + pieces[0].range.len() <= whole;
-        let (room, base) = if stays { (whole - used, active.base) } else { (whole, self.end) };
+        let (segment_bytes, used) = (self.config.segment_bytes as usize, active.bytes as usize);
+        let stays = used > 0 && used + pieces[0].range.len() <= segment_bytes;
+        let (free_bytes, base) = if stays { (segment_bytes - used, active.base) } else { (segment_bytes, self.end) };
         let from = pieces[0].range.start;
-        let fits =
-            |piece: &&Piece| piece.range.end - from <= room && piece.header.next_offset().minus(base) <= RELATIVE_MAX;
+        let fits = |piece: &&Piece| {
+            piece.range.end - from <= free_bytes && piece.header.next_offset().minus(base) <= RELATIVE_MAX
+        };
         // Each batch can add an index entry.
         pieces.iter().take(self.free_index_entries() as usize).take_while(fits).count().max(1)
     }
@@ -101,13 +102,13 @@ impl<D: Disk> Log<D> {
             next: last.header.next_offset(),
         };
         let end = self.end;
-        let (mut news, mut after) = (self.epochs_stale, end);
+        let (mut epochs_changed, mut after) = (self.epochs_stale, end);
         for Piece { header, .. } in group {
-            news |= self.epochs.learn(header.leader_epoch, after, header.base_offset);
+            epochs_changed |= self.epochs.observe(header.leader_epoch, after, header.base_offset);
             after = header.next_offset();
         }
-        // Before the records, as a leader does it; what has no record is forgotten when the log is opened.
-        let stored = if news { self.write_epochs() } else { Ok(()) };
+        // Write the epochs before the records, as a leader does. Recovery drops an epoch without records.
+        let stored = if epochs_changed { self.write_epochs() } else { Ok(()) };
         let stored =
             stored.and_then(|()| match incoming.next.minus(end) > RELATIVE_MAX && first.header.base_offset > end {
                 true => self.roll_across_gap(now.wall, first.header.base_offset),
@@ -129,7 +130,7 @@ impl<D: Disk> Log<D> {
     }
 }
 
-/// The bytes are not what a leader has; they may be when they are fetched again.
+/// The bytes differ from the leader's. Fetching them again may succeed.
 fn corrupt(why: &str, at: Offset) -> Error {
     let message = format!("rejected the fetched batch at offset {at}: {why}");
     Error::refused(ErrorCode::CORRUPT_MESSAGE, message)

@@ -4,31 +4,32 @@ use crate::{Disk, Error, Log, Resume, producer_snapshot};
 use types::Now;
 
 impl<D: Disk> Log<D> {
-    /// Gives up what `original` does not have: the largest epoch that both know decides, as between a follower and its leader
-    /// (KIP-279). Begins where that one begins.
+    /// Truncates to where this log diverges from `original`, by the largest common epoch, as a follower does (KIP-279).
+    /// Also adopts its log start offset.
     pub fn agree_with(&mut self, now: Now, original: &Log<D>) -> Result<(), Error> {
         while let Some(epoch) = self.latest_epoch() {
             match original.epoch_end_offset(epoch) {
                 Some((known, end)) if known == epoch && end >= self.end => break,
                 Some((known, end)) => {
-                    // As it was noted, though all of it may be deleted here: less must be left each time.
+                    // Use the cached end offset, even if all its records are deleted here, so that each iteration makes
+                    // progress.
                     let own = self.epochs.end_offset(known, self.end).map_or(self.start, |(_, end)| end);
                     self.truncate_to(now, own.min(end))?;
                 }
                 None => self.truncate_fully_and_start_at(now, original.start)?,
             }
         }
-        // One that has no record knows no epoch either.
+        // A log without records has no epochs either.
         let local_start = original.local_start_offset();
         let starts_late = self.start > original.start || self.segments[0].base > local_start;
         if self.end < local_start || self.end > original.end || starts_late {
             self.restart_like(now, original)?;
         }
-        self.remember_start()?;
+        self.persist_start()?;
         self.set_start_offset(original.start);
-        if self.made && self.end == original.end && self.epochs != original.epochs {
-            // Where compaction took an epoch's first batches, those that are left say that it began later: an old
-            // follower would be told to keep what was never committed.
+        if self.is_created_on_disk && self.end == original.end && self.epochs != original.epochs {
+            // If compaction removed an epoch's first batches, the remaining ones suggest a later start offset, and a
+            // stale follower would keep uncommitted records.
             self.epochs = original.epochs.clone();
             self.write_epochs()?;
         }
@@ -54,15 +55,15 @@ impl<D: Disk> Log<D> {
         self.resume(now, &Resume { start, end, producers: &producers, epochs: original.epochs.entries() })
     }
 
-    /// Goes on in the place of `original`, whose records it has all, in the folder that its own was renamed to. What is known
-    /// of producers may come from records that are deleted by now, so it is not in the copy.
-    pub fn take_over(&mut self, original: &Log<D>, folder: &str) {
-        self.identity.folder = folder.into();
-        self.folder_synced = self.made;
+    /// Replaces `original`, once this log has all its records and has been renamed to `directory`. The producer state
+    /// may stem from records that are deleted by now, so it is taken from `original`.
+    pub fn take_over(&mut self, original: &Log<D>, directory: &str) {
+        self.identity.folder = directory.into();
+        self.directory_synced = self.is_created_on_disk;
         self.start = original.start;
         self.producers = original.producers.clone();
-        if self.made {
-            // The next tick writes them down.
+        if self.is_created_on_disk {
+            // Makes the next tick write a producer snapshot.
             self.unsnapshotted_bytes = u64::MAX / 2;
         }
     }

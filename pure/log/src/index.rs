@@ -4,9 +4,9 @@
 use crate::{DiskFile, DiskResult};
 use types::Timestamp;
 
-/// How many of the newest entries stay in memory after they were written out.
+/// How many of the newest entries stay in memory after they are written.
 const KEPT_ENTRIES: usize = 128;
-/// How many entries one read of a search looks at.
+/// The size of each read during a search.
 const SEARCH_BYTES: usize = 1536;
 
 pub(crate) trait Entry: Copy {
@@ -23,7 +23,8 @@ pub(crate) struct OffsetEntry {
     pub position: u32,
 }
 
-/// Up to the record `relative` offsets above the segment's base no timestamp is above `timestamp`, which is its own.
+/// `timestamp` is the largest up to the record at `relative` offsets above the segment's base, and belongs to that
+/// record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TimeEntry {
     pub timestamp: Timestamp,
@@ -110,7 +111,7 @@ impl<E: Entry> Index<E> {
         self.written == self.len()
     }
 
-    /// The bytes that are not in the file yet, and where they belong.
+    /// The file position and bytes of the unwritten entries.
     pub(crate) fn unwritten(&self) -> (u64, Vec<u8>) {
         let from = (self.written - self.first) as usize;
         let mut bytes = Vec::with_capacity((self.recent.len() - from) * E::BYTES);
@@ -120,7 +121,7 @@ impl<E: Entry> Index<E> {
         (u64::from(self.written) * E::BYTES as u64, bytes)
     }
 
-    /// All entries are in the file now; only the newest stay in memory.
+    /// Marks all entries as written and keeps only the newest in memory.
     pub(crate) fn set_written(&mut self) {
         self.written = self.len();
         if self.recent.len() > 4 * KEPT_ENTRIES {
@@ -131,7 +132,7 @@ impl<E: Entry> Index<E> {
         }
     }
 
-    /// Gives back the memory of entries that are in the file, except the newest.
+    /// Frees the written entries, except the newest.
     pub(crate) fn release(&mut self) {
         if self.is_written() && self.recent.capacity() > 1 {
             let newest = self.newest();
@@ -144,7 +145,7 @@ impl<E: Entry> Index<E> {
         self.written
     }
 
-    /// Keeps the first `length` entries, the last of which is `newest`. True where the file must be shortened.
+    /// Keeps the first `length` entries, the last of which is `newest`. Returns whether the file must be truncated.
     pub(crate) fn truncate(&mut self, length: u32, newest: Option<E>) -> bool {
         let shorten = length < self.written;
         self.written = self.written.min(length);
@@ -169,13 +170,13 @@ impl<E: Entry> Index<E> {
         Ok((read == E::BYTES).then(|| E::decode(bytes)))
     }
 
-    /// True where `count_while` needs the file to answer.
+    /// Whether `count_while` has to read the file.
     pub(crate) fn needs_file(&self, holds: impl Fn(&E) -> bool) -> bool {
         self.first > 0 && !self.recent.first().is_some_and(holds)
     }
 
-    /// How many entries from the first on satisfy `holds`, which no entry does after one that does not; with the last
-    /// of those that do. `file` is the index's file, needed where `needs_file` says so.
+    /// The number of leading entries that satisfy `holds`, and the last of them. The entries must be partitioned by
+    /// `holds`. `file` is required if `needs_file` is true.
     pub(crate) fn count_while<F: DiskFile>(
         &self,
         file: Option<&F>,
@@ -188,7 +189,7 @@ impl<E: Entry> Index<E> {
         }
         let Some(file) = file else { return Ok((0, None)) };
         let block = count(SEARCH_BYTES / E::BYTES);
-        // Blocks before `low` begin with an entry that holds, those from `high` on do not.
+        // Blocks before `low` start with a matching entry; those from `high` on do not.
         let (mut low, mut high) = (0, self.first.div_ceil(block));
         let mut buffer = [0; SEARCH_BYTES];
         let mut best = (0, None);

@@ -27,10 +27,10 @@ struct Stored<E> {
 
 impl StoredIndexes {
     /// Changes nothing: the files are evidence until the segment has been checked.
-    pub(crate) fn read<D: Disk>(place: PartitionDir<'_, D>, base: Offset) -> Result<StoredIndexes, Error> {
+    pub(crate) fn read<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<StoredIndexes, Error> {
         Ok(StoredIndexes {
-            offsets: Stored::read(place.disk, names::path(place.folder, base, names::INDEX))?,
-            times: Stored::read(place.disk, names::path(place.folder, base, names::TIMEINDEX))?,
+            offsets: Stored::read(dir.disk, names::path(dir.path, base, names::INDEX))?,
+            times: Stored::read(dir.disk, names::path(dir.path, base, names::TIMEINDEX))?,
         })
     }
 

@@ -5,13 +5,13 @@ use crate::cleaner::{CleanJob, Cleaned};
 use crate::verify::{Verified, VerifyJob};
 use crate::{Disk, DiskError, Error, SyncJob, Synced};
 
-/// Long work of one log.
+/// A blocking operation on one log.
 pub enum Job<D: Disk = crate::DynDisk> {
     /// Makes appended records durable.
     Sync(SyncJob<D>),
     /// Removes files that nothing uses any more.
     Remove(RemoveJob<D>),
-    /// Reads what the last run left unsynced.
+    /// Verifies the data that the previous run left unsynced.
     Verify(VerifyJob<D>),
     /// Keeps the latest record of each key.
     Clean(CleanJob<D>),
@@ -27,7 +27,7 @@ pub enum JobDone {
 }
 
 impl<D: Disk> Job<D> {
-    /// What it does, for progress and logs.
+    /// The kind of job, for progress reports and logs.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -60,27 +60,27 @@ impl<D: Disk> Job<D> {
     }
 }
 
-/// Removes files of a folder.
+/// Removes files from a partition directory.
 #[derive(Debug)]
 pub struct RemoveJob<D> {
     disk: D,
     /// Synced first, so that the files that replace these are durable.
-    folder: Option<String>,
+    directory: Option<String>,
     paths: Vec<String>,
 }
 
 impl<D: Disk> RemoveJob<D> {
-    pub(crate) fn files(disk: D, folder: &str, paths: Vec<String>) -> RemoveJob<D> {
-        RemoveJob { disk, folder: Some(folder.to_owned()), paths }
+    pub(crate) fn files(disk: D, directory: &str, paths: Vec<String>) -> RemoveJob<D> {
+        RemoveJob { disk, directory: Some(directory.to_owned()), paths }
     }
 
     /// For files that no recovery needs.
     pub(crate) fn obsolete(disk: D, paths: Vec<String>) -> RemoveJob<D> {
-        RemoveJob { disk, folder: None, paths }
+        RemoveJob { disk, directory: None, paths }
     }
 
     fn run(self) -> Result<(), DiskError> {
-        self.folder.iter().try_for_each(|folder| self.disk.sync_folder(folder))?;
+        self.directory.iter().try_for_each(|directory| self.disk.sync_folder(directory))?;
         self.paths.iter().try_for_each(|path| self.disk.remove(path))
     }
 }

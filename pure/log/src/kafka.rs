@@ -13,39 +13,39 @@ const TIME_ENTRY_BYTES: usize = 12;
 
 /// Whether Kafka had this partition open when it died. It extends both indexes of the active segment with zeros to
 /// `segment.index.bytes`, and trims them when it closes the segment.
-pub fn has_padded_indexes<D: Disk>(disk: &D, folder: &str) -> DiskResult<bool> {
-    let Some(base) = segments(disk, folder)?.pop() else { return Ok(false) };
-    let Some(offsets) = padded_length(disk, &names::path(folder, base, names::INDEX))? else { return Ok(false) };
-    let times = padded_length(disk, &names::path(folder, base, names::TIMEINDEX))?;
+pub fn has_padded_indexes<D: Disk>(disk: &D, directory: &str) -> DiskResult<bool> {
+    let Some(base) = segments(disk, directory)?.pop() else { return Ok(false) };
+    let Some(offsets) = padded_length(disk, &names::path(directory, base, names::INDEX))? else { return Ok(false) };
+    let times = padded_length(disk, &names::path(directory, base, names::TIMEINDEX))?;
     Ok(times.is_some_and(|times| times.abs_diff(offsets) < TIME_ENTRY_BYTES as u64))
 }
 
 /// Records durably that Kafka wrote a partition last.
 ///
 /// The directory's [`TAKEOVER_MARKER`] cannot tell this: one offline partition keeps it while Vltava writes to the others.
-pub fn mark_inherited<D: Disk>(disk: &D, folder: &str) -> DiskResult<()> {
+pub fn mark_inherited<D: Disk>(disk: &D, directory: &str) -> DiskResult<()> {
     // Only a gap between segments needs the marker. Recovery turns `.swap` files into segments.
-    if segments(disk, folder)?.len() > 1 || disk.list(folder)?.iter().any(|name| name.ends_with(names::SWAP)) {
-        disk.open(&format!("{folder}/{}", names::INHERITED), Open::Create)?;
-        disk.sync_folder(folder)?;
+    if segments(disk, directory)?.len() > 1 || disk.list(directory)?.iter().any(|name| name.ends_with(names::SWAP)) {
+        disk.open(&format!("{directory}/{}", names::INHERITED), Open::Create)?;
+        disk.sync_folder(directory)?;
     }
     Ok(())
 }
 
 /// Makes [`has_padded_indexes`] false until Kafka runs again, even if the partition cannot be recovered.
-pub fn trim_time_index<D: Disk>(disk: &D, folder: &str) -> DiskResult<()> {
-    if let Some(active) = segments(disk, folder)?.pop()
-        && has_padded_indexes(disk, folder)?
+pub fn trim_time_index<D: Disk>(disk: &D, directory: &str) -> DiskResult<()> {
+    if let Some(active) = segments(disk, directory)?.pop()
+        && has_padded_indexes(disk, directory)?
     {
-        let times = disk.open(&names::path(folder, active, names::TIMEINDEX), Open::Write)?;
+        let times = disk.open(&names::path(directory, active, names::TIMEINDEX), Open::Write)?;
         times.truncate(u64::from(unpadded_entries(&times, TIME_ENTRY_BYTES)?) * TIME_ENTRY_BYTES as u64)?;
         times.sync()?;
     }
     Ok(())
 }
 
-fn segments<D: Disk>(disk: &D, folder: &str) -> DiskResult<Vec<Offset>> {
-    let list = disk.list(folder)?;
+fn segments<D: Disk>(disk: &D, directory: &str) -> DiskResult<Vec<Offset>> {
+    let list = disk.list(directory)?;
     let files = list.iter().filter_map(|name| names::parse(name));
     Ok(files.filter(|(_, suffix)| *suffix == names::LOG).map(|(base, _)| base).collect())
 }

@@ -6,7 +6,7 @@ use crate::{Disk, DiskFile, Error, Open, names};
 use std::collections::BTreeSet;
 use types::Offset;
 
-/// The files of a partition's folder, by what they are.
+/// The files of a partition directory, by kind.
 #[derive(Debug, Default)]
 pub(crate) struct Contents {
     pub segments: Vec<Offset>,
@@ -22,16 +22,16 @@ pub(crate) struct Contents {
     pub is_inherited: bool,
 }
 
-/// Finishes or undoes what was interrupted, and says what is there then.
-pub(crate) fn clear<D: Disk>(place: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Result<Contents, Error> {
-    let mut list = place.disk.list(place.folder)?;
-    let remove = |name: &str| place.disk.remove(&format!("{}/{name}", place.folder));
+/// Completes or rolls back interrupted operations, and returns the resulting contents.
+pub(crate) fn clear<D: Disk>(dir: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Result<Contents, Error> {
+    let mut list = dir.disk.list(dir.path)?;
+    let remove = |name: &str| dir.disk.remove(&format!("{}/{name}", dir.path));
     let mut swaps = BTreeSet::new();
     // The `.cleaned` files go last, so that an interrupted recovery reaches the same decision again.
     for name in &list {
         let Some(plain) = name.strip_suffix(names::SWAP) else { continue };
         match names::parse(plain) {
-            Some((base, _)) if is_committed(place, &list, base)? => drop(swaps.insert(base)),
+            Some((base, _)) if is_committed(dir, &list, base)? => drop(swaps.insert(base)),
             Some(_) | None => remove(name)?,
         }
     }
@@ -39,18 +39,18 @@ pub(crate) fn clear<D: Disk>(place: PartitionDir<'_, D>, notes: &mut Vec<String>
         if [names::DELETED, names::CLEANED, ".tmp"].iter().any(|suffix| name.ends_with(suffix)) {
             remove(name)?;
         } else if name == names::RECALL {
-            place.disk.remove_folder(&format!("{}/{name}", place.folder))?;
+            dir.disk.remove_folder(&format!("{}/{name}", dir.path))?;
         }
     }
     for base in swaps {
-        list = place.disk.list(place.folder)?;
-        finish_swap(place, &list, base, notes)?;
+        list = dir.disk.list(dir.path)?;
+        finish_swap(dir, &list, base, notes)?;
     }
-    contents(place, notes)
+    contents(dir, notes)
 }
 
 /// Whether all files of a new segment were renamed from `.cleaned` to `.swap`. Until then the old segments are intact.
-fn is_committed<D: Disk>(place: PartitionDir<'_, D>, list: &[String], base: Offset) -> Result<bool, Error> {
+fn is_committed<D: Disk>(dir: PartitionDir<'_, D>, list: &[String], base: Offset) -> Result<bool, Error> {
     let files = || list.iter().filter_map(|name| names::parse(name));
     let Some((old, _)) = files().rfind(|(other, suffix)| *other <= base && *suffix == names::LOG) else {
         return Ok(true);
@@ -59,58 +59,58 @@ fn is_committed<D: Disk>(place: PartitionDir<'_, D>, list: &[String], base: Offs
         return Ok(true);
     }
     // Kafka also splits one segment into several, and renames the last of them first.
-    Ok(old < base && end_offset(place, old, names::LOG)? <= base)
+    Ok(old < base && end_offset(dir, old, names::LOG)? <= base)
 }
 
 /// Puts the `.swap` files of a segment in place. Kafka renames the `.log` file first in each step, Vltava last.
 fn finish_swap<D: Disk>(
-    place: PartitionDir<'_, D>,
+    dir: PartitionDir<'_, D>,
     list: &[String],
     base: Offset,
     notes: &mut Vec<String>,
 ) -> Result<(), Error> {
-    let plain = |suffix: &str| names::path(place.folder, base, suffix);
+    let plain = |suffix: &str| names::path(dir.path, base, suffix);
     let swap = |suffix: &str| format!("{}{}", plain(suffix), names::SWAP);
     let suffixes = [names::INDEX, names::TIMEINDEX, names::TXNINDEX, names::LOG];
-    if place.disk.exists(&swap(names::LOG)) {
-        let end = end_offset(place, base, &format!("{}{}", names::LOG, names::SWAP))?;
+    if dir.disk.exists(&swap(names::LOG)) {
+        let end = end_offset(dir, base, &format!("{}{}", names::LOG, names::SWAP))?;
         notes.push(format!("completed the interrupted compaction of offsets {base} to {end}"));
         // The new transaction index may be in place already. Unlike the other indexes, it is not rebuilt.
-        let last_step = !place.disk.exists(&plain(names::LOG)) && !place.disk.exists(&swap(names::INDEX));
+        let last_step = !dir.disk.exists(&plain(names::LOG)) && !dir.disk.exists(&swap(names::INDEX));
         for (other, suffix) in list.iter().filter_map(|name| names::parse(name)) {
             let replaced = match other == base {
                 true => !last_step || suffix != names::TXNINDEX,
                 false => (base..end).contains(&other),
             };
             if replaced && suffixes.contains(&suffix) {
-                place.disk.remove(&names::path(place.folder, other, suffix))?;
+                dir.disk.remove(&names::path(dir.path, other, suffix))?;
             }
         }
     }
     for suffix in suffixes {
-        if place.disk.exists(&swap(suffix)) {
-            place.disk.rename(&swap(suffix), &plain(suffix))?;
+        if dir.disk.exists(&swap(suffix)) {
+            dir.disk.rename(&swap(suffix), &plain(suffix))?;
         }
     }
     Ok(())
 }
 
 /// The offset after the last batch of a segment file.
-fn end_offset<D: Disk>(place: PartitionDir<'_, D>, base: Offset, suffix: &str) -> Result<Offset, Error> {
-    let path = names::path(place.folder, base, suffix);
-    let file = place.disk.open(&path, Open::Read)?;
+fn end_offset<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, suffix: &str) -> Result<Offset, Error> {
+    let path = names::path(dir.path, base, suffix);
+    let file = dir.disk.open(&path, Open::Read)?;
     let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
     let mut scan = Scan::new(&file, 0, length);
     let mut end = base;
-    while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| place.disk.describe(&path)))? {
+    while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| dir.disk.describe(&path)))? {
         end = found.header.next_offset();
     }
     Ok(end)
 }
 
-fn contents<D: Disk>(place: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Result<Contents, Error> {
+fn contents<D: Disk>(dir: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Result<Contents, Error> {
     let mut contents = Contents::default();
-    let list = place.disk.list(place.folder)?;
+    let list = dir.disk.list(dir.path)?;
     for name in &list {
         match names::parse(name) {
             Some((base, names::LOG)) => contents.segments.push(base),
@@ -135,11 +135,11 @@ fn contents<D: Disk>(place: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Res
             && !contents.segments.contains(&base)
         {
             notes.push(format!("removed the orphaned index file {name}"));
-            place.disk.remove(&format!("{}/{name}", place.folder))?;
+            dir.disk.remove(&format!("{}/{name}", dir.path))?;
         }
     }
     for base in contents.gaps.iter().filter(|base| contents.segments.binary_search(base).is_err()) {
-        place.disk.remove(&names::path(place.folder, *base, names::GAP))?;
+        dir.disk.remove(&names::path(dir.path, *base, names::GAP))?;
     }
     Ok(contents)
 }

@@ -14,7 +14,7 @@ use types::{Offset, Timestamp};
 
 pub(crate) struct Loader<'a, D: Disk> {
     recovery: &'a Recovery<D>,
-    place: PartitionDir<'a, D>,
+    dir: PartitionDir<'a, D>,
     contents: &'a Contents,
     log: &'a mut Log<D>,
     report: &'a mut Report,
@@ -40,7 +40,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         report: &'a mut Report,
     ) -> Loader<'a, D> {
         let after = contents.segments.first().copied().unwrap_or(recovery.start_offset);
-        Loader { recovery, place: recovery.place(), contents, log, report, after }
+        Loader { recovery, dir: recovery.partition_dir(), contents, log, report, after }
     }
 
     pub(crate) fn run(mut self) -> Result<(), Error> {
@@ -55,7 +55,7 @@ impl<'a, D: Disk> Loader<'a, D> {
             if complete && !later.is_empty() {
                 segment.note_time();
             }
-            segment.sealed_synced &= !indexes.truncate(self.place.disk, &segment)?;
+            segment.sealed_synced &= !indexes.truncate(self.dir.disk, &segment)?;
             self.log.sealed_unsynced |= !later.is_empty() && !segment.sealed_synced;
             if segment.max_timestamp < Timestamp(0) {
                 // As in Kafka, a segment without timestamps ages by its modification time.
@@ -75,9 +75,9 @@ impl<'a, D: Disk> Loader<'a, D> {
     fn open(&self, base: Offset, later: &'a [Offset]) -> Result<Current<'a, D::File>, Error> {
         let mut segment = Segment::new(base, self.recovery.now.wall);
         segment.has_aborted = self.contents.aborted.contains(&base);
-        let file: D::File = segment.open(self.place, Open::Write).cloned()?;
+        let file: D::File = segment.open(self.dir, Open::Write).cloned()?;
         let length = u32::try_from(file.length()?).map_err(|_| Error::Corrupt {
-            path: log_path(self.place, base),
+            path: log_path(self.dir, base),
             position: u64::from(u32::MAX),
             why: "the file exceeds the maximum segment size".to_owned(),
         })?;
@@ -90,7 +90,7 @@ impl<'a, D: Disk> Loader<'a, D> {
             // With usable indexes, no scan would reach them.
             self.refuse_legacy_messages(&file, base, 0)?;
         }
-        let indexes = StoredIndexes::read(self.place, base)?;
+        let indexes = StoredIndexes::read(self.dir, base)?;
         if self.recovery.trust != Trust::PowerLost || below_recovery_point {
             indexes.attach(&mut segment, length);
         }
@@ -112,7 +112,7 @@ impl<'a, D: Disk> Loader<'a, D> {
                 return Ok(false);
             }
             current.file.truncate(u64::from(current.segment.bytes))?;
-            current.segment.trim(self.place, self.log.end)?;
+            current.segment.trim(self.dir, self.log.end)?;
         }
         match next.filter(|next| self.log.end < *next) {
             Some(next) => self.cross_gap(current, next),
@@ -129,7 +129,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         segment.bytes = *length;
         let last = next.plus(-1);
         (self.recovery.trust != Trust::PowerLost && segment.max_timestamp_offset == last)
-            || matches!(segment.find(self.place, last), Ok(Some(found)) if found.end() == *length)
+            || matches!(segment.find(self.dir, last), Ok(Some(found)) if found.end() == *length)
     }
 
     /// Walks the batches from the last index entry. Returns the reason if they end before the file does.
@@ -155,12 +155,12 @@ impl<'a, D: Disk> Loader<'a, D> {
             // If the scan begins within a segment, the batch before its first is unknown.
             let after =
                 if found.position == 0 || found.position > from { self.after } else { found.header.base_offset };
-            self.log.epochs.learn(found.header.leader_epoch, after, found.header.base_offset);
+            self.log.epochs.observe(found.header.leader_epoch, after, found.header.base_offset);
             (self.log.end, self.after) = (expected, expected);
         }
     }
 
-    /// Whether a batch is what was appended there.
+    /// Checks a batch's offsets and, unless the shutdown was clean, its checksum.
     fn check(
         &self,
         file: &D::File,
@@ -195,11 +195,11 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     fn is_takeover(&self) -> Result<bool, Error> {
-        Ok(self.place.disk.exists(kafka::TAKEOVER_MARKER) || self.is_from_kafka()?)
+        Ok(self.dir.disk.exists(kafka::TAKEOVER_MARKER) || self.is_from_kafka()?)
     }
 
     fn is_from_kafka(&self) -> Result<bool, Error> {
-        Ok(self.contents.is_inherited || kafka::has_padded_indexes(self.place.disk, self.place.folder)?)
+        Ok(self.contents.is_inherited || kafka::has_padded_indexes(self.dir.disk, self.dir.path)?)
     }
 
     fn refuse_legacy_messages(&self, file: &D::File, base: Offset, position: u64) -> Result<(), Error> {
@@ -207,7 +207,7 @@ impl<'a, D: Disk> Loader<'a, D> {
             return Ok(());
         }
         let why = "message formats 0 and 1 are not supported; start Kafka and copy the topic to a new one".to_owned();
-        Err(Error::Corrupt { path: log_path(self.place, base), position, why })
+        Err(Error::Corrupt { path: log_path(self.dir, base), position, why })
     }
 
     /// Handles a segment that ends with a whole batch below `next`. Returns false if its tail was lost.
@@ -222,17 +222,17 @@ impl<'a, D: Disk> Loader<'a, D> {
                 self.report.notes.push(format!(
                     "offsets {end} to {} are missing after {}; unless the topic was once compacted, a segment file is lost",
                     next.plus(-1),
-                    log_path(self.place, base)
+                    log_path(self.dir, base)
                 ));
             }
-            return match if marked { Ok(()) } else { gaps::mark(self.place, &current.file, next) } {
+            return match if marked { Ok(()) } else { gaps::mark(self.dir, &current.file, next) } {
                 // The checkpoints cover the gap until a later start has space for the marker. Any other gap has to wait for
                 // space, because recovery removes the evidence that Kafka made it.
                 Err(Error::Full(_)) if durable => Ok(true),
                 result => result.map(|()| true),
             };
         }
-        let path = log_path(self.place, base);
+        let path = log_path(self.dir, base);
         let missing = format!("offsets {end} to {} are missing from the end of the segment", next.plus(-1));
         if durable || end < recovery_point {
             let advice = match durable {
@@ -246,7 +246,7 @@ impl<'a, D: Disk> Loader<'a, D> {
             return Err(Error::Corrupt { path, position: u64::from(current.length), why });
         }
         self.report.notes.push(format!("{path}: {missing}; they were not synced, and the log now ends at {end}"));
-        quarantine::segments(self.place, current.later, &mut self.report.notes)?;
+        quarantine::segments(self.dir, current.later, &mut self.report.notes)?;
         Ok(false)
     }
 
@@ -254,7 +254,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     fn cut(&mut self, current: &mut Current<'_, D::File>, why: &Invalid) -> Result<(), Error> {
         let Current { segment, file, length, later, .. } = current;
         let (position, length) = (segment.bytes, *length);
-        let (path, end, synced) = (log_path(self.place, segment.base), self.log.end, self.recovery.recovery_point);
+        let (path, end, synced) = (log_path(self.dir, segment.base), self.log.end, self.recovery.recovery_point);
         self.refuse_legacy_messages(file, segment.base, position.into())?;
         let promised = self.recovery.trust != Trust::PowerLost || end < synced;
         let has_batches = tail::batch_follows(file, position + 1, length, end)?;
@@ -270,11 +270,11 @@ impl<'a, D: Disk> Loader<'a, D> {
         self.report.cut_bytes += u64::from(cut);
         notes.push(format!("{path}: truncated {cut} bytes of an incomplete write at position {position} ({why})"));
         if has_batches {
-            notes.push(quarantine::copy_tail(self.place, file, position..length, end)?);
+            notes.push(quarantine::copy_tail(self.dir, file, position..length, end)?);
         }
         // The later segments go first: after a crash in between, the truncated segment could pass for a compacted one.
-        quarantine::segments(self.place, later, notes)?;
+        quarantine::segments(self.dir, later, notes)?;
         file.truncate(u64::from(position))?;
-        segment.trim(self.place, end)
+        segment.trim(self.dir, end)
     }
 }

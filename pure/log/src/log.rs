@@ -11,9 +11,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, Now, Offset, Timestamp, Uuid};
 
-/// How many of the newest batches have their position remembered, so that a reader at the tail costs no read.
+/// How many of the newest batches have their position cached, so that a fetch at the tail needs no disk read.
 const TAIL_BATCHES: usize = 256;
-/// How many sealed segments have their file open.
+/// The maximum number of sealed segments with an open file.
 const OPEN_SEALED_MAX: usize = 4;
 
 /// Where a partition's files are, and which topic they belong to.
@@ -45,51 +45,52 @@ pub struct Log<D: Disk = crate::DynDisk> {
     pub(crate) tail: VecDeque<Tail>,
     pub(crate) epochs: Epochs,
     pub(crate) producers: Producers,
-    /// It began anew where no file says yet: a start would begin it at 0.
+    /// The log was restarted at an offset that is not persisted yet, so recovery would start it at 0.
     pub(crate) start_unwritten: bool,
-    /// The folder and its `partition.metadata` exist.
-    pub(crate) made: bool,
+    /// The directory and its `partition.metadata` exist.
+    pub(crate) is_created_on_disk: bool,
     /// Sealed segments whose file is open, by base offset.
     pub(crate) open_sealed: VecDeque<Offset>,
-    /// The folder's own name in the log directory is durable.
-    pub(crate) folder_synced: bool,
-    /// `leader-epoch-checkpoint` changed since it was made durable.
+    /// The partition directory's entry in the log directory is durable.
+    pub(crate) directory_synced: bool,
+    /// `leader-epoch-checkpoint` has changed since its last sync.
     pub(crate) epochs_unsynced: bool,
-    /// It names epochs of records that are not there: beside those that come next they would pass for theirs, so it is
-    /// written anew before, durably.
+    /// The checkpoint lists epochs whose records are not in the log. They would be applied to the next records, so it
+    /// is rewritten durably before those are appended.
     pub(crate) epochs_stale: bool,
-    /// How often the log was truncated: a sync that began before does not count for what came after.
+    /// The number of truncations. A sync that started before one does not cover later appends.
     pub(crate) truncations: u32,
-    /// The offset of the newest snapshot of the producers.
+    /// The offset of the newest producer snapshot.
     pub(crate) snapshot_at: Offset,
     /// Bytes appended since that snapshot.
     pub(crate) unsnapshotted_bytes: u64,
-    /// What the last run wrote and did not sync, still to be checked in the background.
+    /// The range that the previous run left unsynced, still to be verified in the background.
     pub(crate) unverified: Option<(Offset, Offset)>,
-    /// That is being read: until it is done no segment is replaced under the reader's eyes.
+    /// Verification is running, so no segment may be replaced.
     pub(crate) verifying: bool,
-    /// Compaction has looked at everything below.
+    /// The log is compacted below this offset.
     pub(crate) cleaned_to: Offset,
-    /// What it put in place is durable up to there, so that no start takes for clean what a power loss brought back.
+    /// The cleaned segments are durable up to here. Recovery must not treat segments that a power loss restored as
+    /// clean.
     pub(crate) cleaned_synced: Offset,
     pub(crate) high_watermark: Offset,
     /// Files that are removed later.
     pub(crate) deletions: VecDeque<PendingDeletion>,
     /// Files that are removed at the next tick.
     pub(crate) obsolete: Vec<String>,
-    /// A sealed segment has files that are not durable, or a deletion of segments is not.
+    /// A sealed segment or a segment deletion is not durable yet.
     pub(crate) sealed_unsynced: bool,
-    /// The end at the last tick, and when something was last appended or read by then.
+    /// The log end offset at the last tick, and the time of the last append or read.
     pub(crate) ticked_end: Offset,
     pub(crate) used_at: Instant,
-    /// When silent producers were last looked for.
+    /// The time of the last check for expired producers.
     pub(crate) expired_at: Instant,
-    /// A compaction is under way.
+    /// A compaction is running.
     pub(crate) cleaning: bool,
     pub(crate) is_cleaning_paused: bool,
-    /// No compaction begins before.
+    /// The earliest time for the next compaction.
     pub(crate) clean_after: Instant,
-    /// Its files are to be closed as soon as all of it is durable.
+    /// The files are to be closed as soon as the log is fully synced.
     pub(crate) resting: bool,
     /// Allocated on first use, because most logs never need it.
     pub(crate) remote: Option<Box<RemoteState<D::File>>>,
@@ -110,9 +111,9 @@ impl<D: Disk> Log<D> {
             epochs: Epochs::default(),
             producers: Producers::default(),
             start_unwritten: false,
-            made: false,
+            is_created_on_disk: false,
             open_sealed: VecDeque::new(),
-            folder_synced: false,
+            directory_synced: false,
             epochs_unsynced: false,
             epochs_stale: false,
             truncations: 0,
@@ -156,7 +157,7 @@ impl<D: Disk> Log<D> {
         self.start
     }
 
-    /// Whether a kill would leave it known where the log starts.
+    /// Whether the log start offset would survive a crash.
     #[must_use]
     pub fn is_start_written(&self) -> bool {
         !self.start_unwritten
@@ -174,7 +175,7 @@ impl<D: Disk> Log<D> {
         self.synced
     }
 
-    /// Raises the offset of the first record that readers may see; it never falls.
+    /// Raises the log start offset; it never decreases.
     pub fn set_start_offset(&mut self, start: Offset) {
         self.start = self.start.max(start.min(self.end));
     }
@@ -185,7 +186,7 @@ impl<D: Disk> Log<D> {
         self.segments.iter().map(|segment| u64::from(segment.bytes)).sum()
     }
 
-    /// The full path of the partition's folder, for messages.
+    /// The full path of the partition directory, for messages.
     #[must_use]
     pub fn describe(&self) -> String {
         self.disk.describe(&self.identity.folder)
@@ -203,11 +204,10 @@ impl<D: Disk> Log<D> {
         self.epochs.at(offset)
     }
 
-    /// The largest epoch at or below `asked`, with the offset after its last record, or where the files begin if that is
-    /// deleted.
+    /// The largest epoch at or below `requested` and its end offset, or the first retained offset if that is higher.
     #[must_use]
-    pub fn epoch_end_offset(&self, asked: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        self.epochs.end_offset(asked, self.end).map(|(epoch, end)| (epoch, end.max(self.first_retained())))
+    pub fn epoch_end_offset(&self, requested: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+        self.epochs.end_offset(requested, self.end).map(|(epoch, end)| (epoch, end.max(self.first_retained())))
     }
 
     /// The first offset that any segment or remote storage may hold. Leader epochs are kept from here on.
@@ -215,25 +215,25 @@ impl<D: Disk> Log<D> {
         self.start.min(self.segments[0].base)
     }
 
-    /// Its producers, for DescribeProducers.
+    /// The producer state, for DescribeProducers.
     pub fn producers(&self) -> impl Iterator<Item = (types::ProducerId, &crate::Producer)> {
         self.producers.iter()
     }
 
-    /// Whether a client's batch may go into its producer's transaction: see [`Admission`].
+    /// Checks whether a client's batch may be appended to its producer's transaction: see [`Admission`].
     pub fn admit(&mut self, header: &record::Header, verified: Option<u64>, guard: u64) -> Admission {
         if self.producers.is_duplicate(header) {
             return Admission::Granted;
         }
         let admission = self.producers.admit(header.producer_id, header.producer_epoch, verified, guard);
         if let Admission::Ask(_) = admission {
-            // What the producer has under way behind it must not be taken for its beginning.
+            // The producer's later in-flight batches must not be accepted as its first.
             self.producers.refuse(header);
         }
         admission
     }
 
-    /// The same for what a coordinator stores in somebody's transaction.
+    /// Like `admit`, for records that a coordinator writes in a producer's transaction.
     pub fn admit_producer(
         &mut self,
         id: types::ProducerId,
@@ -244,14 +244,15 @@ impl<D: Disk> Log<D> {
         self.producers.admit(id, epoch, verified, guard)
     }
 
-    /// A transaction of this epoch has ended: what was asked about it before says nothing of the next one.
+    /// Invalidates the verification guards up to this epoch, because the transaction has ended and the next needs its
+    /// own.
     pub fn withdraw_question(&mut self, id: types::ProducerId, epoch: types::ProducerEpoch) {
-        self.producers.withdraw_question(id, epoch);
+        self.producers.remove_guards(id, epoch);
     }
 
-    /// Another replica may have ended any transaction since: whoever leads now asks anew.
+    /// Invalidates all verification guards, because any transaction may have ended under another leader.
     pub fn withdraw_questions(&mut self) {
-        self.producers.withdraw_questions();
+        self.producers.clear_guards();
     }
 
     /// Whether a transaction of this producer's epoch is open here.
@@ -260,19 +261,19 @@ impl<D: Disk> Log<D> {
         self.producers.is_open(id, epoch)
     }
 
-    /// The first offset whose record is not decided below the high watermark; `None` where all are.
+    /// The first offset of a transaction without a marker below the high watermark; `None` if there is none.
     #[must_use]
     pub fn first_unstable_offset(&self) -> Option<Offset> {
         self.producers.first_unstable().map(|first| first.max(self.start))
     }
 
-    /// Compaction has looked at everything below, durably, for `cleaner-offset-checkpoint`.
+    /// The offset below which the log is durably compacted, for `cleaner-offset-checkpoint`.
     #[must_use]
     pub fn cleaned_synced(&self) -> Offset {
         self.cleaned_synced
     }
 
-    /// What is committed may be deleted, compacted, and decides which transactions are stable.
+    /// The high watermark bounds retention and compaction, and determines which transactions are stable.
     pub fn set_high_watermark(&mut self, high_watermark: Offset) {
         self.high_watermark = high_watermark;
         self.producers.set_high_watermark(high_watermark);
@@ -291,37 +292,37 @@ impl<D: Disk> Log<D> {
         self.segments.partition_point(|segment| segment.base <= offset).saturating_sub(1)
     }
 
-    pub(crate) fn place<'a>(disk: &'a D, identity: &'a Identity) -> PartitionDir<'a, D> {
-        PartitionDir { disk, folder: &identity.folder }
+    pub(crate) fn partition_dir<'a>(disk: &'a D, identity: &'a Identity) -> PartitionDir<'a, D> {
+        PartitionDir { disk, path: &identity.folder }
     }
 
-    /// Makes the folder and what ties it to its topic, once.
-    pub(crate) fn make(&mut self) -> Result<(), Error> {
-        if self.made {
+    /// Creates the directory and its `partition.metadata`, unless that is done.
+    pub(crate) fn create_directory(&mut self) -> Result<(), Error> {
+        if self.is_created_on_disk {
             return Ok(());
         }
         self.disk.create_folder(&self.identity.folder)?;
         let path = format!("{}/{}", self.identity.folder, names::PARTITION_METADATA);
         self.disk.write_small(&path, &checkpoint::encode_partition_metadata(self.identity.topic), false)?;
-        self.made = true;
+        self.is_created_on_disk = true;
         Ok(())
     }
 
-    /// The `.log` file of segment `at`, opened for reading where it is not open; only a few sealed ones stay open.
+    /// The `.log` file of segment `at`, opened if necessary. Only a few sealed segments stay open.
     pub(crate) fn file(&mut self, at: usize) -> Result<D::File, Error> {
         let sealed = at + 1 < self.segments.len();
         let how = if sealed { Open::Read } else { Open::Write };
         let segment = &mut self.segments[at];
         let (base, was_open) = (segment.base, segment.file.is_some());
-        let file = segment.open(PartitionDir { disk: &self.disk, folder: &self.identity.folder }, how)?.clone();
+        let file = segment.open(PartitionDir { disk: &self.disk, path: &self.identity.folder }, how)?.clone();
         if sealed && !was_open {
             self.note_open(base);
         }
         Ok(file)
     }
 
-    /// A sealed segment has its file open; the one that was opened first gives way where there are too many, unless a sync
-    /// is still to tell whether all its writes were well.
+    /// Tracks a sealed segment's open file. Above the limit, closes the oldest one that does not await a sync, which
+    /// must report any failed write.
     fn note_open(&mut self, base: Offset) {
         self.open_sealed.push_back(base);
         let waits = |base: &Offset| {
@@ -343,19 +344,19 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    pub(crate) fn remember(&mut self, last: Offset, position: u32) {
+    pub(crate) fn cache_tail_position(&mut self, last: Offset, position: u32) {
         if self.tail.len() == TAIL_BATCHES {
             self.tail.pop_front();
         }
         self.tail.push_back(Tail { last, position });
     }
 
-    /// Begins a new segment at the log's end.
+    /// Starts a new segment at the log end offset.
     pub(crate) fn roll(&mut self, now: Timestamp) -> Result<(), Error> {
-        let place = Self::place(&self.disk, &self.identity);
+        let dir = Self::partition_dir(&self.disk, &self.identity);
         let active = self.segments.last_mut().expect("a log always has an active segment");
         active.note_time();
-        active.write_indexes(place)?;
+        active.write_indexes(dir)?;
         active.offsets.release();
         active.times.release();
         self.take_snapshot()?;
@@ -375,17 +376,17 @@ impl<D: Disk> Log<D> {
         self.tail.clear();
     }
 
-    /// Writes what is known of the producers, so that a start reads only what comes after. The one before goes, unless it
-    /// belongs to the beginning of a segment.
+    /// Writes a producer snapshot, so that recovery replays only later batches. Deletes the previous one, unless it is
+    /// at a segment's base offset.
     pub(crate) fn take_snapshot(&mut self) -> Result<(), Error> {
-        let folder = &self.identity.folder;
-        let path = names::path(folder, self.end, names::SNAPSHOT);
+        let directory = &self.identity.folder;
+        let path = names::path(directory, self.end, names::SNAPSHOT);
         self.disk.write_small(&path, &producer_snapshot::encode(&self.producers), false)?;
         let before = std::mem::replace(&mut self.snapshot_at, self.end);
         self.unsnapshotted_bytes = 0;
         if before < self.end && !self.segments.iter().any(|segment| segment.base == before) {
             // After a truncation the name may be used again.
-            let path = names::path(folder, before, names::SNAPSHOT);
+            let path = names::path(directory, before, names::SNAPSHOT);
             if let Some(deleted) = self.mark_deleted(&path)? {
                 self.remove_later(deleted);
             }
@@ -393,7 +394,7 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Begins an empty log at `start`, whose folder holds no segment.
+    /// Resets to an empty log at `start`. The directory must hold no segment.
     pub(crate) fn restart_at(&mut self, start: Offset, now: Timestamp) {
         self.segments = vec![Segment::new(start, now)];
         self.start = start;

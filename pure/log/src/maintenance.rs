@@ -4,16 +4,15 @@
 use crate::{Disk, Error, Job, JobDone, Log};
 use types::{Instant, Now, Timestamp};
 
-/// A snapshot of the producers is written when this much was appended since the last one, so that a start after a crash
-/// reads no more than that.
+/// The appended bytes that trigger a producer snapshot, which bounds the replay after a crash.
 const SNAPSHOT_BYTES: u64 = 2 << 20;
-/// Index entries are written out when there are so many, or when the log is idle.
+/// Index entries are written when this many are buffered, or when the log is idle.
 const UNWRITTEN_ENTRIES_MAX: u32 = 32;
-/// An open file that nobody used for this long is closed.
+/// Files are closed after being unused for this long.
 const IDLE_MS: u64 = 60_000;
 
 impl<D: Disk> Log<D> {
-    /// Writes out what is only in memory and begins what is due. Call it about once a second while the log is used, and
+    /// Writes buffered state and starts the jobs that are due. Call it about once a second while the log is in use, and
     /// otherwise at `next_tick`.
     pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job<D>>) -> Result<(), Error> {
         let maintained = self.maintain(now, jobs);
@@ -45,7 +44,7 @@ impl<D: Disk> Log<D> {
             return Some(now.at);
         }
         let idle_at = self.used_at.plus_ms(IDLE_MS);
-        let is_held = self.made && now.at < idle_at || self.has_open_files() && !self.resting;
+        let is_held = self.is_created_on_disk && now.at < idle_at || self.has_open_files() && !self.resting;
         let expiry_at = self.expired_at.plus_ms(self.config.producer_id_expiration_check_interval_ms);
         let deadlines = [
             is_held.then_some(idle_at),
@@ -76,7 +75,7 @@ impl<D: Disk> Log<D> {
             self.expired_at = now.at;
             self.producers.expire(now.wall, self.config.producer_id_expiration_ms);
         }
-        self.try_remember_start()?;
+        self.try_persist_start()?;
         jobs.extend(self.start_verify().map(Job::Verify));
         Ok(())
     }
@@ -89,7 +88,7 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// A reader is at the log: its files stay open for now.
+    /// Records a read, which keeps the files open.
     pub fn touch(&mut self, now: Instant) {
         (self.used_at, self.resting) = (now, false);
     }
@@ -105,8 +104,8 @@ impl<D: Disk> Log<D> {
         self.segments.iter().any(|segment| segment.file.is_some())
     }
 
-    /// Nobody uses it: its files are closed, at once or after the sync that it wants from now on. The system may forget
-    /// with a file's last user that a write of it has failed, so none is closed before a sync has told.
+    /// Closes the files of an idle log, at once or after the sync that it now needs. The kernel may forget a failed
+    /// write when a file's last descriptor is closed, so no file is closed before a sync has reported.
     pub fn rest(&mut self) {
         self.resting = self.has_open_files() && (self.synced < self.end || self.sealed_unsynced);
         if !self.resting {
@@ -114,24 +113,24 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Its files are to be closed and wait for a sync.
+    /// Whether the files await a sync before being closed.
     #[must_use]
     pub fn is_resting(&self) -> bool {
         self.resting
     }
 
-    /// Takes back the outcome of a job of this log.
+    /// Applies the result of one of this log's jobs.
     pub fn job_done(&mut self, now: Now, done: JobDone, jobs: &mut Vec<Job<D>>) -> Result<(), Error> {
         match done {
             JobDone::Synced(synced) => self.sync_done(synced),
-            // What could not be removed is removed at the next start.
+            // Files that could not be removed are removed at the next startup.
             JobDone::Removed(_) => Ok(()),
             JobDone::Verified(verified) => self.verified(verified),
             JobDone::Cleaned(result) => self.cleaning_done(now, result, jobs),
         }
     }
 
-    /// Writes out what a clean stop must leave in the files. Nothing is synced: see `Disk::boot_id`.
+    /// Writes the state that a clean shutdown must leave on disk. Nothing is synced: see `Disk::boot_id`.
     pub fn stop(&mut self) -> Result<(), Error> {
         self.active().note_time();
         self.write_indexes()?;
@@ -142,11 +141,11 @@ impl<D: Disk> Log<D> {
     }
 
     pub(crate) fn write_indexes(&mut self) -> Result<(), Error> {
-        let place = Self::place(&self.disk, &self.identity);
-        self.segments.last_mut().expect("a log always has an active segment").write_indexes(place)
+        let dir = Self::partition_dir(&self.disk, &self.identity);
+        self.segments.last_mut().expect("a log always has an active segment").write_indexes(dir)
     }
 
-    /// Gives back what an idle log needs no more.
+    /// Closes the files and frees the caches of an idle log.
     fn release(&mut self) {
         self.tail = std::collections::VecDeque::new();
         self.open_sealed = std::collections::VecDeque::new();

@@ -58,13 +58,13 @@ pub struct Counts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Name {
     File(u64),
-    Folder,
+    Directory,
 }
 
-/// A change of names that is not durable yet.
+/// A change of directory entries that is not durable yet.
 #[derive(Clone, Debug)]
 struct NameChange {
-    /// What the paths named after the change; `None` is gone.
+    /// What each path refers to after the change; `None` if it was removed.
     after: Vec<(String, Option<Name>)>,
 }
 
@@ -112,12 +112,12 @@ pub struct MemoryFile {
     _open: Arc<()>,
 }
 
-fn error(kind: ErrorKind, path: &str, words: &str) -> DiskError {
-    DiskError { kind, message: format!("/memory/{path}: {words}") }
+fn error(kind: ErrorKind, path: &str, reason: &str) -> DiskError {
+    DiskError { kind, message: format!("/memory/{path}: {reason}") }
 }
 
 fn parent(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(folder, _)| folder)
+    path.rsplit_once('/').map_or("", |(directory, _)| directory)
 }
 
 fn index(position: u64) -> usize {
@@ -152,10 +152,10 @@ impl State {
     }
 
     fn used_bytes(&self) -> u64 {
-        // What was removed counts no more, though it may come back with a power loss.
+        // Removed files do not count, although a power loss may restore them.
         let named = self.names.values().filter_map(|name| match name {
             Name::File(id) => self.files.get(id),
-            Name::Folder => None,
+            Name::Directory => None,
         });
         named.map(|content| content.live.len() as u64).sum()
     }
@@ -174,7 +174,7 @@ impl State {
         }
     }
 
-    /// Forgets the content of files that nothing names and nobody holds open.
+    /// Drops the content of files that have neither a name nor an open handle.
     fn sweep(&mut self) {
         self.unswept_changes = 0;
         let mut reachable: BTreeSet<u64> = BTreeSet::new();
@@ -192,8 +192,8 @@ impl State {
     }
 
     fn create(&mut self, path: &str) -> DiskResult<u64> {
-        let folder = parent(path);
-        if !folder.is_empty() && self.names.get(folder) != Some(&Name::Folder) {
+        let directory = parent(path);
+        if !directory.is_empty() && self.names.get(directory) != Some(&Name::Directory) {
             return Err(error(ErrorKind::NotFound, path, "No such file or directory"));
         }
         let id = self.next_file;
@@ -203,18 +203,18 @@ impl State {
         Ok(id)
     }
 
-    fn sync_folder(&mut self, folder: &str) {
+    fn sync_folder(&mut self, directory: &str) {
         let (mut kept, mut durable, mut newer) = (Vec::new(), Vec::new(), BTreeSet::new());
         // Earlier changes inside a renamed or removed directory go with it. Otherwise its old files would appear in the next
         // directory of that name.
         let mut removed = BTreeSet::new();
         for mut change in std::mem::take(&mut self.pending).into_iter().rev() {
-            if change.after.iter().any(|(path, _)| parent(path) == folder || removed.contains(parent(path))) {
+            if change.after.iter().any(|(path, _)| parent(path) == directory || removed.contains(parent(path))) {
                 removed.extend(change.after.iter().filter(|(_, name)| name.is_none()).map(|(path, _)| path.clone()));
                 newer.extend(change.after.iter().map(|(path, _)| path.clone()));
                 durable.push(change);
             } else {
-                // What a name stood for before must not come back with a later sync.
+                // A later sync must not restore the previous target of a name.
                 change.after.retain(|(path, _)| !newer.contains(path));
                 kept.push(change);
             }
@@ -230,14 +230,14 @@ impl State {
         for change in std::mem::take(&mut self.pending).into_iter().take(keep) {
             apply(&mut self.durable_names, &change.after);
         }
-        // A file under a folder that is gone is gone too.
-        let folders: BTreeSet<String> = self
+        // A file is lost with its directory.
+        let directories: BTreeSet<String> = self
             .durable_names
             .iter()
-            .filter(|(_, name)| **name == Name::Folder)
+            .filter(|(_, name)| **name == Name::Directory)
             .map(|(path, _)| path.clone())
             .collect();
-        self.durable_names.retain(|path, _| parent(path).is_empty() || folders.contains(parent(path)));
+        self.durable_names.retain(|path, _| parent(path).is_empty() || directories.contains(parent(path)));
         self.names = self.durable_names.clone();
         for content in self.files.values_mut() {
             content.lose_power(&mut self.rng);
@@ -286,7 +286,8 @@ impl Content {
         }
     }
 
-    /// Each page that was not synced is as it was, as it became, or torn between sectors; the length is one of the two.
+    /// Each unsynced page keeps its old or new content, or is torn at a sector boundary. The length is the old or the
+    /// new one.
     fn lose_power(&mut self, rng: &mut Rng) {
         let mut after = self.durable.clone();
         let length = if self.dirty.is_empty() || rng.one_in(2) { self.durable.len() } else { self.live.len() };
@@ -420,7 +421,7 @@ impl Disk for MemoryDisk {
             state.counts.opens += 1;
             let id = match (state.names.get(path).copied(), how) {
                 (Some(Name::File(id)), _) => id,
-                (Some(Name::Folder), _) => return Err(error(ErrorKind::Failed, path, "Is a directory")),
+                (Some(Name::Directory), _) => return Err(error(ErrorKind::Failed, path, "Is a directory")),
                 (None, Open::Create) => state.create(path)?,
                 (None, Open::Read | Open::Write) => {
                     return Err(error(ErrorKind::NotFound, path, "No such file or directory"));
@@ -433,13 +434,13 @@ impl Disk for MemoryDisk {
         })
     }
 
-    fn list(&self, folder: &str) -> DiskResult<Vec<String>> {
+    fn list(&self, directory: &str) -> DiskResult<Vec<String>> {
         with(&self.shared, |state| {
-            if !folder.is_empty() && state.names.get(folder) != Some(&Name::Folder) {
-                return Err(error(ErrorKind::NotFound, folder, "No such file or directory"));
+            if !directory.is_empty() && state.names.get(directory) != Some(&Name::Directory) {
+                return Err(error(ErrorKind::NotFound, directory, "No such file or directory"));
             }
-            let inside = |path: &&String| parent(path) == folder;
-            let start = if folder.is_empty() { 0 } else { folder.len() + 1 };
+            let inside = |path: &&String| parent(path) == directory;
+            let start = if directory.is_empty() { 0 } else { directory.len() + 1 };
             Ok(state.names.keys().filter(inside).map(|path| path[start..].to_owned()).collect())
         })
     }
@@ -452,11 +453,11 @@ impl Disk for MemoryDisk {
         with(&self.shared, |state| {
             state.check(Operation::Change, path)?;
             for (at, _) in path.match_indices('/').chain([(path.len(), "")]) {
-                let folder = &path[..at];
-                match state.names.get(folder) {
-                    Some(Name::Folder) => {}
-                    Some(Name::File(_)) => return Err(error(ErrorKind::AlreadyExists, folder, "Not a directory")),
-                    None => state.change(vec![(folder.to_owned(), Some(Name::Folder))]),
+                let directory = &path[..at];
+                match state.names.get(directory) {
+                    Some(Name::Directory) => {}
+                    Some(Name::File(_)) => return Err(error(ErrorKind::AlreadyExists, directory, "Not a directory")),
+                    None => state.change(vec![(directory.to_owned(), Some(Name::Directory))]),
                 }
             }
             Ok(())
@@ -538,7 +539,7 @@ impl Disk for MemoryDisk {
             let temporary = format!("{path}.tmp");
             let id = match state.names.get(&temporary).copied() {
                 Some(Name::File(id)) => id,
-                Some(Name::Folder) | None => state.create(&temporary)?,
+                Some(Name::Directory) | None => state.create(&temporary)?,
             };
             state.file(id).truncate(0);
             state.file(id).write(0, bytes);
@@ -595,9 +596,9 @@ impl DiskFile for MemoryFile {
                 return Err(error);
             }
             let grows = (at + bytes.len()).saturating_sub(state.file(self.id).live.len()) as u64;
-            let room = state.free_bytes();
-            if grows > room {
-                let fits = bytes.len() - index(grows - room);
+            let free_bytes = state.free_bytes();
+            if grows > free_bytes {
+                let fits = bytes.len() - index(grows - free_bytes);
                 state.file(self.id).write(at, &bytes[..fits]);
                 return Err(error(ErrorKind::Full, &self.path, "No space left on device"));
             }

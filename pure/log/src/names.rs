@@ -19,20 +19,20 @@ pub(crate) const RECALL: &str = "vltava_recall";
 pub(crate) const QUARANTINED: &str = ".quarantined";
 /// Waits for `file.delete.delay.ms` to be removed.
 pub(crate) const DELETED: &str = ".deleted";
-/// The folder of a partition that was deleted ends so.
+/// The suffix of a deleted partition's directory.
 pub const DELETED_FOLDER: &str = "-delete";
 /// A segment that compaction is still writing.
 pub(crate) const CLEANED: &str = ".cleaned";
-/// A segment that compaction finished and that takes the place of those it covers.
+/// A cleaned segment that is ready to replace its sources.
 pub(crate) const SWAP: &str = ".swap";
 pub(crate) const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 
-/// The files of one segment; the first is the one that decides whether the segment exists.
+/// The files of one segment. The segment exists if the first of them does.
 pub(crate) const SEGMENT_SUFFIXES: [&str; 6] = [LOG, INDEX, TIMEINDEX, TXNINDEX, SNAPSHOT, GAP];
 
-pub(crate) fn path(folder: &str, base: Offset, suffix: &str) -> String {
-    format!("{folder}/{:020}.{suffix}", base.0)
+pub(crate) fn path(directory: &str, base: Offset, suffix: &str) -> String {
+    format!("{directory}/{:020}.{suffix}", base.0)
 }
 
 /// The offset and the suffix of `00000000000000000042.log`; the suffix keeps an ending such as `.deleted`.

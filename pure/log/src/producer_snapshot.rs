@@ -13,7 +13,7 @@ const VERSION: i16 = 1;
 /// Version and checksum; the checksum covers what follows them.
 const HEAD_BYTES: usize = 6;
 const ENTRY_BYTES: usize = 46;
-/// A snapshot larger than this is not one.
+/// A larger snapshot is invalid.
 pub(crate) const BYTES_MAX: usize = 256 << 20;
 
 pub(crate) fn encode(producers: &Producers) -> Vec<u8> {
@@ -53,7 +53,7 @@ fn encode_entry(out: &mut Writer, id: ProducerId, producer: &Producer, kept: &Ba
     out.i64(producer.transaction_start.unwrap_or(Offset::NONE).0);
 }
 
-/// `None` where the bytes are not a whole snapshot.
+/// `None` if the bytes are not a complete snapshot.
 pub(crate) fn decode(bytes: Vec<u8>) -> Option<Producers> {
     let stored = u32::from_be_bytes(bytes.get(2..HEAD_BYTES)?.try_into().ok()?);
     if bytes[..2] != VERSION.to_be_bytes() || crc32c(&bytes[HEAD_BYTES..]) != stored {
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_are_kafkas() {
+    fn snapshots_use_kafkas_format() {
         let mut producers = Producers::default();
         let mut producer = Producer::new(ProducerEpoch(2));
         producer.batches.push(BatchMetadata {

@@ -6,9 +6,9 @@ use record::{EndTransaction, Header};
 use std::collections::{BTreeMap, VecDeque};
 use types::{ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
-/// How many batches of a producer are remembered; a producer has no more requests under way.
+/// The number of batches retained per producer, which is also its maximum of in-flight requests.
 pub(crate) const BATCHES_KEPT: usize = 5;
-/// What Kafka stores where no coordinator has ended a transaction of the producer yet.
+/// Kafka's value until a coordinator has ended one of the producer's transactions.
 const NO_COORDINATOR_EPOCH: i32 = -1;
 
 /// One batch that a producer appended.
@@ -38,7 +38,7 @@ pub struct Producer {
     pub epoch: ProducerEpoch,
     /// Oldest first.
     pub(crate) batches: Vec<BatchMetadata>,
-    /// Of the coordinator that ended its last transaction here; -1 where none did.
+    /// The epoch of the coordinator that ended its last transaction here, or -1.
     pub coordinator_epoch: i32,
     pub last_timestamp: Timestamp,
     /// The first offset of its open transaction.
@@ -56,7 +56,7 @@ impl Producer {
         }
     }
 
-    /// Of the last batch; -1 where the epoch has none yet.
+    /// The last sequence number, or -1 if the current epoch has no batch yet.
     #[must_use]
     pub fn last_sequence(&self) -> Sequence {
         self.batches.last().map_or(Sequence::NONE, |kept| kept.last_sequence)
@@ -89,10 +89,10 @@ impl Producer {
     }
 }
 
-/// Most bytes of a control batch's record.
+/// The maximum size of a control batch's record.
 const MARKER_BYTES_MAX: usize = 1 << 16;
 
-/// The marker in a control batch; `None` where it does not end a transaction, or was cleaned away.
+/// The marker in a control batch; `None` if it does not end a transaction or was compacted away.
 pub(crate) fn read_marker(batch: &[u8]) -> Option<EndTransaction> {
     let mut records = record::records(batch, MARKER_BYTES_MAX).ok()?;
     EndTransaction::of(&records.next_record().ok()??)
@@ -103,20 +103,20 @@ pub(crate) fn read_marker(batch: &[u8]) -> Option<EndTransaction> {
 pub(crate) struct Completed {
     pub producer_id: ProducerId,
     pub first_offset: Offset,
-    /// The marker's.
+    /// The offset of the marker.
     pub last_offset: Offset,
     pub aborted: bool,
 }
 
-/// What a client's batches are to the log.
+/// The result of the duplicate check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     New,
-    /// All of it was appended before, here.
+    /// Already appended, as this batch.
     Duplicate(BatchMetadata),
 }
 
-/// What a check needs of a producer, carried from one batch of an append to the next.
+/// The producer state needed for validation, carried from one batch of an append to the next.
 #[derive(Clone, Copy)]
 struct View {
     epoch: ProducerEpoch,
@@ -131,7 +131,7 @@ pub(crate) struct Producers {
     open: BTreeMap<Offset, ProducerId>,
     /// Ended transactions whose marker may still be above the high watermark: (first offset, marker's offset).
     uncommitted: VecDeque<(Offset, Offset)>,
-    /// New producers whose first batch could not be stored: the epoch and sequence they must begin with.
+    /// New producers whose first batch could not be stored, with the epoch and sequence that they must retry first.
     refused: BTreeMap<ProducerId, (ProducerEpoch, Sequence)>,
     /// The guard of each pending verification. Keyed by epoch, so that a bogus epoch cannot displace a valid one.
     guards: BTreeMap<(ProducerId, ProducerEpoch), u64>,
@@ -147,10 +147,10 @@ pub enum Admission {
     Late,
 }
 
-/// Most producers whose transactions are asked about.
+/// The maximum number of pending verifications.
 const GUARDS_MAX: usize = 10_000;
 
-/// Most producers whose refused first batch is remembered.
+/// The maximum number of producers whose rejected first batch is tracked.
 const REFUSED_MAX: usize = 10_000;
 
 fn in_sequence(last: Sequence, next: Sequence) -> bool {
@@ -162,8 +162,8 @@ impl Producers {
         self.producers.is_empty()
     }
 
-    /// Takes over what is in no log from those whom these replace.
-    pub(crate) fn go_on_after(&mut self, before: Producers) {
+    /// Carries over the state that cannot be rebuilt from the log.
+    pub(crate) fn carry_over_from(&mut self, before: Producers) {
         (self.refused, self.guards) = (before.refused, before.guards);
     }
 
@@ -171,14 +171,14 @@ impl Producers {
         self.producers.iter().map(|(id, producer)| (*id, producer))
     }
 
-    /// The last offsets of the batches by which each producer's repetitions are known, or where its epoch has none only
-    /// the epoch, which its last marker has.
-    pub(crate) fn remembered(&self) -> BTreeMap<ProducerId, (Vec<Offset>, ProducerEpoch)> {
+    /// Each producer's epoch and the last offsets of the batches that detect its duplicates. If the epoch has no batch,
+    /// only its last marker holds it.
+    pub(crate) fn retained_batches(&self) -> BTreeMap<ProducerId, (Vec<Offset>, ProducerEpoch)> {
         let kept = |producer: &Producer| producer.batches.iter().map(|kept| kept.last_offset).collect();
         self.producers.iter().map(|(id, producer)| (*id, (kept(producer), producer.epoch))).collect()
     }
 
-    /// Takes over a producer that a snapshot knew, or one batch more of it.
+    /// Loads a snapshot entry: a new producer, or one more batch of a known one.
     pub(crate) fn load(&mut self, id: ProducerId, producer: Producer) {
         if let Some(start) = producer.transaction_start {
             self.open.insert(start, id);
@@ -197,7 +197,7 @@ impl Producers {
         }
     }
 
-    /// Checks batches before they get offsets. Sequences are a client's; a coordinator's batches have none.
+    /// Validates batches before offsets are assigned. Only a client's batches have sequences.
     pub(crate) fn check<'a>(&self, headers: impl Iterator<Item = &'a Header>, client: bool) -> Result<Verdict, Error> {
         let mut seen: Vec<(ProducerId, View)> = Vec::new();
         let mut headers = headers.peekable();
@@ -272,9 +272,9 @@ impl Producers {
         known.is_some_and(|producer| producer.epoch == epoch && producer.transaction_start.is_some())
     }
 
-    /// Whether a producer may write, which only its first batch in a transaction is asked: a transaction that its coordinator
-    /// does not know here would be ended by nobody. `verified` is the number of a question that was answered with yes, and
-    /// `guard` that of a new one.
+    /// Checks a transactional write. Only the first batch of a transaction needs verification: a transaction that the
+    /// coordinator does not know on this partition would hang. `verified` is the guard of a successful verification,
+    /// and `guard` is the one to use for a new verification.
     pub(crate) fn admit(
         &mut self,
         id: ProducerId,
@@ -297,15 +297,15 @@ impl Producers {
         }
     }
 
-    /// A transaction of this epoch has ended: what was asked about it before says nothing of the next one.
-    pub(crate) fn withdraw_question(&mut self, id: ProducerId, epoch: ProducerEpoch) {
+    /// Removes the verification guards up to this epoch, because the transaction has ended and the next needs its own.
+    pub(crate) fn remove_guards(&mut self, id: ProducerId, epoch: ProducerEpoch) {
         while let Some((key, _)) = self.guards.range((id, ProducerEpoch::NONE)..=(id, epoch)).next() {
             let key = *key;
             self.guards.remove(&key);
         }
     }
 
-    pub(crate) fn withdraw_questions(&mut self) {
+    pub(crate) fn clear_guards(&mut self) {
         self.guards.clear();
     }
 
@@ -314,8 +314,8 @@ impl Producers {
         self.producers.get(&header.producer_id).is_some_and(|producer| producer.duplicate(header).is_some())
     }
 
-    /// A producer's batch could not be stored. Where it is new, any sequence would begin it, and one of the batches it
-    /// has under way behind this one would: its repetition of this one would then seem out of order for ever.
+    /// Records that a batch could not be stored. A new producer may start at any sequence, so a later in-flight batch
+    /// would otherwise be accepted, and every retry of this one would be out of order.
     pub(crate) fn refuse(&mut self, header: &Header) {
         let id = header.producer_id;
         if !header.has_producer() || self.producers.contains_key(&id) {
@@ -327,7 +327,7 @@ impl Producers {
         self.refused.entry(id).or_insert((header.producer_epoch, header.base_sequence));
     }
 
-    /// Notes a data batch that is in the log now.
+    /// Applies a data batch that was appended.
     pub(crate) fn note(&mut self, header: &Header) {
         if !header.has_producer() {
             return;
@@ -349,7 +349,7 @@ impl Producers {
         }
     }
 
-    /// Notes a marker that is in the log now; returns the transaction it ends, where one was open.
+    /// Applies a marker that was appended. Returns the transaction that it ends, if one was open.
     pub(crate) fn note_marker(&mut self, header: &Header, marker: EndTransaction) -> Option<Completed> {
         let producer = self.producers.entry(header.producer_id).or_insert_with(|| Producer::new(header.producer_epoch));
         self.refused.remove(&header.producer_id);
@@ -379,20 +379,20 @@ impl Producers {
         self.uncommitted.retain(|(_, marker)| *marker >= high_watermark);
     }
 
-    /// Forgets producers that were silent for `expiration_ms` and have no transaction open.
+    /// Removes producers that have been idle for `expiration_ms` and have no open transaction.
     pub(crate) fn expire(&mut self, now: Timestamp, expiration_ms: u64) -> bool {
         let before = self.producers.len();
         self.producers.retain(|_, producer| {
-            let silent = u64::try_from(now.0.saturating_sub(producer.last_timestamp.0)).unwrap_or(0);
-            producer.transaction_start.is_some() || silent < expiration_ms
+            let idle_ms = u64::try_from(now.0.saturating_sub(producer.last_timestamp.0)).unwrap_or(0);
+            producer.transaction_start.is_some() || idle_ms < expiration_ms
         });
         self.producers.len() != before
     }
 }
 
-/// Whether `header` may follow what `view` says of its producer.
+/// Checks that `header` may follow the producer state in `view`.
 fn check_next(view: Option<View>, header: &Header) -> Result<(), Error> {
-    // Nothing is known where the producer is new here, or where its records were deleted: any sequence begins it.
+    // The producer is new here, or its records were deleted, so any sequence is accepted.
     let Some(view) = view else { return Ok(()) };
     if header.producer_epoch < view.epoch {
         return Err(fenced(header, view.epoch));

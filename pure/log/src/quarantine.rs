@@ -6,56 +6,56 @@ use types::Offset;
 
 /// Takes whole segments out of the log. Only those without a valid batch are deleted.
 pub(crate) fn segments<D: Disk>(
-    place: PartitionDir<'_, D>,
+    dir: PartitionDir<'_, D>,
     bases: &[Offset],
     notes: &mut Vec<String>,
 ) -> Result<(), Error> {
     for base in bases {
-        let path = names::path(place.folder, *base, names::LOG);
-        let file = place.disk.open(&path, Open::Read)?;
+        let path = names::path(dir.path, *base, names::LOG);
+        let file = dir.disk.open(&path, Open::Read)?;
         let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
         if tail::batch_follows(&file, 0, length, *base)? {
-            let to = unused_path(place, *base);
-            place.disk.rename(&path, &to)?;
-            notes.push(format!("quarantined a segment that no longer fits the log as {}", place.disk.describe(&to)));
+            let to = unused_path(dir, *base);
+            dir.disk.rename(&path, &to)?;
+            notes.push(format!("quarantined a segment that no longer fits the log as {}", dir.disk.describe(&to)));
         } else {
-            notes.push(format!("removed {}, which holds no valid batch", log_path(place, *base)));
+            notes.push(format!("removed {}, which holds no valid batch", log_path(dir, *base)));
         }
         for suffix in names::SEGMENT_SUFFIXES {
-            place.disk.remove(&names::path(place.folder, *base, suffix))?;
+            dir.disk.remove(&names::path(dir.path, *base, suffix))?;
         }
     }
     // Their replacements could otherwise become durable before the old names are gone.
-    if bases.is_empty() { Ok(()) } else { Ok(place.disk.sync_folder(place.folder)?) }
+    if bases.is_empty() { Ok(()) } else { Ok(dir.disk.sync_folder(dir.path)?) }
 }
 
 /// Copies the unsynced end of a segment, which starts at offset `from`, before it is truncated. Returns a note for the
 /// operator. A full disk does not keep the partition offline for records that were never durable.
 pub(crate) fn copy_tail<D: Disk>(
-    place: PartitionDir<'_, D>,
+    dir: PartitionDir<'_, D>,
     file: &D::File,
     bytes: std::ops::Range<u32>,
     from: Offset,
 ) -> Result<String, Error> {
-    let path = unused_path(place, from);
+    let path = unused_path(dir, from);
     let copy = || {
-        let to = place.disk.open(&path, Open::Create)?;
+        let to = dir.disk.open(&path, Open::Create)?;
         tail::copy(file, bytes.start, bytes.end, &to)?;
         to.sync()?;
-        Ok(place.disk.sync_folder(place.folder)?)
+        Ok(dir.disk.sync_folder(dir.path)?)
     };
     match copy() {
-        Ok(()) => Ok(format!("quarantined the tail, which holds valid batches, as {}", place.disk.describe(&path))),
+        Ok(()) => Ok(format!("quarantined the tail, which holds valid batches, as {}", dir.disk.describe(&path))),
         Err(Error::Full(error)) => {
-            place.disk.remove(&path)?;
+            dir.disk.remove(&path)?;
             Ok(format!("failed to quarantine the unsynced tail: {error}"))
         }
         Err(error) => Err(error),
     }
 }
 
-fn unused_path<D: Disk>(place: PartitionDir<'_, D>, base: Offset) -> String {
-    let log = names::path(place.folder, base, names::LOG);
+fn unused_path<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> String {
+    let log = names::path(dir.path, base, names::LOG);
     let mut paths = (1..u64::MAX).map(|number| format!("{log}.{number}{}", names::QUARANTINED));
-    paths.find(|path| !place.disk.exists(path)).expect("a directory has fewer than 2^64 files")
+    paths.find(|path| !dir.disk.exists(path)).expect("a directory has fewer than 2^64 files")
 }

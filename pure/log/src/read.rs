@@ -7,39 +7,39 @@ use record::{Header, Invalid};
 use std::ops::ControlFlow;
 use types::Offset;
 
-/// What to look for.
+/// The parameters of a read.
 #[derive(Clone, Copy, Debug)]
 pub struct Range {
-    /// The first batch is the one that holds this offset, or the next where that is gone.
+    /// The first batch is the one that contains this offset, or the next one if the offset was removed.
     pub from: Offset,
     /// No batch at or above this offset.
     pub upper: Offset,
     pub max_bytes: u32,
-    /// The first batch is found even where it is larger than `max_bytes`.
+    /// Return the first batch even if it exceeds `max_bytes`.
     pub min_one_batch: bool,
 }
 
-/// Batches that lie one after another in a file.
+/// Consecutive batches in a file.
 #[derive(Clone, Debug)]
 pub struct FileRange<F = crate::DynFile> {
     pub file: F,
     pub position: u64,
     pub length: u32,
-    /// The length of the first batch: who gets less of them gets nothing.
+    /// The length of the first batch. A shorter response is useless to the reader.
     pub first_length: u32,
-    /// What there is for the reader up to its `max_bytes`, to the byte: `length` leaves out a batch that would be cut off.
+    /// The exact number of bytes available, up to `max_bytes`. Unlike `length`, it includes a partial last batch.
     pub ready_length: u32,
-    /// The reader could see all of their segment, and nothing more comes into that.
+    /// The segment is sealed and entirely visible to the reader.
     pub is_sealed: bool,
-    /// It can most likely be sent without waiting for the disk.
+    /// The range can probably be sent without blocking on the disk.
     pub cached: bool,
 }
 
-/// The newest bytes of the active segment are taken to be in the page cache without asking.
+/// This many of the active segment's newest bytes are assumed to be in the page cache, without checking.
 const SURELY_CACHED_BYTES: u32 = 4 << 20;
 
 impl<D: Disk> Log<D> {
-    /// The batches of one segment that `range` names; `None` where there are none (yet).
+    /// The batches of one segment within `range`; `None` if there are none yet.
     pub fn read(&mut self, range: &Range) -> Result<Option<FileRange<D::File>>, Error> {
         if range.from < self.start || range.from > self.end {
             return Err(Error::OutOfRange { asked: range.from, start: self.start, end: self.end });
@@ -99,7 +99,7 @@ impl<D: Disk> Log<D> {
                 Err(Stop::Bad { position, why: Invalid::Truncated { .. } }) if position > start => return Ok(()),
                 Err(stop) => {
                     let base = self.segments[self.segment_of(from)].base;
-                    return Err(stop.into_error(|| log_path(Self::place(&self.disk, &self.identity), base)));
+                    return Err(stop.into_error(|| log_path(Self::partition_dir(&self.disk, &self.identity), base)));
                 }
             }
         }
@@ -112,10 +112,10 @@ impl<D: Disk> Log<D> {
         if end == segment.bytes {
             return Ok(self.segments.get(at + 1).map_or(self.end, |next| next.base));
         }
-        let place = Self::place(&self.disk, &self.identity);
-        let indexed = segment.floor_offset(place, |entry| entry.position <= end)?.map_or(0, |entry| entry.position);
+        let dir = Self::partition_dir(&self.disk, &self.identity);
+        let indexed = segment.floor_offset(dir, |entry| entry.position <= end)?.map_or(0, |entry| entry.position);
         let mut scan = Scan::new(&piece.file, indexed.max(position), segment.bytes);
-        while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(place, segment.base)))? {
+        while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
             if found.end() > end {
                 return Ok(found.header.base_offset);
             }
@@ -134,8 +134,8 @@ impl<D: Disk> Log<D> {
         Ok(self.seek(offset)?.map(|(at, found)| (at, found.position, found.end())))
     }
 
-    /// Where the first batch begins that ends beyond `offset`, or `offset` where it lies within; the log's end where there is
-    /// none. Remote offsets count as present.
+    /// The first offset at or after `offset` that a batch covers, or the log end offset if there is none. Remote
+    /// offsets count as present.
     pub fn next_batch(&mut self, offset: Offset) -> Result<Offset, Error> {
         if offset >= self.end || self.is_remote(offset) {
             return Ok(offset);
@@ -157,13 +157,13 @@ impl<D: Disk> Log<D> {
             return Ok(None);
         }
         self.file(at)?;
-        self.segments[at].find(PartitionDir { disk: &self.disk, folder: &self.identity.folder }, offset)
+        self.segments[at].find(PartitionDir { disk: &self.disk, path: &self.identity.folder }, offset)
     }
 
     /// As `locate`, among the newest batches.
     fn locate_in_tail(&self, offset: Offset) -> Option<(u32, u32)> {
         let at = self.tail.partition_point(|batch| batch.last < offset);
-        // The first one remembered may not be the first one that matches.
+        // An earlier batch that is not cached may also match.
         if at == 0 && self.tail.front()?.position > 0 {
             return None;
         }
@@ -183,8 +183,8 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// The length of whole batches from `position` that fit `max_bytes`, as far as the index knows where batches begin;
-    /// a reader drops a batch that is cut off, so sending one is a waste, not an error.
+    /// The length of the complete batches from `position` that fit `max_bytes`, as far as the index knows their
+    /// boundaries. Readers drop a partial batch, so sending one is wasteful but not an error.
     fn whole_batches(&self, at: usize, position: u32, max_bytes: u32) -> Result<u32, Error> {
         let end = position.saturating_add(max_bytes);
         let begins = if at + 1 == self.segments.len()
@@ -192,8 +192,8 @@ impl<D: Disk> Log<D> {
         {
             self.tail.partition_point(|batch| batch.position <= end).checked_sub(1).map(|last| self.tail[last].position)
         } else {
-            let place = PartitionDir { disk: &self.disk, folder: &self.identity.folder };
-            self.segments[at].floor_offset(place, |entry| entry.position <= end)?.map(|entry| entry.position)
+            let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
+            self.segments[at].floor_offset(dir, |entry| entry.position <= end)?.map(|entry| entry.position)
         };
         Ok(begins.filter(|begins| *begins > position).map_or(max_bytes, |begins| begins - position))
     }

@@ -38,7 +38,7 @@ impl<D: Disk> Recall<D> {
             self.log.roll(now.wall)?;
         } else if self.log.segments.len() == 1 {
             // Compaction has left no record. An empty segment keeps the log start offset, so that no consumer is out of range.
-            self.log.make()?;
+            self.log.create_directory()?;
             // Kafka logs an error for a segment without index files.
             for suffix in [names::INDEX, names::TIMEINDEX] {
                 let path = names::path(&self.log.identity.folder, self.log.active_ref().base, suffix);
@@ -70,16 +70,20 @@ impl<D: Disk> Recall<D> {
 impl<D: Disk> Log<D> {
     pub fn begin_recall(&mut self, now: Now) -> Recall<D> {
         self.remote_state().has_begun_recall = true;
-        let folder = self.recall_folder().into();
-        let log =
-            Log::create(self.disk.clone(), Identity { folder, topic: self.identity.topic }, self.config.clone(), now);
+        let directory = self.recall_folder().into();
+        let log = Log::create(
+            self.disk.clone(),
+            Identity { folder: directory, topic: self.identity.topic },
+            self.config.clone(),
+            now,
+        );
         Recall { log, start: self.start, target: self.segments[0].base, is_prepared: false }
     }
 
     /// Whether a recall can still restore all remote records of this log.
     #[must_use]
     pub fn fits(&self, recall: &Recall<D>) -> bool {
-        // A move to another directory opens the log anew, and leaves the recall's files behind.
+        // A move to another directory reopens the log and leaves the recall's files behind.
         let is_own = self.remote.as_ref().is_some_and(|remote| remote.has_begun_recall);
         is_own && recall.target == self.segments[0].base && recall.start <= self.start
     }

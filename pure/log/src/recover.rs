@@ -30,26 +30,26 @@ pub struct Recovery<D: Disk = crate::DynDisk> {
     pub config: Arc<Config>,
     pub now: Now,
     pub trust: Trust,
-    /// Everything below was synced, as `recovery-point-offset-checkpoint` says; 0 where it says nothing.
+    /// The synced offset from `recovery-point-offset-checkpoint`, or 0 if it has no entry.
     pub recovery_point: Offset,
-    /// As `log-start-offset-checkpoint` says; 0 where it says nothing.
+    /// From `log-start-offset-checkpoint`, or 0 if it has no entry.
     pub start_offset: Offset,
-    /// As `cleaner-offset-checkpoint` says; 0 where it says nothing.
+    /// From `cleaner-offset-checkpoint`, or 0 if it has no entry.
     pub cleaned_to: Offset,
 }
 
-/// What recovery found, for the log of the broker.
+/// The findings of recovery, for the broker's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     pub segments: usize,
     pub scanned_bytes: u64,
     /// Bytes of a torn or corrupt tail that were cut off.
     pub cut_bytes: u64,
-    /// What an operator should know, one line each.
+    /// Messages for the operator, one line each.
     pub notes: Vec<String>,
 }
 
-/// A checkpoint of leader epochs larger than this is not one.
+/// A larger leader epoch checkpoint is invalid.
 const EPOCHS_BYTES_MAX: usize = 16 << 20;
 const METADATA_BYTES_MAX: usize = 4096;
 
@@ -62,17 +62,17 @@ impl<D: Disk> Recovery<D> {
             log.restart_at(self.start_offset, self.now.wall);
             return Ok((log, report));
         }
-        let contents = leftovers::clear(self.place(), &mut report.notes)?;
-        log.made = self.is_made(&contents)?;
+        let contents = leftovers::clear(self.partition_dir(), &mut report.notes)?;
+        log.is_created_on_disk = self.is_created(&contents)?;
         let epochs = self.load_epochs(&contents)?;
         log.epochs = epochs.clone().unwrap_or_default();
         if self.trust == Trust::PowerLost {
-            // The epochs of remote records cannot be learned again. They were synced before their segments were deleted.
+            // The epochs of remote records cannot be rebuilt. They were synced before their segments were deleted.
             let local_start = contents.remote_start.and(contents.segments.first().copied());
-            log.epochs.doubt(self.recovery_point.max(local_start.unwrap_or_default()));
+            log.epochs.mark_unconfirmed(self.recovery_point.max(local_start.unwrap_or_default()));
         }
         Loader::new(&self, &contents, &mut log, &mut report).run()?;
-        log.epochs.settle();
+        log.epochs.drop_unconfirmed();
         if epochs.is_none() {
             self.rebuild_epochs(&mut log)?;
         }
@@ -80,20 +80,20 @@ impl<D: Disk> Recovery<D> {
         self.load_producers(&mut log, &contents, &mut report)?;
         log.epochs_stale = log.epochs.truncate_end(log.end);
         log.epochs.truncate_start(log.first_retained());
-        // On a full disk the log is read all the same: what is missing in these files is in memory, and written before the
-        // next append, or with the next entries.
+        // The log must be readable on a full disk. What these files lack is in memory, and is written before the next
+        // append or with the next index entries.
         if log.epochs != epochs.unwrap_or_default() {
             match log.write_epochs() {
                 Err(Error::Full(_)) => log.epochs_stale = true,
                 written => written?,
             }
         }
-        if !log.made && log.size_bytes() > 0 {
+        if !log.is_created_on_disk && log.size_bytes() > 0 {
             self.write_topic_id(&mut log)?;
         }
         let last = log.segments.len() - 1;
         for (at, segment) in log.segments.iter_mut().enumerate() {
-            match segment.write_indexes(self.place()) {
+            match segment.write_indexes(self.partition_dir()) {
                 Err(Error::Full(_)) if at == last => {}
                 written => written?,
             }
@@ -103,8 +103,8 @@ impl<D: Disk> Recovery<D> {
         }
         log.segments.shrink_to_fit();
         if self.trust == Trust::PowerLost || self.config.flush_messages == 1 {
-            // What was cut off must not come back with the next power loss; and what waits for syncs to be committed
-            // must not seem uncommitted again.
+            // Truncated data must not reappear after the next power loss, and records whose commit requires a sync must
+            // not appear uncommitted again.
             let job = log.start_sync();
             log.sync_done(job.run())?;
         }
@@ -118,12 +118,12 @@ impl<D: Disk> Recovery<D> {
         Ok((log, report))
     }
 
-    pub(crate) fn place(&self) -> PartitionDir<'_, D> {
-        PartitionDir { disk: &self.disk, folder: &self.identity.folder }
+    pub(crate) fn partition_dir(&self) -> PartitionDir<'_, D> {
+        PartitionDir { disk: &self.disk, path: &self.identity.folder }
     }
 
-    /// False where `partition.metadata` is missing or torn, so that the next append writes it.
-    fn is_made(&self, contents: &Contents) -> Result<bool, Error> {
+    /// False if `partition.metadata` is missing or torn, so that the next append writes it.
+    fn is_created(&self, contents: &Contents) -> Result<bool, Error> {
         if !contents.has_metadata {
             return Ok(false);
         }
@@ -144,14 +144,14 @@ impl<D: Disk> Recovery<D> {
     fn write_topic_id(&self, log: &mut Log<D>) -> Result<(), Error> {
         let path = format!("{}/{}", self.identity.folder, names::PARTITION_METADATA);
         match self.disk.write_small(&path, &checkpoint::encode_partition_metadata(self.identity.topic), true) {
-            Ok(()) => log.made = true,
+            Ok(()) => log.is_created_on_disk = true,
             Err(error) if error.kind == ErrorKind::Full => {}
             Err(error) => return Err(error.into()),
         }
         Ok(())
     }
 
-    /// The checkpoint of leader epochs, where there is one that is whole.
+    /// The leader epoch checkpoint, if it exists and is valid.
     fn load_epochs(&self, contents: &Contents) -> Result<Option<Epochs>, Error> {
         if !contents.has_epochs {
             return Ok(None);
@@ -160,16 +160,18 @@ impl<D: Disk> Recovery<D> {
         Ok(Epochs::decode(&self.disk.read_small(&path, EPOCHS_BYTES_MAX)?))
     }
 
-    /// Takes the leader epochs from the batches.
+    /// Rebuilds the leader epochs from the batches.
     fn rebuild_epochs(&self, log: &mut Log<D>) -> Result<(), Error> {
         log.epochs.clear();
         let mut after = log.segments.first().map_or(log.start, |segment| segment.base);
         for segment in &mut log.segments {
             let (base, bytes) = (segment.base, segment.bytes);
-            let mut scan = Scan::new(segment.open(self.place(), Open::Write)?, 0, bytes);
-            while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(self.place(), base)))? {
+            let mut scan = Scan::new(segment.open(self.partition_dir(), Open::Write)?, 0, bytes);
+            while let Some(found) =
+                scan.next().map_err(|stop| stop.into_error(|| log_path(self.partition_dir(), base)))?
+            {
                 let header = &found.header;
-                log.epochs.learn(header.leader_epoch, after, header.base_offset);
+                log.epochs.observe(header.leader_epoch, after, header.base_offset);
                 after = header.next_offset();
             }
         }
@@ -191,21 +193,21 @@ impl<D: Disk> Recovery<D> {
                  offset"
             ));
             let bases: Vec<Offset> = log.segments.iter().map(|segment| segment.base).collect();
-            quarantine::segments(self.place(), &bases, &mut report.notes)?;
+            quarantine::segments(self.partition_dir(), &bases, &mut report.notes)?;
             log.restart_at(log.start, self.now.wall);
         }
         log.synced = self.recovery_point.clamp(log.segments[0].base.min(log.end), log.end);
         log.cleaned_to = if self.cleaned_to > log.end { log.start } else { self.cleaned_to.max(log.start) };
         log.cleaned_synced = log.cleaned_to;
-        log.folder_synced = log.made && self.recovery_point > Offset::ZERO;
+        log.directory_synced = log.is_created_on_disk && self.recovery_point > Offset::ZERO;
         Ok(())
     }
 
-    /// Rebuilds what is known of the producers: from the newest snapshot that holds, and the batches after it.
+    /// Rebuilds the producer state from the newest valid snapshot and the batches after it.
     fn load_producers(&self, log: &mut Log<D>, contents: &Contents, report: &mut Report) -> Result<(), Error> {
-        // Below the recovery point the transaction indexes were synced; above they are made anew.
+        // The transaction indexes are synced below the recovery point, and rebuilt above it.
         let below = match self.trust {
-            // Of what was before the first segment, its snapshot alone is left.
+            // The first segment's snapshot is all that remains of earlier records.
             Trust::PowerLost => self.recovery_point.max(log.segments[0].base).min(log.end),
             Trust::Stopped | Trust::Killed => log.end,
         };
@@ -224,8 +226,8 @@ impl<D: Disk> Recovery<D> {
 }
 
 impl<D: Disk> Log<D> {
-    /// The newest snapshot of the producers that is whole and not beyond `below`, with its offset; without one, nothing is
-    /// known where the log's first segment begins.
+    /// The newest valid producer snapshot at or below `below`, and its offset. Without one, returns an empty state at
+    /// the first segment's base offset.
     pub(crate) fn newest_snapshot(&self, below: Offset) -> Result<(Producers, Offset), Error> {
         let first = self.segments[0].base;
         let names = match self.disk.list(&self.identity.folder) {
@@ -248,26 +250,26 @@ impl<D: Disk> Log<D> {
         Ok((Producers::default(), first))
     }
 
-    /// Notes the producers of all batches from `from` on, and which transactions they aborted.
+    /// Replays the batches from `from` on into the producer state and the transaction indexes.
     pub(crate) fn replay(&mut self, from: Offset, report: &mut Report) -> Result<(), Error> {
         for at in self.segment_of(from)..self.segments.len() {
-            let place = PartitionDir { disk: &self.disk, folder: &self.identity.folder };
+            let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
             let segment = &mut self.segments[at];
             let base = segment.base;
-            let position = match segment.find(place, from)? {
+            let position = match segment.find(dir, from)? {
                 Some(first) => first.position,
                 // The transaction index may still list markers that were truncated.
                 None if segment.has_aborted => segment.bytes,
                 None => continue,
             };
-            let file = segment.open(place, Open::Read)?.clone();
+            let file = segment.open(dir, Open::Read)?.clone();
             let (before, torn) =
-                if segment.has_aborted { txn_index::read_whole(place, base)? } else { (Vec::new(), false) };
+                if segment.has_aborted { txn_index::read_whole(dir, base)? } else { (Vec::new(), false) };
             let mut aborted: Vec<Aborted> = before.clone();
             aborted.retain(|entry| entry.last_offset < from);
             let mut scan = Scan::new(&file, position, segment.bytes);
             report.scanned_bytes += u64::from(segment.bytes - position);
-            while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(place, base)))? {
+            while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {
                 let header = &found.header;
                 if header.base_offset < from || !header.has_producer() {
                     continue;
@@ -281,7 +283,7 @@ impl<D: Disk> Log<D> {
                 }
             }
             if torn || aborted != before {
-                txn_index::write(place, base, &aborted)?;
+                txn_index::write(dir, base, &aborted)?;
                 segment.sealed_synced = false;
                 self.sealed_unsynced = true;
             }

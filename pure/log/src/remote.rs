@@ -176,6 +176,6 @@ impl<D: Disk> Log<D> {
 }
 
 /// Whether a stopped node's partition directory may lack records that are only in remote storage.
-pub fn has_remote_records<D: Disk>(disk: &D, folder: &str) -> DiskResult<bool> {
-    Ok(disk.list(folder)?.iter().any(|name| matches!(names::parse(name), Some((_, names::REMOTE)))))
+pub fn has_remote_records<D: Disk>(disk: &D, directory: &str) -> DiskResult<bool> {
+    Ok(disk.list(directory)?.iter().any(|name| matches!(names::parse(name), Some((_, names::REMOTE)))))
 }

@@ -26,25 +26,25 @@ impl<D: Disk> Log<D> {
         if end <= start {
             return Ok(());
         }
-        self.make()?;
+        self.create_directory()?;
         self.start_unwritten = true;
-        self.remember_start()?;
+        self.persist_start()?;
         self.mark_remote_start(Some(start))?;
         let producers = producer_snapshot::decode(resume.producers.to_vec()).unwrap_or_default();
         let epochs = Epochs::from_entries(resume.epochs.iter().copied().filter(|(_, first)| *first < end));
-        let folder = self.identity.folder.clone();
+        let directory = self.identity.folder.clone();
         self.epochs_stale = true;
         self.disk.write_small(
-            &names::path(&folder, end, names::SNAPSHOT),
+            &names::path(&directory, end, names::SNAPSHOT),
             &producer_snapshot::encode(&producers),
             true,
         )?;
-        self.disk.write_small(&format!("{folder}/{}", names::LEADER_EPOCH_CHECKPOINT), &epochs.encode(), true)?;
-        self.disk.rename(&names::path(&folder, start, names::LOG), &names::path(&folder, end, names::LOG))?;
+        self.disk.write_small(&format!("{directory}/{}", names::LEADER_EPOCH_CHECKPOINT), &epochs.encode(), true)?;
+        self.disk.rename(&names::path(&directory, start, names::LOG), &names::path(&directory, end, names::LOG))?;
         self.segments = vec![Segment::new(end, now.wall)];
         (self.end, self.synced, self.snapshot_at, self.high_watermark) = (end, end, end, end);
         (self.producers, self.epochs, self.epochs_stale) = (producers, epochs, false);
-        Ok(self.disk.sync_folder(&folder)?)
+        Ok(self.disk.sync_folder(&directory)?)
     }
 
     /// Writes the markers of the transactions that began below `uploaded` and are still open here. Only decided records are

@@ -4,7 +4,7 @@ use crate::maintenance::older_than;
 use crate::{Disk, Error, Job, Log, Open, RemoveJob, names};
 use types::{Instant, Now, Offset, Timestamp};
 
-/// Renamed files that are removed when their time has come.
+/// Renamed files that are removed when their delay has passed.
 #[derive(Debug)]
 pub(crate) struct PendingDeletion {
     pub due: Instant,
@@ -12,7 +12,7 @@ pub(crate) struct PendingDeletion {
 }
 
 impl<D: Disk> Log<D> {
-    /// Deletes the segments at the front that nothing keeps any more.
+    /// Deletes the oldest segments that are no longer retained.
     pub(crate) fn retain(&mut self, now: Now) -> Result<(), Error> {
         let expired = self.deletable(now.wall);
         let count = expired.max(self.offloadable(now.wall));
@@ -24,16 +24,16 @@ impl<D: Disk> Log<D> {
         }
         if count == self.segments.len() {
             match self.roll(now.wall) {
-                // On a full disk deleting matters more than the last snapshot of the producers.
+                // On a full disk, deleting matters more than the last producer snapshot.
                 Err(Error::Full(_)) => self.begin_segment(now.wall),
                 other => other?,
             }
         }
         if self.segments[count..].iter().all(|segment| segment.bytes == 0) {
-            // The name of an empty segment is what remembers where the log goes on.
-            let place = Self::place(&self.disk, &self.identity);
+            // The file name of an empty segment preserves the log end offset.
+            let dir = Self::partition_dir(&self.disk, &self.identity);
             let active = self.segments.last_mut().expect("a log always has an active segment");
-            active.open(place, Open::Create)?;
+            active.open(dir, Open::Create)?;
             if count > expired {
                 self.disk.sync_folder(&self.identity.folder)?;
             }
@@ -130,8 +130,8 @@ impl<D: Disk> Log<D> {
         count
     }
 
-    /// Renames files of segments so that nothing finds them any more, and removes them after `file.delete.delay.ms`:
-    /// a reader may still be sending what it found before.
+    /// Renames segment files to hide them, and removes them after `file.delete.delay.ms`, because a response may still
+    /// be sending from them.
     pub(crate) fn schedule_deletion(&mut self, now: Now, bases: &[Offset], suffixes: &[&str]) -> Result<(), Error> {
         let mut paths = Vec::new();
         for base in bases {
@@ -159,7 +159,7 @@ impl<D: Disk> Log<D> {
         self.obsolete.push(path);
     }
 
-    /// Hands out the removal of files whose delay is over.
+    /// Creates the removal jobs for files whose delay has passed.
     pub(crate) fn remove_due_files(&mut self, now: Now, jobs: &mut Vec<Job<D>>) {
         if !self.obsolete.is_empty() {
             jobs.push(Job::Remove(RemoveJob::obsolete(self.disk.clone(), std::mem::take(&mut self.obsolete))));

@@ -3,9 +3,9 @@
 use crate::{DiskFile, Error};
 use record::{HEADER_BYTES, Header, Invalid};
 
-/// How much is read at once where batches are small.
+/// The read size for small batches.
 const CHUNK_BYTES: usize = 8 << 10;
-/// Above this batch size only headers are read, each with a call of its own.
+/// Above this batch size, only headers are read, with one call each.
 const HOP_BYTES: usize = 4 << 10;
 
 /// One batch in a file.

@@ -17,28 +17,28 @@ pub(crate) struct Segment<F> {
     pub times: Index<TimeEntry>,
     /// Bytes appended since the last index entry.
     pub unindexed_bytes: u32,
-    /// The largest timestamp of the first batch; -1 where there is none. Decides rolling by time.
+    /// The largest timestamp of the first batch, or -1. Determines time-based rolling.
     pub first_timestamp: Timestamp,
     pub max_timestamp: Timestamp,
     /// The last offset of the batch that has `max_timestamp`.
     pub max_timestamp_offset: Offset,
-    /// When it was begun, by the wall clock.
+    /// The wall-clock time of its creation.
     pub created: Timestamp,
-    /// When it was last written to, by the wall clock.
+    /// The wall-clock time of its last write.
     pub changed: Timestamp,
     /// It has a `.txnindex`.
     pub has_aborted: bool,
-    /// The name of its `.log` file is durable.
+    /// The directory entry of its `.log` file is durable.
     pub names_synced: bool,
     /// All its files were synced since it was sealed.
     pub sealed_synced: bool,
 }
 
-/// Which files of a segment to name.
+/// A partition directory and its disk.
 #[derive(Debug)]
 pub(crate) struct PartitionDir<'a, D> {
     pub disk: &'a D,
-    pub folder: &'a str,
+    pub path: &'a str,
 }
 
 impl<D> Clone for PartitionDir<'_, D> {
@@ -78,16 +78,15 @@ impl<F: DiskFile> Segment<F> {
         u32::try_from(offset.minus(self.base)).ok().filter(|relative| i32::try_from(*relative).is_ok())
     }
 
-    /// Opens the `.log` file where it is not open; for writing it is made where it does not exist.
-    pub(crate) fn open<D: Disk<File = F>>(&mut self, place: PartitionDir<'_, D>, how: Open) -> Result<&F, Error> {
+    /// Opens the `.log` file unless it is open. `Open::Create` creates it if it does not exist.
+    pub(crate) fn open<D: Disk<File = F>>(&mut self, dir: PartitionDir<'_, D>, how: Open) -> Result<&F, Error> {
         if self.file.is_none() {
-            self.file = Some(place.disk.open(&names::path(place.folder, self.base, names::LOG), how)?);
+            self.file = Some(dir.disk.open(&names::path(dir.path, self.base, names::LOG), how)?);
         }
         Ok(self.file.as_ref().expect("it was just opened"))
     }
 
-    /// Notes a batch that was written at the end: its index entries, timestamps and size. `interval` is
-    /// `index.interval.bytes`.
+    /// Updates the index entries, timestamps and size for an appended batch. `interval` is `index.interval.bytes`.
     pub(crate) fn note(&mut self, header: &Header, interval: u32, now: Timestamp) {
         let bytes = u32::try_from(header.size_bytes()).expect("a batch fits a segment");
         if self.bytes == 0 {
@@ -109,7 +108,7 @@ impl<F: DiskFile> Segment<F> {
         self.changed = now;
     }
 
-    /// Adds the largest timestamp so far to the time index, where it is above the last entry's.
+    /// Adds the largest timestamp so far to the time index, if it exceeds the last entry's.
     pub(crate) fn note_time(&mut self) {
         let Some(relative) = self.relative(self.max_timestamp_offset) else { return };
         if self.max_timestamp > self.times.newest().map_or(Timestamp::NONE, |entry| entry.timestamp) {
@@ -118,25 +117,25 @@ impl<F: DiskFile> Segment<F> {
     }
 
     /// Writes the index entries that are only in memory.
-    pub(crate) fn write_indexes<D: Disk<File = F>>(&mut self, place: PartitionDir<'_, D>) -> Result<(), Error> {
+    pub(crate) fn write_indexes<D: Disk<File = F>>(&mut self, dir: PartitionDir<'_, D>) -> Result<(), Error> {
         if self.times.written() == 0 && !self.times.is_written() && self.offsets.is_written() {
-            // Kafka's tools read the two side by side: a time index needs an offset index beside it, if an empty one.
-            place.disk.open(&names::path(place.folder, self.base, names::INDEX), Open::Create)?;
+            // Kafka's tools read both indexes together, so a time index needs an offset index, even an empty one.
+            dir.disk.open(&names::path(dir.path, self.base, names::INDEX), Open::Create)?;
         }
-        // Times first: after a crash between the two they say too much rather than too little.
-        write_index(&mut self.times, place, self.base, names::TIMEINDEX)?;
-        write_index(&mut self.offsets, place, self.base, names::INDEX)
+        // Time index first: after a crash in between, it has too many entries rather than too few.
+        write_index(&mut self.times, dir, self.base, names::TIMEINDEX)?;
+        write_index(&mut self.offsets, dir, self.base, names::INDEX)
     }
 
-    /// Forgets index entries at or beyond `end`, after the file was cut back to where the records below it end.
-    pub(crate) fn trim<D: Disk<File = F>>(&mut self, place: PartitionDir<'_, D>, end: Offset) -> Result<(), Error> {
+    /// Removes the index entries at or above `end`, after the file was truncated to that offset.
+    pub(crate) fn trim<D: Disk<File = F>>(&mut self, dir: PartitionDir<'_, D>, end: Offset) -> Result<(), Error> {
         let (base, bytes) = (self.base, self.bytes);
         let below = |relative: u32| base.plus(i64::from(relative)) < end;
         // Kafka 3 indexes an append of several batches by its first position and its last offset.
-        trim_index(&mut self.offsets, place, base, names::INDEX, |entry| {
+        trim_index(&mut self.offsets, dir, base, names::INDEX, |entry| {
             entry.position < bytes && below(entry.relative)
         })?;
-        trim_index(&mut self.times, place, base, names::TIMEINDEX, |entry| below(entry.relative))?;
+        trim_index(&mut self.times, dir, base, names::TIMEINDEX, |entry| below(entry.relative))?;
         if self.max_timestamp_offset >= end {
             let newest = self.times.newest();
             self.max_timestamp = newest.map_or(Timestamp::NONE, |entry| entry.timestamp);
@@ -148,7 +147,7 @@ impl<F: DiskFile> Segment<F> {
     /// The first batch that ends at or after `offset`.
     pub(crate) fn find<D: Disk<File = F>>(
         &mut self,
-        place: PartitionDir<'_, D>,
+        dir: PartitionDir<'_, D>,
         offset: Offset,
     ) -> Result<Option<Found>, Error> {
         if self.bytes == 0 {
@@ -156,16 +155,16 @@ impl<F: DiskFile> Segment<F> {
         }
         let base = self.base;
         let below = |entry: &OffsetEntry| base.plus(i64::from(entry.relative)) <= offset;
-        let from = self.floor_offset(place, below)?.map_or(0, |entry| entry.position);
+        let from = self.floor_offset(dir, below)?.map_or(0, |entry| entry.position);
         let end = self.bytes;
-        let file = self.open(place, Open::Read)?;
+        let file = self.open(dir, Open::Read)?;
         let mut scan = Scan::new(file, from, end);
         loop {
             match scan.next() {
                 Ok(Some(found)) if found.header.last_offset() >= offset => return Ok(Some(found)),
                 Ok(Some(_)) => {}
                 Ok(None) => return Ok(None),
-                Err(stop) => return Err(stop.into_error(|| log_path(place, base))),
+                Err(stop) => return Err(stop.into_error(|| log_path(dir, base))),
             }
         }
     }
@@ -173,35 +172,35 @@ impl<F: DiskFile> Segment<F> {
     /// The last entry of the offset index that satisfies `holds`.
     pub(crate) fn floor_offset<D: Disk<File = F>>(
         &self,
-        place: PartitionDir<'_, D>,
+        dir: PartitionDir<'_, D>,
         holds: impl Fn(&OffsetEntry) -> bool,
     ) -> Result<Option<OffsetEntry>, Error> {
-        Ok(floor(&self.offsets, place, self.base, names::INDEX, holds)?)
+        Ok(floor(&self.offsets, dir, self.base, names::INDEX, holds)?)
     }
 
     /// The last entry of the time index that satisfies `holds`.
     pub(crate) fn floor_time<D: Disk<File = F>>(
         &self,
-        place: PartitionDir<'_, D>,
+        dir: PartitionDir<'_, D>,
         holds: impl Fn(&TimeEntry) -> bool,
     ) -> Result<Option<TimeEntry>, Error> {
-        Ok(floor(&self.times, place, self.base, names::TIMEINDEX, holds)?)
+        Ok(floor(&self.times, dir, self.base, names::TIMEINDEX, holds)?)
     }
 }
 
-pub(crate) fn log_path<D: Disk>(place: PartitionDir<'_, D>, base: Offset) -> String {
-    place.disk.describe(&names::path(place.folder, base, names::LOG))
+pub(crate) fn log_path<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> String {
+    dir.disk.describe(&names::path(dir.path, base, names::LOG))
 }
 
 fn floor<D: Disk, E: Entry>(
     index: &Index<E>,
-    place: PartitionDir<'_, D>,
+    dir: PartitionDir<'_, D>,
     base: Offset,
     suffix: &str,
     holds: impl Fn(&E) -> bool,
 ) -> crate::DiskResult<Option<E>> {
     let file = match index.needs_file(&holds) {
-        true => Some(place.disk.open(&names::path(place.folder, base, suffix), Open::Read)?),
+        true => Some(dir.disk.open(&names::path(dir.path, base, suffix), Open::Read)?),
         false => None,
     };
     Ok(index.count_while(file.as_ref(), holds)?.1)
@@ -209,13 +208,13 @@ fn floor<D: Disk, E: Entry>(
 
 fn trim_index<D: Disk, E: Entry>(
     index: &mut Index<E>,
-    place: PartitionDir<'_, D>,
+    dir: PartitionDir<'_, D>,
     base: Offset,
     suffix: &str,
     holds: impl Fn(&E) -> bool,
 ) -> Result<(), Error> {
-    let path = names::path(place.folder, base, suffix);
-    let file = if index.written() > 0 { Some(place.disk.open(&path, Open::Write)?) } else { None };
+    let path = names::path(dir.path, base, suffix);
+    let file = if index.written() > 0 { Some(dir.disk.open(&path, Open::Write)?) } else { None };
     let (kept, newest) = index.count_while(file.as_ref(), holds)?;
     if index.truncate(kept, newest)
         && let Some(file) = file
@@ -227,7 +226,7 @@ fn trim_index<D: Disk, E: Entry>(
 
 fn write_index<D: Disk, E: Entry>(
     index: &mut Index<E>,
-    place: PartitionDir<'_, D>,
+    dir: PartitionDir<'_, D>,
     base: Offset,
     suffix: &str,
 ) -> Result<(), Error> {
@@ -235,7 +234,7 @@ fn write_index<D: Disk, E: Entry>(
         return Ok(());
     }
     let (position, bytes) = index.unwritten();
-    place.disk.open(&names::path(place.folder, base, suffix), Open::Create)?.write_at(position, &[&bytes])?;
+    dir.disk.open(&names::path(dir.path, base, suffix), Open::Create)?.write_at(position, &[&bytes])?;
     index.set_written();
     Ok(())
 }

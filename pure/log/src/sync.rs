@@ -3,13 +3,13 @@
 use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
 use types::Offset;
 
-/// Makes everything that was appended before it was made durable. Waits for the disk.
+/// Makes everything that was appended before its creation durable. Blocks on the disk.
 pub struct SyncJob<D: Disk = crate::DynDisk> {
     pub(crate) disk: D,
     files: Vec<D::File>,
     /// Files that are not open; one that does not exist needs no sync.
     paths: Vec<String>,
-    folders: Vec<String>,
+    directories: Vec<String>,
     up_to: Offset,
     cleaned_to: Offset,
     /// The segments below are durably deleted afterwards.
@@ -17,7 +17,7 @@ pub struct SyncJob<D: Disk = crate::DynDisk> {
     truncations: u32,
 }
 
-/// What became of a sync.
+/// The result of a sync.
 #[derive(Clone, Debug)]
 pub struct Synced {
     up_to: Offset,
@@ -29,7 +29,7 @@ pub struct Synced {
 }
 
 impl Synced {
-    /// Why nothing is durable, where that is so.
+    /// The error, if the sync failed.
     #[must_use]
     pub fn error(&self) -> Option<&DiskError> {
         self.result.as_ref().err()
@@ -54,17 +54,17 @@ impl<D: Disk> SyncJob<D> {
                 Err(error) => return Err(error),
             }
         }
-        self.folders.iter().try_for_each(|folder| self.disk.sync_folder(folder))
+        self.directories.iter().try_for_each(|directory| self.disk.sync_folder(directory))
     }
 }
 
 impl<D: Disk> Log<D> {
-    /// A sync of everything up to the log's end now.
+    /// Creates a job that syncs up to the current log end offset.
     pub fn start_sync(&mut self) -> SyncJob<D> {
         self.sync_from(true)
     }
 
-    /// A sync of the segments that are not written to any more.
+    /// Creates a job that syncs the sealed segments.
     pub fn start_sealed_sync(&mut self) -> SyncJob<D> {
         self.sync_from(false)
     }
@@ -80,14 +80,14 @@ impl<D: Disk> Log<D> {
             disk: self.disk.clone(),
             files: Vec::new(),
             paths: Vec::new(),
-            folders: Vec::new(),
+            directories: Vec::new(),
             up_to: if with_active { self.end } else { self.active_ref().base },
             cleaned_to: self.cleaned_to,
             deleted_to: Some(self.first_retained()).filter(|base| self.epochs.has_ended_before(*base)),
             truncations: self.truncations,
         };
         self.sealed_unsynced = false;
-        let folder = &self.identity.folder;
+        let directory = &self.identity.folder;
         let last = self.segments.len() - 1;
         let mut names_changed = job.deleted_to.is_some();
         for (at, segment) in self.segments.iter_mut().enumerate() {
@@ -96,44 +96,44 @@ impl<D: Disk> Log<D> {
                 continue;
             }
             if !sealed && !segment.names_synced {
-                // Where the segments below are deleted, it alone knows of their producers.
-                job.paths.push(names::path(folder, segment.base, names::SNAPSHOT));
+                // If the earlier segments are deleted, this snapshot is the only record of their producers.
+                job.paths.push(names::path(directory, segment.base, names::SNAPSHOT));
             }
             names_changed |= sealed || !segment.names_synced;
             segment.names_synced = true;
             segment.sealed_synced = sealed;
             match &segment.file {
                 Some(file) => job.files.push(file.clone()),
-                None => job.paths.push(names::path(folder, segment.base, names::LOG)),
+                None => job.paths.push(names::path(directory, segment.base, names::LOG)),
             }
             if segment.has_aborted && !sealed {
-                job.paths.push(names::path(folder, segment.base, names::TXNINDEX));
+                job.paths.push(names::path(directory, segment.base, names::TXNINDEX));
                 names_changed = true;
             }
-            // The active segment's other indexes are made anew after a power loss; those of a sealed one are trusted.
+            // The active segment's other indexes are rebuilt after a power loss; those of a sealed one are trusted.
             if sealed {
                 for suffix in [names::INDEX, names::TIMEINDEX, names::TXNINDEX, names::SNAPSHOT] {
-                    job.paths.push(names::path(folder, segment.base, suffix));
+                    job.paths.push(names::path(directory, segment.base, suffix));
                 }
             }
         }
         if std::mem::take(&mut self.epochs_unsynced) {
-            job.paths.push(format!("{folder}/{}", names::LEADER_EPOCH_CHECKPOINT));
+            job.paths.push(format!("{directory}/{}", names::LEADER_EPOCH_CHECKPOINT));
             names_changed = true;
         }
-        if self.made && !std::mem::replace(&mut self.folder_synced, true) {
-            job.paths.push(format!("{folder}/{}", names::PARTITION_METADATA));
-            job.folders.push(String::new());
+        if self.is_created_on_disk && !std::mem::replace(&mut self.directory_synced, true) {
+            job.paths.push(format!("{directory}/{}", names::PARTITION_METADATA));
+            job.directories.push(String::new());
             names_changed = true;
         }
         if names_changed {
-            job.folders.push(folder.to_string());
+            job.directories.push(directory.to_string());
         }
         job
     }
 
-    /// A sync that fails may have lost what it should have kept, so the log must not be used any more. One that could not
-    /// open its files has lost nothing and is begun anew.
+    /// A failed sync may have lost data, so it is fatal. One that could not open its files has lost nothing and is
+    /// retried.
     pub fn sync_done(&mut self, synced: Synced) -> Result<(), Error> {
         match synced.result {
             Ok(()) => {}
@@ -163,9 +163,9 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// What the last sync was to cover the next one covers again.
+    /// Marks everything as unsynced, so that the next sync repeats the last one.
     fn forget_syncs(&mut self) {
-        (self.sealed_unsynced, self.epochs_unsynced, self.folder_synced) = (true, true, false);
+        (self.sealed_unsynced, self.epochs_unsynced, self.directory_synced) = (true, true, false);
         for segment in &mut self.segments {
             (segment.sealed_synced, segment.names_synced) = (false, false);
         }

@@ -7,7 +7,7 @@ use types::Offset;
 
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// True where a whole batch that continues the log begins at or after `position`.
+/// Whether a complete batch that continues the log starts at or after `position`.
 pub(crate) fn batch_follows<F: DiskFile>(file: &F, position: u32, length: u32, end: Offset) -> Result<bool, Error> {
     let mut at = position;
     let mut buffer = window(position, length);

@@ -29,7 +29,7 @@ impl<D: Disk> Log<D> {
     /// The first of the records that have the largest timestamp.
     pub fn max_timestamp(&mut self) -> Result<Option<Dated>, Error> {
         let first = self.segment_of(self.start);
-        // The first of those that are equal: a later one must be larger to count.
+        // On a tie, the earliest segment wins.
         let mut best = first;
         for at in first..self.segments.len() {
             if self.segments[at].max_timestamp > self.segments[best].max_timestamp {
@@ -44,15 +44,15 @@ impl<D: Disk> Log<D> {
     /// As `offset_for_timestamp`, in segment `at`.
     fn first_from(&mut self, at: usize, timestamp: Timestamp) -> Result<Option<Dated>, Error> {
         let file = self.file(at)?;
-        let place = PartitionDir { disk: &self.disk, folder: &self.identity.folder };
+        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         let segment = &mut self.segments[at];
         // Every record up to that entry's offset is older.
-        let older = segment.floor_time(place, |entry| entry.timestamp < timestamp)?;
+        let older = segment.floor_time(dir, |entry| entry.timestamp < timestamp)?;
         let offset = older.map_or(segment.base, |entry| segment.base.plus(i64::from(entry.relative))).max(self.start);
-        let Some(mut found) = segment.find(place, offset)? else { return Ok(None) };
+        let Some(mut found) = segment.find(dir, offset)? else { return Ok(None) };
         let base = segment.base;
         let mut scan = crate::scan::Scan::new(&file, found.position, segment.bytes);
-        while let Some(next) = scan.next().map_err(|stop| stop.into_error(|| log_path(place, base)))? {
+        while let Some(next) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {
             found = next;
             if found.header.max_timestamp < timestamp {
                 continue;
@@ -63,7 +63,7 @@ impl<D: Disk> Log<D> {
                     true => Error::Unreadable { offset: found.header.base_offset, why },
                     false => {
                         let position = u64::from(found.position);
-                        Error::Corrupt { path: log_path(place, base), position, why: why.to_string() }
+                        Error::Corrupt { path: log_path(dir, base), position, why: why.to_string() }
                     }
                 })?;
             if let Some((offset, timestamp)) = first {

@@ -20,11 +20,11 @@ impl<D: Disk> Log<D> {
         self.forget_uploads();
         self.truncations = self.truncations.wrapping_add(1);
         let keep = self.segment_of(end.plus(-1)) + 1;
-        let gone: Vec<Offset> = self.segments[keep..].iter().map(|segment| segment.base).collect();
+        let removed: Vec<Offset> = self.segments[keep..].iter().map(|segment| segment.base).collect();
         self.segments.truncate(keep);
-        self.remove_segments(&gone)?;
+        self.remove_segments(&removed)?;
         self.tail.clear();
-        self.open_sealed.retain(|base| !gone.contains(base));
+        self.open_sealed.retain(|base| !removed.contains(base));
         self.cut_active(end)?;
         self.end = self.find_end()?;
         self.start = self.start.min(self.end);
@@ -41,57 +41,57 @@ impl<D: Disk> Log<D> {
     /// Removes everything; the next record gets offset `start`.
     pub fn truncate_fully_and_start_at(&mut self, now: Now, start: Offset) -> Result<(), Error> {
         self.truncations = self.truncations.wrapping_add(1);
-        let gone: Vec<Offset> = self.segments.iter().map(|segment| segment.base).collect();
+        let removed: Vec<Offset> = self.segments.iter().map(|segment| segment.base).collect();
         let snapshot = self.snapshot_at;
         self.restart_at(start, now.wall);
         self.high_watermark = start;
         self.forget_uploads();
         if self.disk.exists(&self.identity.folder) {
-            self.remove_segments(&gone)?;
+            self.remove_segments(&removed)?;
             self.mark_remote_start(None)?;
             self.disk.remove(&names::path(&self.identity.folder, snapshot, names::SNAPSHOT))?;
             self.disk.sync_folder(&self.identity.folder)?;
         }
         self.start_unwritten = true;
-        self.try_remember_start()
+        self.try_persist_start()
     }
 
-    /// A full disk takes it later.
-    pub(crate) fn try_remember_start(&mut self) -> Result<(), Error> {
-        match self.remember_start() {
+    /// On a full disk, it is retried later.
+    pub(crate) fn try_persist_start(&mut self) -> Result<(), Error> {
+        match self.persist_start() {
             Err(Error::Full(_)) => Ok(()),
-            remembered => remembered,
+            result => result,
         }
     }
 
-    /// Writes down where an empty log begins, where that is not done yet.
-    pub(crate) fn remember_start(&mut self) -> Result<(), Error> {
+    /// Persists the start offset of an empty log, unless that is done.
+    pub(crate) fn persist_start(&mut self) -> Result<(), Error> {
         if !self.start_unwritten {
             return Ok(());
         }
         if self.start > Offset::ZERO {
-            // A log that nothing was appended to has no folder, and would begin at 0 again after a start.
-            self.make()?;
+            // A log without appends has no directory, and would start at 0 again after a restart.
+            self.create_directory()?;
         }
         if self.disk.exists(&self.identity.folder) {
             self.shrink_epochs()?;
-            // The name of the empty segment is what remembers where the log goes on.
-            let place = PartitionDir { disk: &self.disk, folder: &self.identity.folder };
-            self.segments[0].open(place, Open::Create)?;
+            // The file name of the empty segment preserves the log end offset.
+            let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
+            self.segments[0].open(dir, Open::Create)?;
             self.disk.sync_folder(&self.identity.folder)?;
         }
-        if self.made && !self.folder_synced {
+        if self.is_created_on_disk && !self.directory_synced {
             let metadata = format!("{}/{}", self.identity.folder, names::PARTITION_METADATA);
             self.disk.open(&metadata, Open::Read)?.sync()?;
             self.disk.sync_folder("")?;
-            self.folder_synced = true;
+            self.directory_synced = true;
         }
         self.start_unwritten = false;
         Ok(())
     }
 
-    /// Writes fewer epochs than before, also where the disk is full: a start without their checkpoint takes them from the
-    /// batches.
+    /// Persists a truncated epoch cache. On a full disk it deletes the old checkpoint first: without one, recovery
+    /// rebuilds the epochs from the batches.
     fn shrink_epochs(&mut self) -> Result<(), Error> {
         self.epochs_stale = true;
         match self.write_epochs() {
@@ -103,8 +103,8 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Records that were taken back must not come back with a power loss, nor with a hole where this fails half-way: the
-    /// newest go first, and each for good.
+    /// Removes segments newest first and syncs each removal, so that a power loss cannot restore truncated records and
+    /// a failure halfway leaves no gap.
     fn remove_segments(&self, bases: &[Offset]) -> Result<(), Error> {
         for base in bases.iter().rev() {
             for suffix in names::SEGMENT_SUFFIXES {
@@ -115,44 +115,44 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Cuts the last segment at its first batch that reaches `end`.
+    /// Truncates the active segment at the first batch that reaches `end`.
     fn cut_active(&mut self, end: Offset) -> Result<(), Error> {
-        let place = PartitionDir { disk: &self.disk, folder: &self.identity.folder };
+        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         let active = self.segments.last_mut().expect("one segment is kept");
-        let position = active.find(place, end)?.map_or(active.bytes, |found| found.position);
-        // It was opened for reading where it was sealed.
+        let position = active.find(dir, end)?.map_or(active.bytes, |found| found.position);
+        // A sealed segment's file is open read-only.
         active.file = None;
-        let file = active.open(place, Open::Write)?;
+        let file = active.open(dir, Open::Write)?;
         file.truncate(u64::from(position))?;
         file.sync()?;
         active.bytes = position;
-        active.trim(place, end)
+        active.trim(dir, end)
     }
 
-    /// Where the last segment ends, by its last batches; what is not in its indexes is noted again.
+    /// Finds the end offset of the active segment by scanning its last batches, and indexes them again.
     fn find_end(&mut self) -> Result<Offset, Error> {
-        let place = PartitionDir { disk: &self.disk, folder: &self.identity.folder };
+        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         let interval = self.config.index_interval_bytes;
         let active = self.segments.last_mut().expect("one segment is kept");
         let (base, bytes, changed) = (active.base, active.bytes, active.changed);
         let from = active.offsets.newest().map_or(0, |entry| entry.position);
-        let file = active.open(place, Open::Write)?.clone();
+        let file = active.open(dir, Open::Write)?.clone();
         let mut scan = Scan::new(&file, from, bytes);
         let mut end = base;
         active.bytes = from;
         active.unindexed_bytes = 0;
-        while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(place, base)))? {
+        while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {
             active.note(&found.header, interval, changed);
             end = found.header.next_offset();
         }
         Ok(end)
     }
 
-    /// Producers as they were at the log's end: from the newest snapshot below it.
+    /// Rebuilds the producer state at the log end offset from the newest snapshot at or below it.
     fn reload_producers(&mut self) -> Result<(), Error> {
-        let folder = self.identity.folder.clone();
+        let directory = self.identity.folder.clone();
         if self.snapshot_at > self.end {
-            self.disk.remove(&names::path(&folder, self.snapshot_at, names::SNAPSHOT))?;
+            self.disk.remove(&names::path(&directory, self.snapshot_at, names::SNAPSHOT))?;
         }
         let (producers, from) = self.newest_snapshot(self.end)?;
         self.producers = producers;

@@ -16,9 +16,9 @@ const BYTES_MAX: usize = 256 << 20;
 pub(crate) struct Aborted {
     pub producer_id: ProducerId,
     pub first_offset: Offset,
-    /// The marker's.
+    /// The offset of the marker.
     pub last_offset: Offset,
-    /// Where the last stable offset went when the transaction ended: no earlier abort can reach beyond it.
+    /// The last stable offset when the transaction ended. No transaction that is aborted later starts below it.
     pub last_stable_offset: Offset,
 }
 
@@ -61,8 +61,8 @@ impl Aborted {
 }
 
 /// The entries of a segment's `.txnindex` up to the first invalid one, and whether there is such an entry.
-pub(crate) fn read_whole<D: Disk>(place: PartitionDir<'_, D>, base: Offset) -> Result<(Vec<Aborted>, bool), Error> {
-    let bytes = match place.disk.read_small(&names::path(place.folder, base, names::TXNINDEX), BYTES_MAX) {
+pub(crate) fn read_whole<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<(Vec<Aborted>, bool), Error> {
+    let bytes = match dir.disk.read_small(&names::path(dir.path, base, names::TXNINDEX), BYTES_MAX) {
         Err(error) if error.kind == ErrorKind::NotFound => Vec::new(),
         read => read?,
     };
@@ -78,9 +78,9 @@ pub(crate) fn read_whole<D: Disk>(place: PartitionDir<'_, D>, base: Offset) -> R
     Ok((entries, torn))
 }
 
-/// The entries of a segment's `.txnindex`; none where there is no such file.
-pub(crate) fn read<D: Disk>(place: PartitionDir<'_, D>, base: Offset) -> Result<Vec<Aborted>, Error> {
-    let Some(index) = IndexFile::open(place, base)? else { return Ok(Vec::new()) };
+/// The entries of a segment's `.txnindex`; empty if the file does not exist.
+pub(crate) fn read<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<Vec<Aborted>, Error> {
+    let Some(index) = IndexFile::open(dir, base)? else { return Ok(Vec::new()) };
     let mut entries = Vec::new();
     for block in 0..index.blocks() {
         entries.extend(index.block(block)?);
@@ -89,17 +89,17 @@ pub(crate) fn read<D: Disk>(place: PartitionDir<'_, D>, base: Offset) -> Result<
 }
 
 /// Replaces a segment's `.txnindex`; without entries there is none.
-pub(crate) fn write<D: Disk>(place: PartitionDir<'_, D>, base: Offset, entries: &[Aborted]) -> Result<(), Error> {
-    let path = names::path(place.folder, base, names::TXNINDEX);
+pub(crate) fn write<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, entries: &[Aborted]) -> Result<(), Error> {
+    let path = names::path(dir.path, base, names::TXNINDEX);
     if entries.is_empty() {
-        return Ok(place.disk.remove(&path)?);
+        return Ok(dir.disk.remove(&path)?);
     }
     let bytes: Vec<u8> = entries.iter().flat_map(Aborted::encode).collect();
-    Ok(place.disk.write_small(&path, &bytes, false)?)
+    Ok(dir.disk.write_small(&path, &bytes, false)?)
 }
 
 impl Completed {
-    /// Its entry in the index, where it was aborted. `producers` knows of its end already.
+    /// Its index entry, if it was aborted. Its marker must already be applied to `producers`.
     pub(crate) fn aborted(&self, producers: &Producers) -> Option<Aborted> {
         self.aborted.then(|| Aborted {
             producer_id: self.producer_id,
@@ -111,7 +111,7 @@ impl Completed {
 }
 
 impl<D: Disk> Log<D> {
-    /// Notes the end of a transaction in the active segment's index, where it was aborted.
+    /// Adds a completed transaction to the active segment's transaction index, if it was aborted.
     pub(crate) fn note_completed(&mut self, completed: &Completed) -> Result<(), Error> {
         let Some(entry) = completed.aborted(&self.producers) else { return Ok(()) };
         let active = self.segments.last_mut().expect("a log always has an active segment");
@@ -128,7 +128,7 @@ impl<D: Disk> Log<D> {
         })
     }
 
-    /// The aborted transactions that have records from `from` up to `upper`, as a reader of committed records needs them.
+    /// The aborted transactions with records from `from` up to `upper`, for a `read_committed` fetch.
     pub fn aborted(&self, from: Offset, upper: Offset) -> Result<Vec<(ProducerId, Offset)>, Error> {
         Ok(self.aborted_ranges(from, upper)?.iter().map(|range| (range.producer_id, range.first_offset)).collect())
     }
@@ -139,7 +139,9 @@ impl<D: Disk> Log<D> {
             if !segment.has_aborted {
                 continue;
             }
-            let Some(index) = IndexFile::open(Self::place(&self.disk, &self.identity), segment.base)? else { continue };
+            let Some(index) = IndexFile::open(Self::partition_dir(&self.disk, &self.identity), segment.base)? else {
+                continue;
+            };
             for block in index.first_block(from)?..index.blocks() {
                 for entry in index.block(block)? {
                     let Aborted { producer_id, first_offset, last_offset, .. } = entry;
@@ -178,18 +180,18 @@ struct IndexFile<'a, D: Disk> {
 }
 
 impl<'a, D: Disk> IndexFile<'a, D> {
-    fn open(place: PartitionDir<'a, D>, base: Offset) -> Result<Option<IndexFile<'a, D>>, Error> {
-        let path = names::path(place.folder, base, names::TXNINDEX);
-        let file = match place.disk.open(&path, Open::Read) {
+    fn open(dir: PartitionDir<'a, D>, base: Offset) -> Result<Option<IndexFile<'a, D>>, Error> {
+        let path = names::path(dir.path, base, names::TXNINDEX);
+        let file = match dir.disk.open(&path, Open::Read) {
             Err(error) if error.kind == ErrorKind::NotFound => return Ok(None),
             opened => opened?,
         };
         let bytes = file.length()?;
         if bytes > BYTES_MAX as u64 {
             let why = "the file exceeds the maximum transaction index size".to_owned();
-            return Err(Error::Corrupt { path: place.disk.describe(&path), position: BYTES_MAX as u64, why });
+            return Err(Error::Corrupt { path: dir.disk.describe(&path), position: BYTES_MAX as u64, why });
         }
-        Ok(Some(IndexFile { disk: place.disk, path, file, bytes }))
+        Ok(Some(IndexFile { disk: dir.disk, path, file, bytes }))
     }
 
     fn blocks(&self) -> u64 {
@@ -232,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_are_kafkas_bytes() {
+    fn entries_use_kafkas_format() {
         let entry = Aborted {
             producer_id: ProducerId(1),
             first_offset: Offset(2),

@@ -6,17 +6,17 @@ use crate::segment::{PartitionDir, log_path};
 use crate::{Disk, DiskFile, Error, ErrorKind, Identity, Log, Open, names};
 use types::Offset;
 
-/// Reads batches and compares their checksums.
+/// Reads batches and verifies their checksums.
 pub struct VerifyJob<D> {
     pub(crate) disk: D,
     identity: Identity,
-    /// Segments with the bytes that are to be read of each.
+    /// The base offset of each segment and the number of bytes to read.
     segments: Vec<(Offset, u32)>,
     unverified: (Offset, Offset),
     truncations: u32,
 }
 
-/// What was found.
+/// The result of a verification.
 #[derive(Debug)]
 pub struct Verified {
     unverified: (Offset, Offset),
@@ -37,22 +37,22 @@ impl<D: Disk> VerifyJob<D> {
     }
 
     fn verify(&self, base: Offset, bytes: u32) -> Result<(), Error> {
-        let place = PartitionDir { disk: &self.disk, folder: &self.identity.folder };
-        let file = match self.disk.open(&names::path(place.folder, base, names::LOG), Open::Read) {
+        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
+        let file = match self.disk.open(&names::path(dir.path, base, names::LOG), Open::Read) {
             Ok(file) => file,
-            // Retention or compaction were faster.
+            // Retention or compaction has removed it.
             Err(error) if error.kind == ErrorKind::NotFound => return Ok(()),
             Err(error) => return Err(error.into()),
         };
         let bytes = bytes.min(u32::try_from(file.length()?).unwrap_or(u32::MAX));
         let mut reader = BatchReader::new(&file, bytes);
-        while reader.next().map_err(|stop| stop.into_error(|| log_path(place, base)))?.is_some() {}
+        while reader.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))?.is_some() {}
         Ok(())
     }
 }
 
 impl<D: Disk> Log<D> {
-    /// The check of what the last run left unsynced, once.
+    /// Starts the one-time verification of the data that the previous run left unsynced.
     pub(crate) fn start_verify(&mut self) -> Option<VerifyJob<D>> {
         let (from, to) = self.unverified.take()?;
         self.verifying = true;
@@ -67,7 +67,7 @@ impl<D: Disk> Log<D> {
         })
     }
 
-    /// Where the log was cut back meanwhile, what was read may have been half of something: it is read once more.
+    /// After a concurrent truncation, the job may have read a partial batch, so a failure is retried.
     pub(crate) fn verified(&mut self, verified: Verified) -> Result<(), Error> {
         self.verifying = false;
         if verified.result.is_err() && verified.truncations != self.truncations {

@@ -20,7 +20,7 @@ enum Step {
     PutIn(u8, Vec<(u8, Option<u16>)>),
     End(u8, bool),
     Clean,
-    /// The compaction's files are put in place up to so many renames, then the broker is killed.
+    /// Kills the broker after this many renames of the segment swap.
     CleanAndKill(u8),
     CleanAndLosePower,
     Restart,
@@ -214,7 +214,7 @@ impl World {
         }
     }
 
-    /// What a reader of committed records makes of the log.
+    /// The table that a `read_committed` consumer builds from the log.
     fn read_table(&mut self) -> Table {
         let mut table = Table::new();
         let stable = self.log.first_unstable_offset().unwrap_or(self.log.end_offset());
@@ -253,7 +253,7 @@ impl World {
         let mut expected = self.table.clone();
         let stable = self.log.first_unstable_offset().unwrap_or(self.log.end_offset());
         let found = self.read_table();
-        // Beyond the first open transaction a committed reader sees nothing, and what it saw below may be superseded.
+        // A `read_committed` consumer stops at the last stable offset, and what it read below may be superseded.
         for (key, (offset, value)) in &found {
             match expected.remove(key) {
                 Some(latest) if latest.0 < stable.0 => assert_eq!((*offset, *value), latest, "key {key}"),
@@ -278,7 +278,7 @@ impl World {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
-    fn the_latest_record_of_each_key_stays(seed in any::<u64>(), steps in prop::collection::vec(step(), 1..80)) {
+    fn the_latest_record_of_each_key_is_retained(seed in any::<u64>(), steps in prop::collection::vec(step(), 1..80)) {
         let mut world = World::new(seed);
         for step in &steps {
             world.step(step);
@@ -287,7 +287,7 @@ proptest! {
 }
 
 #[test]
-fn superseded_records_and_old_tombstones_go() {
+fn superseded_records_and_expired_tombstones_are_removed() {
     let mut world = World::new(1);
     for round in 0..40 {
         world.step(&Step::Put(vec![(1, Some(100)), (2, Some(round)), (3, None)]));
@@ -304,7 +304,7 @@ fn superseded_records_and_old_tombstones_go() {
     assert_eq!(keys, [1, 2, 4, 5]);
 }
 
-/// A power loss may undo what compaction put in place, and leave the checkpoint that says how far it had looked.
+/// A power loss may undo a segment swap but keep the cleaner checkpoint.
 #[test]
 fn a_key_does_not_come_back_when_a_compaction_is_lost() {
     for seed in 0..20 {
@@ -321,7 +321,7 @@ fn a_key_does_not_come_back_when_a_compaction_is_lost() {
     }
 }
 
-/// A transaction whose marker is below what a compaction has to look at must not count for its producer's later ones.
+/// An abort marker below the dirty range must not apply to its producer's later transactions.
 #[test]
 fn an_aborted_transaction_does_not_hide_a_later_one() {
     let mut world = World::new(1);

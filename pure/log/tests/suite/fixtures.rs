@@ -17,7 +17,7 @@ struct World {
     config: Arc<Config>,
     log: Log<MemoryDisk>,
     clock: i64,
-    said: String,
+    transcript: String,
 }
 
 fn identity() -> Identity {
@@ -29,7 +29,7 @@ impl World {
         let disk = MemoryDisk::new(1);
         let config = Arc::new(config);
         let log = Log::create(disk.clone(), identity(), config.clone(), Now::default());
-        World { disk, config, log, clock: 0, said: String::new() }
+        World { disk, config, log, clock: 0, transcript: String::new() }
     }
 
     fn now(&self) -> Now {
@@ -47,7 +47,7 @@ impl World {
         appended
     }
 
-    /// Appends as a producer and notes the outcome.
+    /// Appends as a producer and records the outcome.
     fn produce(&mut self, id: i64, epoch: i16, sequence: i32, count: usize) {
         let template = Template {
             producer_id: ProducerId(id),
@@ -60,7 +60,7 @@ impl World {
             Ok(done) => format!("{}..{}", done.base_offset, done.last_offset),
             Err(error) => error.to_string(),
         };
-        writeln!(self.said, "producer {id} epoch {epoch} sequence {sequence}: {outcome}").unwrap();
+        writeln!(self.transcript, "producer {id} epoch {epoch} sequence {sequence}: {outcome}").unwrap();
     }
 
     fn tick(&mut self) {
@@ -135,16 +135,16 @@ fn idempotent_producers() {
     // Five batches are remembered across a clean stop, and across a kill.
     world.log.stop().unwrap();
     let stopped = world.recover(Trust::Stopped);
-    world.said.push_str(&stopped);
+    world.transcript.push_str(&stopped);
     world.produce(1, 0, 4, 1);
     world.produce(1, 0, 8, 1);
     let killed = world.recover(Trust::Killed);
-    world.said.push_str(&killed);
+    world.transcript.push_str(&killed);
     world.produce(1, 0, 5, 1);
     world.produce(1, 0, 4, 1);
     world.produce(3, 0, i32::MAX - 1, 2);
     check(
-        &world.said,
+        &world.transcript,
         &expect![[r#"
             producer 1 epoch 0 sequence 0: 0..1
             producer 1 epoch 0 sequence 2: 2..2
@@ -332,7 +332,7 @@ fn retention_deletes_whole_segments_after_a_delay() {
 }
 
 #[test]
-fn damage_is_cut_or_reported() {
+fn corruption_is_truncated_or_reported() {
     let mut out = String::new();
     type Act<'a> = &'a dyn Fn(&World);
     let damage: [(&str, Act<'_>); 5] = [
@@ -358,7 +358,7 @@ fn damage_is_cut_or_reported() {
             write!(out, "{name}, {trust:?}: {}", world.recover(trust)).unwrap();
         }
     }
-    // What is behind an index entry is not read at the start, but soon after.
+    // Data before the last index entry is not read at startup, but verified soon after.
     let mut world = World::new(Config { index_interval_bytes: 100, ..Config::default() });
     for _ in 0..5 {
         world.append(Template::default(), 1, 300).unwrap();
@@ -374,7 +374,7 @@ fn damage_is_cut_or_reported() {
             writeln!(out, "{error}").unwrap();
         }
     }
-    // Synced records that are damaged are not cut after a power loss.
+    // Corrupt synced records are not truncated after a power loss.
     let mut world = World::new(Config::default());
     for _ in 0..5 {
         world.append(Template::default(), 1, 300).unwrap();
@@ -418,12 +418,12 @@ fn transactions_and_their_index() {
     let mut out = String::new();
     world.append(of(1), 2, 10).unwrap();
     world.append(of(2), 1, 10).unwrap();
-    let say = |world: &World, out: &mut String| {
+    let print_state = |world: &World, out: &mut String| {
         let aborted = world.log.aborted(Offset(0), world.log.end_offset()).unwrap();
         let aborted: Vec<(i64, i64)> = aborted.into_iter().map(|(id, first)| (id.0, first.0)).collect();
         writeln!(out, "unstable {:?} aborted {aborted:?}", world.log.first_unstable_offset().map(|at| at.0)).unwrap();
     };
-    say(&world, &mut out);
+    print_state(&world, &mut out);
     for (id, commit, epoch) in [(2, false, 5), (1, true, 5), (2, true, 4)] {
         let marker = EndTransaction { commit, coordinator_epoch: epoch }.batch(of(id), Timestamp(9));
         let mut batches = record::validate(marker, &Rules::default()).unwrap();
@@ -431,12 +431,12 @@ fn transactions_and_their_index() {
             Ok(done) => writeln!(out, "marker of {id} at {}", done.base_offset).unwrap(),
             Err(error) => writeln!(out, "{error}").unwrap(),
         }
-        say(&world, &mut out);
+        print_state(&world, &mut out);
         world.log.set_high_watermark(world.log.end_offset());
-        say(&world, &mut out);
+        print_state(&world, &mut out);
     }
     out.push_str(&world.recover(Trust::Killed));
-    say(&world, &mut out);
+    print_state(&world, &mut out);
     check(
         &out,
         &expect![[r#"
@@ -456,9 +456,9 @@ fn transactions_and_their_index() {
     );
 }
 
-/// A leader takes the first records of a transaction once its coordinator has said that it will end it there.
+/// A leader accepts a transaction's first records only after the coordinator has confirmed the partition.
 #[test]
-fn who_writes_first_in_a_transaction_is_asked_about() {
+fn the_first_write_of_a_transaction_requires_verification() {
     let mut world = World::new(Config::default());
     let of = |epoch: i16| Template {
         producer_id: ProducerId(1),
@@ -467,8 +467,8 @@ fn who_writes_first_in_a_transaction_is_asked_about() {
         transactional: true,
         ..Template::default()
     };
-    let admit = |world: &mut World, epoch: i16, verified: Option<u64>, question: u64| {
-        world.log.admit_producer(ProducerId(1), ProducerEpoch(epoch), verified, question)
+    let admit = |world: &mut World, epoch: i16, verified: Option<u64>, guard: u64| {
+        world.log.admit_producer(ProducerId(1), ProducerEpoch(epoch), verified, guard)
     };
     let end = |world: &mut World, epoch: i16| {
         let marker = EndTransaction { commit: true, coordinator_epoch: 0 }.batch(of(epoch), Timestamp(9));
@@ -478,16 +478,16 @@ fn who_writes_first_in_a_transaction_is_asked_about() {
     };
     assert_eq!(admit(&mut world, 0, None, 7), Admission::Ask(7));
     assert_eq!(admit(&mut world, 0, None, 8), Admission::Ask(7), "one question is enough");
-    // An epoch that nobody has takes nothing from the one that somebody has.
+    // A bogus epoch does not displace the guard of the valid one.
     assert_eq!(admit(&mut world, 9, None, 9), Admission::Ask(9));
     assert_eq!(admit(&mut world, 0, Some(7), 10), Admission::Granted);
     world.append(of(0), 1, 10).unwrap();
     assert_eq!(admit(&mut world, 0, None, 11), Admission::Granted, "its transaction is open");
-    // The next one is asked about before the marker of this one is here, which says nothing of the next.
+    // The next transaction's verification starts before this one's marker arrives, and stays valid.
     assert_eq!(admit(&mut world, 1, None, 12), Admission::Ask(12));
     end(&mut world, 0);
     assert_eq!(admit(&mut world, 1, Some(12), 13), Admission::Granted);
-    // The answer to a question from before the end: of which transaction it speaks, nobody knows.
+    // A verification that started before the marker could refer to either transaction.
     assert_eq!(admit(&mut world, 1, None, 14), Admission::Ask(12));
     end(&mut world, 1);
     assert_eq!(admit(&mut world, 1, Some(12), 15), Admission::Late);
@@ -495,7 +495,7 @@ fn who_writes_first_in_a_transaction_is_asked_about() {
 }
 
 #[test]
-fn an_abort_that_a_full_disk_does_not_note_is_none() {
+fn an_abort_marker_that_cannot_be_indexed_is_rolled_back() {
     let mut world = World::new(Config::default());
     let producer = Template {
         producer_id: ProducerId(1),
@@ -533,7 +533,7 @@ fn an_abort_that_a_full_disk_does_not_note_is_none() {
 }
 
 #[test]
-fn a_full_disk_is_left_as_it_was() {
+fn an_append_to_a_full_disk_leaves_the_log_unchanged() {
     let mut world = World::new(Config { segment_bytes: 2000, ..Config::default() });
     let mut out = String::new();
     for _ in 0..12 {
@@ -610,7 +610,7 @@ fn a_truncation_that_fails_half_way_leaves_no_hole() {
 }
 
 #[test]
-fn an_idle_log_closes_its_files_once_a_sync_has_told_whether_its_writes_were_well() {
+fn an_idle_log_closes_its_files_only_after_a_successful_sync() {
     let mut world = World::new(Config::default());
     let mut idle = |fault: Option<Fault>| {
         world.append(Template::default(), 1, 10).unwrap();
@@ -625,7 +625,7 @@ fn an_idle_log_closes_its_files_once_a_sync_has_told_whether_its_writes_were_wel
     };
     assert_eq!(idle(None), (Ok(()), 0));
     let fault = |operation, kind| Fault { operation, path: ".log".to_owned(), kind, after: 0, times: 1, torn_bytes: 0 };
-    // What was not begun for want of a file is begun again.
+    // A sync that ran out of file descriptors is retried.
     let (result, open) = idle(Some(fault(Operation::Sync, ErrorKind::TooManyFiles)));
     assert_eq!((result, open), (Ok(()), 1));
     assert_eq!(idle(None), (Ok(()), 0));

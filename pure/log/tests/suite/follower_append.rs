@@ -76,8 +76,8 @@ fn all_bytes(log: &mut Log<MemoryDisk>) -> Vec<u8> {
     out
 }
 
-/// Everything that a log knows of what it holds.
-fn knowledge(log: &mut Log<MemoryDisk>) -> String {
+/// All state that a log derives from its records.
+fn derived_state(log: &mut Log<MemoryDisk>) -> String {
     let end = log.end_offset();
     log.set_high_watermark(end);
     let ends: Vec<_> = (0..12).map(|epoch| log.epoch_end_offset(LeaderEpoch(epoch))).collect();
@@ -88,7 +88,7 @@ fn knowledge(log: &mut Log<MemoryDisk>) -> String {
     format!("{end} {ends:?} {dated:?} {:?} {producers:?} {aborted:?} {unstable:?}", log.max_timestamp().unwrap())
 }
 
-/// What a log knows after a start.
+/// Recovers the log, as after a restart.
 fn reopen(disk: MemoryDisk, segment_bytes: u32, trust: Trust) -> Log<MemoryDisk> {
     let recovery = Recovery {
         disk,
@@ -104,37 +104,37 @@ fn reopen(disk: MemoryDisk, segment_bytes: u32, trust: Trust) -> Log<MemoryDisk>
 }
 
 #[test]
-fn a_copy_knows_what_the_original_knows() {
+fn a_follower_derives_the_same_state_as_its_leader() {
     for seed in 0..60 {
         let mut rng = Rng::new(seed);
         let (disk, copied) = (MemoryDisk::new(seed), MemoryDisk::new(seed + 1));
         let mut original = create(&disk, 700);
         fill(&mut original, &mut rng);
-        // Segments of another size, too small for what comes at once, or large.
+        // A different segment size, which may be smaller or larger than a fetch.
         let segment_bytes = 200 + u32::try_from(rng.below(2000)).unwrap();
         let mut copy = create(&copied, segment_bytes);
         while copy.end_offset() < original.end_offset() {
             let mut bytes = bytes_from(&mut original, copy.end_offset(), 1 + u32::try_from(rng.below(900)).unwrap());
             let first = record::Header::parse(&bytes).unwrap().size_bytes();
-            // A batch that is cut off is left for the next time.
+            // A partial batch is left for the next fetch.
             let kept = bytes.len() - usize::try_from(rng.below(20)).unwrap();
             bytes.truncate(kept.max(first));
             let appended = copy.append_as_is(now(70), &bytes).unwrap();
             assert!(appended >= first && appended <= bytes.len());
         }
         assert_eq!(all_bytes(&mut copy), all_bytes(&mut original), "seed {seed}");
-        let known = knowledge(&mut original);
-        assert_eq!(knowledge(&mut copy), known, "seed {seed}");
+        let known = derived_state(&mut original);
+        assert_eq!(derived_state(&mut copy), known, "seed {seed}");
         original.stop().unwrap();
         copy.stop().unwrap();
         let again = [(disk, 700), (copied, segment_bytes)]
-            .map(|(disk, segment_bytes)| knowledge(&mut reopen(disk, segment_bytes, Trust::Killed)));
+            .map(|(disk, segment_bytes)| derived_state(&mut reopen(disk, segment_bytes, Trust::Killed)));
         assert_eq!(again[0], again[1], "seed {seed}");
     }
 }
 
 #[test]
-fn what_comes_at_once_is_written_at_once() {
+fn fetched_batches_are_appended_in_one_write() {
     let (disk, copied) = (MemoryDisk::new(1), MemoryDisk::new(2));
     let mut original = create(&disk, 1 << 20);
     fill(&mut original, &mut Rng::new(5));
@@ -152,7 +152,7 @@ fn what_comes_at_once_is_written_at_once() {
 }
 
 #[test]
-fn what_does_not_continue_the_log_is_refused() {
+fn overlapping_and_corrupt_batches_are_rejected() {
     let disk = MemoryDisk::new(1);
     let mut original = create(&disk, 1 << 20);
     fill(&mut original, &mut Rng::new(5));
@@ -168,20 +168,20 @@ fn what_does_not_continue_the_log_is_refused() {
     broken[last] ^= 1;
     let broken = copy.append_as_is(now(1), &broken).unwrap_err().to_string();
     assert!(broken.contains("checksum"), "{broken}");
-    // What compaction left out may be missing.
+    // Gaps from compaction are accepted.
     let second = record::Header::parse(&bytes[first..]).unwrap().size_bytes();
     assert!(copy.append_as_is(now(1), &bytes[first + second..]).is_ok());
     assert_eq!(copy.end_offset(), original.end_offset());
 }
 
 #[test]
-fn a_copy_knows_where_epochs_began_whose_first_batches_are_compacted_away() {
+fn epoch_start_offsets_survive_compaction_of_their_first_batches() {
     let mut original = create(&MemoryDisk::new(1), 1 << 20);
     fill(&mut original, &mut Rng::new(5));
     let bytes = all_bytes(&mut original);
-    let (_, began) = original.epoch_end_offset(LeaderEpoch(0)).unwrap();
+    let (_, epoch_start) = original.epoch_end_offset(LeaderEpoch(0)).unwrap();
     let batches: Vec<_> = record::Batches::new(&bytes).map(Result::unwrap).collect();
-    let first = batches.iter().position(|(header, _)| header.base_offset == began).unwrap();
+    let first = batches.iter().position(|(header, _)| header.base_offset == epoch_start).unwrap();
     let before = batches[first - 1].0.base_offset;
     let copy_without = |disk: &MemoryDisk, from: usize| {
         let mut copy = create(disk, 1 << 20);
@@ -193,15 +193,15 @@ fn a_copy_knows_where_epochs_began_whose_first_batches_are_compacted_away() {
         copy
     };
     let end = |copy: &Log<MemoryDisk>| copy.epoch_end_offset(LeaderEpoch(0)).unwrap();
-    let forget = |disk: &MemoryDisk| disk.remove("t-0/leader-epoch-checkpoint").unwrap();
-    // It began right behind the batch before it: what an old follower has there was never committed.
+    let remove_checkpoint = |disk: &MemoryDisk| disk.remove("t-0/leader-epoch-checkpoint").unwrap();
+    // The epoch starts right after the preceding batch: a stale follower's records there were never committed.
     let disk = MemoryDisk::new(2);
-    assert_eq!(end(&copy_without(&disk, first)), (LeaderEpoch(0), began));
+    assert_eq!(end(&copy_without(&disk, first)), (LeaderEpoch(0), epoch_start));
     for trust in [Trust::PowerLost, Trust::Killed] {
-        forget(&disk);
-        assert_eq!(end(&reopen(disk.clone(), 1 << 20, trust)), (LeaderEpoch(0), began));
+        remove_checkpoint(&disk);
+        assert_eq!(end(&reopen(disk.clone(), 1 << 20, trust)), (LeaderEpoch(0), epoch_start));
     }
-    // Without that batch it seems to begin earlier, until the original is asked.
+    // Without that batch it appears to start earlier, until it is reconciled with the original.
     let disk = MemoryDisk::new(3);
     let mut copy = copy_without(&disk, first - 1);
     assert_eq!(end(&copy), (LeaderEpoch(0), before));
@@ -209,8 +209,8 @@ fn a_copy_knows_where_epochs_began_whose_first_batches_are_compacted_away() {
     for epoch in 0..=original.latest_epoch().unwrap().0 {
         assert_eq!(copy.epoch_end_offset(LeaderEpoch(epoch)), original.epoch_end_offset(LeaderEpoch(epoch)));
     }
-    assert_eq!(end(&reopen(disk.clone(), 1 << 20, Trust::PowerLost)), (LeaderEpoch(0), began));
-    forget(&disk);
+    assert_eq!(end(&reopen(disk.clone(), 1 << 20, Trust::PowerLost)), (LeaderEpoch(0), epoch_start));
+    remove_checkpoint(&disk);
     assert_eq!(end(&reopen(disk, 1 << 20, Trust::PowerLost)), (LeaderEpoch(0), before));
 }
 
@@ -229,11 +229,11 @@ fn lead(log: &mut Log<MemoryDisk>, epoch: i32) -> Result<(), log::Error> {
 }
 
 #[test]
-fn a_power_loss_leaves_it_known_where_epochs_ended_of_which_compaction_took_all() {
+fn end_offsets_of_fully_compacted_epochs_survive_a_power_loss() {
     let mut leader = leader_of(&[0, 0, 1, 1, 1, 3, 3, 3, 3]);
     let bytes = all_bytes(&mut leader);
     let size = bytes.len() / 9;
-    // What compaction left: the last two, and then the first, too.
+    // What compaction left: the last two batches, without and with the first.
     for kept in [&bytes[7 * size..], &[&bytes[..size], &bytes[7 * size..]].concat()] {
         let disk = MemoryDisk::new(1);
         let mut log = create(&disk, 1 << 20);
@@ -241,17 +241,17 @@ fn a_power_loss_leaves_it_known_where_epochs_ended_of_which_compaction_took_all(
         disk.write_small("t-0/leader-epoch-checkpoint", b"0\n3\n0 0\n1 2\n3 5\n", true).unwrap();
         assert!(log.start_sync().run().error().is_none());
         disk.lose_power();
-        let back = reopen(disk, 1 << 20, Trust::PowerLost);
-        assert_eq!(back.end_offset(), Offset(9));
+        let recovered = reopen(disk, 1 << 20, Trust::PowerLost);
+        assert_eq!(recovered.end_offset(), Offset(9));
         for epoch in 0..4 {
             let epoch = LeaderEpoch(epoch);
-            assert_eq!(back.epoch_end_offset(epoch), leader.epoch_end_offset(epoch));
+            assert_eq!(recovered.epoch_end_offset(epoch), leader.epoch_end_offset(epoch));
         }
     }
 }
 
 #[test]
-fn an_epoch_whose_first_record_was_not_stored_is_not_known_of_the_next_leaders_records() {
+fn the_epoch_of_a_failed_append_is_not_applied_to_fetched_records() {
     let mut leader = leader_of(&[4, 4, 4]);
     let bytes = all_bytes(&mut leader);
     let size = bytes.len() / 3;
@@ -263,14 +263,14 @@ fn an_epoch_whose_first_record_was_not_stored_is_not_known_of_the_next_leaders_r
         disk.inject(Fault { operation, path, kind, after: 0, times: 1, torn_bytes: 0 });
         assert!(lead(&mut log, 5).is_err());
         log.append_as_is(now(1), &bytes[size..]).unwrap();
-        let back = reopen(disk, 1 << 20, trust);
-        assert_eq!(back.epoch_end_offset(LeaderEpoch(4)), Some((LeaderEpoch(4), Offset(3))));
-        assert_eq!(back.latest_epoch(), Some(LeaderEpoch(4)));
+        let recovered = reopen(disk, 1 << 20, trust);
+        assert_eq!(recovered.epoch_end_offset(LeaderEpoch(4)), Some((LeaderEpoch(4), Offset(3))));
+        assert_eq!(recovered.latest_epoch(), Some(LeaderEpoch(4)));
     }
 }
 
 #[test]
-fn an_empty_copy_begins_where_the_original_does() {
+fn an_empty_future_log_adopts_the_log_start_offset() {
     for (original_at, copy_at) in [(116, 125), (125, 116), (0, 9)] {
         let at = |disk, start| {
             let mut log = create(&MemoryDisk::new(disk), 1 << 20);
@@ -284,7 +284,7 @@ fn an_empty_copy_begins_where_the_original_does() {
 }
 
 #[test]
-fn a_copy_of_which_all_is_deleted_gives_up_an_epoch_that_the_original_lost() {
+fn a_fully_deleted_future_log_drops_a_divergent_epoch() {
     let mut original = leader_of(&[[1; 18].as_slice(), &[3]].concat());
     let mut copy = leader_of(&[[1; 10].as_slice(), &[2; 5]].concat());
     original.set_start_offset(Offset(15));
@@ -294,7 +294,7 @@ fn a_copy_of_which_all_is_deleted_gives_up_an_epoch_that_the_original_lost() {
 }
 
 #[test]
-fn where_an_empty_log_begins_is_written_as_soon_as_there_is_room_and_no_copy_takes_its_place_before() {
+fn a_future_log_is_not_ready_until_its_start_offset_is_persisted() {
     let original = {
         let mut log = create(&MemoryDisk::new(1), 1 << 20);
         log.truncate_fully_and_start_at(now(1), Offset(45)).unwrap();
@@ -312,12 +312,12 @@ fn where_an_empty_log_begins_is_written_as_soon_as_there_is_room_and_no_copy_tak
     copy.tick(now(3), &mut Vec::new()).unwrap();
     assert!(copy.is_start_written());
     copy.agree_with(now(4), &original).unwrap();
-    let back = reopen(disk, 1 << 20, Trust::Killed);
-    assert_eq!((back.start_offset(), back.end_offset()), (Offset(45), Offset(45)));
+    let recovered = reopen(disk, 1 << 20, Trust::Killed);
+    assert_eq!((recovered.start_offset(), recovered.end_offset()), (Offset(45), Offset(45)));
 }
 
 #[test]
-fn epochs_are_known_of_all_that_a_kill_brings_back() {
+fn epochs_cover_the_records_that_a_crash_restores() {
     let disk = MemoryDisk::new(1);
     let mut log = create(&disk, 1400);
     fill(&mut log, &mut Rng::new(5));
@@ -326,23 +326,26 @@ fn epochs_are_known_of_all_that_a_kill_brings_back() {
     log.set_high_watermark(end);
     log.set_start_offset(end);
     log.tick(now(61), &mut Vec::new()).unwrap();
-    let back = reopen(disk, 1400, Trust::Killed);
-    assert!(Offset::ZERO < back.start_offset() && back.start_offset() < end, "some were deleted, and some are back");
+    let recovered = reopen(disk, 1400, Trust::Killed);
+    assert!(
+        Offset::ZERO < recovered.start_offset() && recovered.start_offset() < end,
+        "some were deleted, and some are back"
+    );
     let latest = log.latest_epoch().unwrap();
     assert_eq!(
-        (back.latest_epoch(), back.epoch_end_offset(latest)),
+        (recovered.latest_epoch(), recovered.epoch_end_offset(latest)),
         (Some(latest), known[usize::try_from(latest.0).unwrap()])
     );
 }
 
 #[test]
-fn a_log_begins_anew_on_a_full_disk_and_goes_on_when_there_is_room() {
+fn a_log_restarts_on_a_full_disk_and_resumes_when_space_is_freed() {
     let disk = MemoryDisk::new(1);
     disk.set_capacity_bytes(0);
     let mut log = create(&disk, 1 << 20);
     log.truncate_fully_and_start_at(now(1), Offset(45)).unwrap();
     assert_eq!((log.start_offset(), log.end_offset()), (Offset(45), Offset(45)));
-    // What the leader has there.
+    // The leader's records from that offset.
     let mut leader = create(&MemoryDisk::new(2), 1 << 20);
     leader.truncate_fully_and_start_at(now(1), Offset(45)).unwrap();
     fill(&mut leader, &mut Rng::new(1));
@@ -351,6 +354,6 @@ fn a_log_begins_anew_on_a_full_disk_and_goes_on_when_there_is_room() {
     assert!(!append(&mut log).unwrap_err().is_fatal());
     disk.set_capacity_bytes(1 << 20);
     append(&mut log).unwrap();
-    let back = reopen(disk, 1 << 20, Trust::Killed);
-    assert_eq!((back.start_offset(), back.end_offset()), (Offset(45), leader.end_offset()));
+    let recovered = reopen(disk, 1 << 20, Trust::Killed);
+    assert_eq!((recovered.start_offset(), recovered.end_offset()), (Offset(45), leader.end_offset()));
 }

@@ -11,7 +11,7 @@ use types::{Instant, LeaderEpoch, Now, Offset, Sequence, Timestamp, Uuid};
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// Batches of so many records, with this many bytes of value each, at this time.
+    /// Batches as (record count, bytes per value), and their timestamp.
     Append(Vec<(u8, u16)>, i64),
     Tick,
     Sync,
@@ -133,7 +133,7 @@ impl World {
             self.model.retain(|entry| entry.offset < end);
             self.synced = end;
         }
-        // The producer goes on where its last record in the log was.
+        // The producer continues after its last record in the log.
         self.sequence = i32::try_from(end - self.producer_base()).unwrap();
     }
 
