@@ -8,30 +8,30 @@ use types::{ErrorCode, Now, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 pub use log::Origin;
 
-/// How long a producer that skips a sequence is told to send again, once the lead was taken from another broker, which may
-/// owe it an answer for what is missing, or batches were refused. Told that it is out of order, librdkafka begins a new
-/// epoch and repeats in it what is stored. Kafka's `request.timeout.ms` for producers.
+/// How long a sequence gap gets a retriable error after a leader change, when the old leader may still owe the response
+/// for the missing batch, or after batches were rejected. On OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka bumps its epoch
+/// and resends stored batches. Equals the producer's default `request.timeout.ms`.
 pub(crate) const SEQUENCE_GRACE_MS: u64 = 30_000;
 
-/// Where records went, as a producer is told.
+/// The result of an append, for the produce response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
     pub base_offset: Offset,
     /// The offset after the last record: committed when the high watermark reaches it.
     pub end_offset: Offset,
-    /// Set where the topic dates its records when they are appended.
+    /// Set if the topic uses `LogAppendTime`.
     pub log_append_time: Timestamp,
     pub log_start_offset: Offset,
-    /// The producer sent them again; nothing was written.
+    /// The batches were a producer's retry; nothing was written.
     pub duplicate: bool,
 }
 
-/// Whom a producer wants to have its records before it is told so.
+/// The replicas that must have the records before the producer gets its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
-    /// The leader, or nobody: acks=1 and acks=0.
+    /// The leader, or none: acks=1 and acks=0.
     Leader,
-    /// Every replica in sync, of which there must be `min.insync.replicas`: acks=all.
+    /// The whole ISR, which must have at least `min.insync.replicas` members: acks=all.
     All,
 }
 
@@ -39,9 +39,9 @@ fn within_i64(ms: u64) -> i64 {
     i64::try_from(ms).unwrap_or(i64::MAX)
 }
 
-fn rules(config: &Config, now: Now, by: Origin) -> Rules {
+fn rules(config: &Config, now: Now, origin: Origin) -> Rules {
     let unchecked = Rules { now: now.wall, ..Rules::default() };
-    match by {
+    match origin {
         Origin::Controller | Origin::Coordinator => unchecked,
         Origin::Client => Rules {
             client: true,
@@ -57,12 +57,12 @@ fn rules(config: &Config, now: Now, by: Origin) -> Rules {
 }
 
 impl<D: Disk> Replica<D> {
-    /// Whether a client's batch may go into its producer's transaction, where this replica leads.
+    /// Checks whether a client's batch may be appended to its producer's transaction. `None` unless this is the leader.
     pub fn admit(&mut self, header: &Header, verified: Option<u64>, guard: u64) -> Option<Admission> {
         self.leading().ok().map(|(log, _)| log.admit(header, verified, guard))
     }
 
-    /// The same for what a coordinator stores in somebody's transaction.
+    /// Like `admit`, for records that a coordinator writes in a producer's transaction.
     pub fn admit_producer(
         &mut self,
         id: ProducerId,
@@ -73,8 +73,8 @@ impl<D: Disk> Replica<D> {
         self.leading().ok().map(|(log, _)| log.admit_producer(id, epoch, verified, guard))
     }
 
-    /// Ends a producer's transaction here. `bumped` says that the producer had an older epoch in it: what is of this one is
-    /// its next transaction's.
+    /// Writes a transaction marker. `bumped` means that the transaction ran under the previous producer epoch, so
+    /// records of this epoch belong to the next transaction.
     pub fn end_transaction(
         &mut self,
         now: Now,
@@ -96,9 +96,9 @@ impl<D: Disk> Replica<D> {
         Ok(appended)
     }
 
-    /// Appends a record set as it came from the wire (or was built by a coordinator). Nothing of it is copied before the
-    /// write, unless the topic wants another codec.
-    pub fn append(&mut self, now: Now, records: Bytes, by: Origin, acks: Acks) -> Result<Appended, Rejected> {
+    /// Appends a record set from a client or a coordinator. It is not copied before the write, unless the topic
+    /// requires another codec.
+    pub fn append(&mut self, now: Now, records: Bytes, origin: Origin, acks: Acks) -> Result<Appended, Rejected> {
         let epoch = self.leader_epoch;
         let (log, leading) = self.leading().map_err(|failure| Rejected::new(failure.code, failure.message))?;
         if acks == Acks::All && leading.is_under_min_isr(log.config()) {
@@ -111,20 +111,21 @@ impl<D: Disk> Replica<D> {
             leading.sequence_grace_until = now.at.plus_ms(SEQUENCE_GRACE_MS);
             return Err(Rejected::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
-        let mut batches = record::validate(records, &rules(log.config(), now, by))?;
-        let dated_here = log.config().timestamp_type == TimestampType::LogAppendTime && by == Origin::Client;
+        let mut batches = record::validate(records, &rules(log.config(), now, origin))?;
+        let is_log_append_time =
+            log.config().timestamp_type == TimestampType::LogAppendTime && origin == Origin::Client;
         // With an unanswered ISR change, this leader may have been replaced by one that has the missing batches.
         let may_be_deposed = leading.proposal.is_some();
-        let is_patient = by == Origin::Client && (now.at < leading.sequence_grace_until || may_be_deposed);
+        let is_gap_retriable = origin == Origin::Client && (now.at < leading.sequence_grace_until || may_be_deposed);
         leading.before_append(now.at, log.end_offset());
-        let appended = log.append(now, &mut batches, epoch, by);
+        let appended = log.append(now, &mut batches, epoch, origin);
         let log_start_offset = log.start_offset();
         self.track_disk_full(now.at, &appended);
         let appended = match appended {
             Ok(appended) => appended,
             Err(error) => {
                 let mut failure = self.failure(error);
-                if is_patient && failure.code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
+                if is_gap_retriable && failure.code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
                     failure.code = ErrorCode::NOT_ENOUGH_REPLICAS;
                 }
                 return Err(Rejected::new(failure.code, failure.message));
@@ -138,7 +139,7 @@ impl<D: Disk> Replica<D> {
         Ok(Appended {
             base_offset: appended.base_offset,
             end_offset: appended.last_offset.next(),
-            log_append_time: if dated_here { appended.max_timestamp } else { Timestamp::NONE },
+            log_append_time: if is_log_append_time { appended.max_timestamp } else { Timestamp::NONE },
             log_start_offset,
             duplicate: appended.duplicate,
         })

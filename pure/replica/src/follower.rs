@@ -6,58 +6,58 @@ use log::{Disk, Error, Log};
 use record::Header;
 use types::{ErrorCode, LeaderEpoch, NodeId, Now, Offset};
 
-/// What a follower asks its leader for.
+/// The parameters of a follower's next fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchPosition {
     pub leader: NodeId,
     pub leader_epoch: LeaderEpoch,
-    /// The end of this log, which is how a follower acknowledges.
+    /// The log end offset, which acknowledges all earlier records.
     pub offset: Offset,
-    /// The epoch of the last record here; -1 where there is none.
+    /// The epoch of the last record, or -1.
     pub last_fetched_epoch: LeaderEpoch,
     pub log_start_offset: Offset,
-    /// Told only where the leader would have cut off what is committed here: it can say then whether it has other records
-    /// there, or none because compaction took them.
+    /// Sent only after the leader's response would have truncated committed records. The leader can then determine
+    /// whether it has different records there, or none because they were compacted.
     pub high_watermark: Option<Offset>,
-    /// The disk takes no more: the fetch acknowledges nothing.
+    /// The disk is full, so the fetch acknowledges nothing.
     pub is_full: bool,
 }
 
-/// What the leader answered.
+/// The leader's fetch response.
 #[derive(Clone, Copy, Debug)]
 pub struct Fetched<'a> {
-    /// As they were when it was asked.
+    /// The leader epoch and offset of the request.
     pub leader_epoch: LeaderEpoch,
     pub offset: Offset,
-    /// Batches; the last may be cut off.
+    /// Batches; the last may be partial.
     pub records: &'a [u8],
-    /// The leader's.
+    /// The leader's offsets.
     pub high_watermark: Offset,
     pub log_start_offset: Offset,
 }
 
-/// The leader's log is another beyond what it names: the largest epoch it knows at or below the follower's last one, and
-/// where that ends.
+/// The leader's diverging epoch: its largest epoch at or below the follower's last fetched epoch, and that epoch's end
+/// offset. The logs differ from there on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Divergence {
-    /// As it was when the leader was asked.
+    /// The leader epoch of the request.
     pub leader_epoch: LeaderEpoch,
     pub epoch: LeaderEpoch,
     pub end_offset: Offset,
 }
 
-/// The leader has nothing at the follower's offset or of its epoch; where its log starts and ends.
+/// The leader's log start and end offsets, when it has nothing at the follower's fetch offset or of its epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OutOfRange {
-    /// As it was when the leader was asked.
+    /// The leader epoch of the request.
     pub leader_epoch: LeaderEpoch,
     pub start_offset: Offset,
     pub end_offset: Offset,
 }
 
 impl<D: Disk> Replica<D> {
-    /// Where to fetch; `None` where there is no leader to ask, or where not all is written that the fetch would acknowledge:
-    /// durably with `flush.messages=1`, or where the log starts on a full disk.
+    /// The next fetch. `None` without a leader, or if the fetch would acknowledge something that is not persisted:
+    /// unsynced records with `flush.messages=1`, or a log start offset that a full disk has delayed.
     #[must_use]
     pub fn fetch_position(&self) -> Option<FetchPosition> {
         let (Ok(log), Role::Follower(Following { leader: Some(leader), .. })) = (&self.log, &self.role) else {
@@ -78,7 +78,7 @@ impl<D: Disk> Replica<D> {
         })
     }
 
-    /// True where a fetch waits for a sync of what was appended.
+    /// Whether the next fetch must wait for a sync of the appended records.
     #[must_use]
     pub fn owes_sync(&self) -> bool {
         match (&self.log, &self.role) {
@@ -89,7 +89,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Appends what the leader sent; returns how many bytes that were.
+    /// Appends the fetched batches and returns the number of bytes appended.
     pub fn append_fetched(&mut self, now: Now, fetched: &Fetched) -> Result<usize, Failure> {
         let (log, _) = self.following(fetched.leader_epoch)?;
         if fetched.offset != log.end_offset() {
@@ -101,7 +101,7 @@ impl<D: Disk> Replica<D> {
             return Err(Failure::new(ErrorCode::OFFSET_OUT_OF_RANGE, message));
         }
         if spans(fetched) && log.start_offset() < fetched.offset && fetched.log_start_offset >= fetched.offset {
-            // All that is here is deleted there, and was not even the same: a batch of the leader lies across the end.
+            // The leader has deleted all these offsets, and the logs diverged: one of its batches spans this log's end.
             let restarted = log.truncate_fully_and_start_at(now, fetched.offset);
             self.truncated(restarted)?;
             self.raise_high_watermark(fetched.offset);
@@ -118,7 +118,7 @@ impl<D: Disk> Replica<D> {
             self.track_disk_full(now.at, &appended);
         }
         if matches!(appended, Err(log::Error::Full(_))) {
-            // Following the leader's deletions may be the only way to make room.
+            // Following the leader's log start offset may be the only way to free space.
             let deleted = fetched.log_start_offset.min(self.high_watermark);
             self.online()?.set_start_offset(deleted);
             self.waiters.change();
@@ -135,9 +135,9 @@ impl<D: Disk> Replica<D> {
         Ok(bytes)
     }
 
-    /// Cuts off what the leader does not have; returns where the log ends then. The largest epoch that both know decides
-    /// (KIP-279): what follows it here was never committed. Where that would cut off what is committed, nothing happens
-    /// but that the next fetch says how far that is; only a leader that knows it and says the same again lacks records.
+    /// Truncates the diverging tail and returns the new log end offset. Records after the largest common epoch were
+    /// never committed (KIP-279). If committed records would be truncated, nothing is removed and the next fetch
+    /// carries the high watermark. Only a leader that then reports the divergence again really lacks records.
     pub fn diverged(&mut self, now: Now, divergence: &Divergence) -> Result<Offset, Failure> {
         let (log, _) = self.following(divergence.leader_epoch)?;
         let own = match log.epoch_end_offset(divergence.epoch) {
@@ -152,14 +152,14 @@ impl<D: Disk> Replica<D> {
         self.truncate(now, own.min(divergence.end_offset))
     }
 
-    /// Cuts off what is beyond the leader's end, or begins anew where its log starts; returns where the log ends then.
+    /// Truncates to the leader's log end offset, or restarts at its log start offset. Returns the new log end offset.
     pub fn out_of_range(&mut self, now: Now, leader: &OutOfRange) -> Result<Offset, Failure> {
         let (log, _) = self.following(leader.leader_epoch)?;
         if log.end_offset() > leader.end_offset {
             return self.truncate(now, leader.end_offset);
         }
-        // Everything here is below the leader's start, deleted there; or of epochs that are, and then what lies below the
-        // start may be anything, too.
+        // The leader has deleted either all of these offsets or all of these epochs. In the latter case, the records
+        // below its log start offset may have diverged too.
         self.truncate(now, leader.start_offset)?;
         let restarted = self.online()?.truncate_fully_and_start_at(now, leader.start_offset);
         self.truncated(restarted)?;
@@ -178,12 +178,13 @@ impl<D: Disk> Replica<D> {
     fn truncate(&mut self, now: Now, to: Offset) -> Result<Offset, Failure> {
         let high_watermark = self.high_watermark;
         let (log, following) = self.following(self.leader_epoch)?;
-        // What is committed beyond the end is not here to be lost: an append that failed may have begun the log anew below.
+        // Nothing beyond the log end can be lost here. A failed append may have restarted the log below the high
+        // watermark.
         let committed = high_watermark.min(log.end_offset());
-        let is_given_up = log.latest_epoch() < Some(following.unclean_epoch);
+        let may_lose_committed = log.latest_epoch() < Some(following.unclean_epoch);
         let end = log.end_offset();
         // Compaction may have left nothing there.
-        if to < committed && !is_given_up && self.next_batch(to)? < committed {
+        if to < committed && !may_lose_committed && self.next_batch(to)? < committed {
             if std::mem::replace(&mut self.sends_high_watermark, true) {
                 return Err(self.refuse_to_lose(to, high_watermark));
             }
@@ -212,7 +213,7 @@ impl<D: Disk> Replica<D> {
         self.waiters.change();
         match result {
             Ok(()) => Ok(()),
-            // Half of it may be done, so that nothing is known of the files.
+            // The truncation may be partial, so the state of the files is unknown.
             Err(error) => {
                 self.go_offline_for(&error);
                 Err(self.failure(error))
@@ -220,9 +221,9 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// The log with who is followed, where this replica is online and follows in the term `asked`.
-    fn following(&mut self, asked: LeaderEpoch) -> Result<(&mut Log<D>, Following), Failure> {
-        self.check_epoch(asked)?;
+    /// The log and the follower state, if this replica is an online follower in epoch `requested`.
+    fn following(&mut self, requested: LeaderEpoch) -> Result<(&mut Log<D>, Following), Failure> {
+        self.check_epoch(requested)?;
         match (&mut self.log, &self.role) {
             (Err(offline), _) => Err(Failure::new(ErrorCode::KAFKA_STORAGE_ERROR, offline.reason.clone())),
             (Ok(log), Role::Follower(following)) => Ok((log, *following)),
@@ -233,7 +234,7 @@ impl<D: Disk> Replica<D> {
     }
 }
 
-/// The first batch begins before what was asked for.
+/// Whether the first batch starts before the fetch offset.
 fn spans(fetched: &Fetched) -> bool {
     Header::parse(fetched.records).is_ok_and(|header| header.base_offset < fetched.offset)
 }

@@ -7,20 +7,20 @@ use crate::role::Role;
 use log::Disk;
 use types::{BrokerEpoch, ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
-/// How soon a change that did not get through is asked for again.
+/// The backoff before a failed proposal is sent again.
 const RETRY_MS: u64 = 50;
 
-/// What AlterPartition asks the controller for.
+/// An ISR change to send in AlterPartition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrProposal {
-    /// Those in sync, each with the run of its broker that is (-1 where it has not fetched in this term).
+    /// The new ISR with broker epochs; -1 for a replica that has not fetched in this leader epoch.
     pub isr: Vec<(NodeId, BrokerEpoch)>,
     pub leader_epoch: LeaderEpoch,
-    /// The version that it changes.
+    /// The partition epoch that the change is based on.
     pub partition_epoch: PartitionEpoch,
 }
 
-/// What the controller has committed.
+/// The ISR that the controller has committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrState {
     pub isr: Vec<NodeId>,
@@ -28,34 +28,34 @@ pub struct IsrState {
     pub partition_epoch: PartitionEpoch,
 }
 
-/// A change that was asked for.
+/// A pending ISR change.
 pub(crate) struct Proposal {
-    asked: IsrProposal,
-    /// Who would be new.
+    request: IsrProposal,
+    /// The replicas that would join.
     pub added: Vec<NodeId>,
     stage: Stage,
-    /// When an attempt last ended without an answer: it may still be carried out.
-    doubt_since: Option<Instant>,
-    /// Its answer tells a reader, too, whether this replica leads.
-    settles: bool,
+    /// When an attempt last ended without a response. It may still be committed.
+    in_doubt_since: Option<Instant>,
+    /// The response also confirms leadership for a pending `LeadershipCheck`.
+    confirms_leadership: bool,
 }
 
 enum Stage {
-    /// The caller has it.
+    /// In flight.
     Sent,
-    /// It is to be sent again.
-    Again { at: Instant },
-    /// The controller knows of something newer, which comes with its image.
+    /// Waiting for a retry.
+    Retry { at: Instant },
+    /// The controller has a newer state, which will arrive with the metadata image.
     Superseded,
-    /// It was refused, but an earlier attempt may still be carried out until then: it is to be sent again meanwhile, for
-    /// whoever could not join may be able to by now.
-    Refused { until: Instant, again_at: Instant },
+    /// Rejected, but an earlier attempt may still be committed before `until`. It is retried meanwhile, because the
+    /// ineligible replica may have become eligible.
+    Rejected { until: Instant, retry_at: Instant },
 }
 
 /// The inputs for deciding which followers belong in the ISR.
 struct IsrCheck<'a> {
     me: NodeId,
-    /// This leader can store nothing.
+    /// The leader's disk is full.
     is_full: bool,
     now: Instant,
     end: Offset,
@@ -64,23 +64,23 @@ struct IsrCheck<'a> {
 }
 
 impl IsrCheck<'_> {
-    /// It lags, or lost what it had.
+    /// Whether it lags, or has lost committed records.
     fn is_out(&self, follower: &Progress) -> bool {
         let lost = follower.fetched_at.is_some() && follower.log_end < self.high_watermark;
         lost || !follower.is_caught_up(self.now, self.end, self.leading.lag_max_ms)
     }
 
-    /// It has all that is committed or may have been committed in earlier terms.
+    /// Whether it has all records that are committed or may have been committed in earlier epochs.
     fn is_in(&self, follower: &Progress) -> bool {
         let has_all = follower.log_end >= self.high_watermark && follower.log_end >= self.leading.epoch_start;
         follower.fetched_at.is_some() && has_all && follower.eligible && !self.is_out(follower)
     }
 
-    /// Who leaves and who joins.
+    /// The replicas to remove and the replicas to add.
     fn changes(&self) -> (Vec<NodeId>, Vec<NodeId>) {
         let in_isr = |follower: &&Progress| self.leading.isr.contains(&follower.id);
         let followers = &self.leading.followers;
-        // A leader that can store nothing leaves itself, for one of the others to lead.
+        // A leader with a full disk removes itself, so that another replica is elected.
         let others = || followers.iter().filter(in_isr);
         if self.is_full && others().any(|follower| follower.eligible && !self.is_out(follower)) {
             return (vec![self.me], Vec::new());
@@ -92,18 +92,20 @@ impl IsrCheck<'_> {
 }
 
 impl LeaderState {
-    /// Asks anew which followers the controller would take, and gives up on a refused change whose time is over.
+    /// Updates which followers are eligible for the ISR, and drops a rejected proposal that can no longer be committed.
     fn refresh(&mut self, now: Instant, broker_epoch: &impl Fn(NodeId) -> Option<BrokerEpoch>) {
         for follower in &mut self.followers {
-            let lives = broker_epoch(follower.id);
-            follower.eligible =
-                lives.is_some_and(|epoch| follower.broker_epoch == epoch || follower.broker_epoch == BrokerEpoch::NONE);
+            let current_epoch = broker_epoch(follower.id);
+            follower.eligible = current_epoch
+                .is_some_and(|epoch| follower.broker_epoch == epoch || follower.broker_epoch == BrokerEpoch::NONE);
         }
-        if let Some(Proposal { stage: Stage::Refused { until, .. }, asked, .. }) = &self.proposal {
-            // A broker's run that is over joins nothing any more, late as an attempt to let it in may come.
-            let is_over = |(id, run): &(NodeId, BrokerEpoch)| broker_epoch(*id).is_some_and(|epoch| epoch > *run);
+        if let Some(Proposal { stage: Stage::Rejected { until, .. }, request, .. }) = &self.proposal {
+            // A replica with a stale broker epoch cannot join, however late the earlier attempt arrives.
+            let is_stale = |(id, proposed_epoch): &(NodeId, BrokerEpoch)| {
+                broker_epoch(*id).is_some_and(|epoch| epoch > *proposed_epoch)
+            };
             let known = |member: &&(NodeId, BrokerEpoch)| member.1 != BrokerEpoch::NONE;
-            if now >= *until || asked.isr.iter().filter(known).any(is_over) {
+            if now >= *until || request.isr.iter().filter(known).any(is_stale) {
                 self.proposal = None;
             }
         }
@@ -113,32 +115,38 @@ impl LeaderState {
     fn propose(
         &mut self,
         me: (NodeId, BrokerEpoch),
-        judge: (Vec<NodeId>, Vec<NodeId>),
+        changes: (Vec<NodeId>, Vec<NodeId>),
         as_of: IsrState,
     ) -> IsrProposal {
-        let (leaves, joins) = judge;
+        let (leaves, joins) = changes;
         let epoch_of = |id: NodeId| match self.followers.iter().find(|follower| follower.id == id) {
             Some(follower) => follower.broker_epoch,
             None if id == me.0 => me.1,
             None => BrokerEpoch::NONE,
         };
         let stay = self.isr.iter().filter(|id| !leaves.contains(id)).chain(&joins);
-        let asked = IsrProposal {
+        let request = IsrProposal {
             isr: stay.map(|id| (*id, epoch_of(*id))).collect(),
             leader_epoch: as_of.leader_epoch,
             partition_epoch: as_of.partition_epoch,
         };
-        let settles = self.leadership_check == LeadershipCheck::Open;
-        let proposal = Proposal { asked: asked.clone(), added: joins, stage: Stage::Sent, doubt_since: None, settles };
+        let confirms_leadership = self.leadership_check == LeadershipCheck::Open;
+        let proposal = Proposal {
+            request: request.clone(),
+            added: joins,
+            stage: Stage::Sent,
+            in_doubt_since: None,
+            confirms_leadership,
+        };
         self.proposal = Some(proposal);
-        asked
+        request
     }
 }
 
 impl<D: Disk> Replica<D> {
-    /// The change of the ISR that the controller is to be asked for now, if any; its outcome goes to `proposal_done`. To
-    /// be called after followers fetched, and about once a second while `next_tick` is due. `broker_epoch` tells the current run of a broker that
-    /// may be in an ISR: it lives, is not fenced and not about to stop. `lag_max_ms` is `replica.lag.time.max.ms`.
+    /// The ISR change to send to the controller now, if any; pass its result to `proposal_done`. Call it after follower
+    /// fetches, and about once a second while `next_tick` is due. `broker_epoch` returns the current epoch of a broker
+    /// that is eligible for an ISR: alive, unfenced and not shutting down. `lag_max_ms` is `replica.lag.time.max.ms`.
     pub fn isr_proposal(
         &mut self,
         now: Instant,
@@ -153,19 +161,19 @@ impl<D: Disk> Replica<D> {
         }
         leading.lag_max_ms = lag_max_ms;
         leading.refresh(now, &broker_epoch);
-        let asked = match &mut leading.proposal {
+        let request = match &mut leading.proposal {
             Some(proposal) => match proposal.stage {
-                Stage::Again { at } | Stage::Refused { again_at: at, .. } if now >= at => {
+                Stage::Retry { at } | Stage::Rejected { retry_at: at, .. } if now >= at => {
                     proposal.stage = Stage::Sent;
-                    Some(proposal.asked.clone())
+                    Some(proposal.request.clone())
                 }
-                Stage::Sent | Stage::Again { .. } | Stage::Superseded | Stage::Refused { .. } => None,
+                Stage::Sent | Stage::Retry { .. } | Stage::Superseded | Stage::Rejected { .. } => None,
             },
             None => {
                 let changes = IsrCheck { me, is_full, now, end: log.end_offset(), high_watermark, leading }.changes();
                 let as_of = IsrState { isr: Vec::new(), leader_epoch, partition_epoch };
                 match broker_epoch(me) {
-                    // An ISR as it stands is a question, too: whether this replica leads.
+                    // Proposing the unchanged ISR confirms that this replica is still the leader.
                     Some(mine)
                         if changes != (Vec::new(), Vec::new()) || leading.leadership_check == LeadershipCheck::Open =>
                     {
@@ -176,7 +184,7 @@ impl<D: Disk> Replica<D> {
             }
         };
         self.advance();
-        asked
+        request
     }
 
     /// Whether the ISR stays as it is until a record is appended, a follower fetches or the metadata changes.
@@ -209,23 +217,24 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// What became of a proposal: what the controller has committed, or why it did not. Errors of the way there, such as
-    /// a time-out, are told as `REQUEST_TIMED_OUT`.
-    pub fn proposal_done(&mut self, now: Instant, asked: &IsrProposal, result: Result<IsrState, ErrorCode>) {
+    /// Applies the result of a proposal: the committed state or the controller's error. Transport errors, such as a
+    /// timeout, are passed as `REQUEST_TIMED_OUT`.
+    pub fn proposal_done(&mut self, now: Instant, request: &IsrProposal, result: Result<IsrState, ErrorCode>) {
         let (leader_epoch, partition_epoch) = (self.leader_epoch, self.partition_epoch);
         let Role::Leader(leading) = &mut self.role else { return };
         let lag_max_ms = leading.lag_max_ms;
         let Some(proposal) = &mut leading.proposal else { return };
-        if proposal.asked != *asked {
+        if proposal.request != *request {
             return;
         }
         match result {
-            // Who left counts until the controller's image says so, which also brings the `min.insync.replicas` that it was
-            // decided by: with an older one, this leader could commit what those who may lead do not have.
+            // A removed replica counts until the metadata image reflects the change, together with the
+            // `min.insync.replicas` in effect for it. With an older value, this leader could commit records that the
+            // electable replicas lack.
             Ok(state) if !leading.isr.iter().all(|id| state.isr.contains(id)) => proposal.stage = Stage::Superseded,
             Ok(state) if state.leader_epoch == leader_epoch && state.partition_epoch >= partition_epoch => {
                 leading.isr = state.isr;
-                if proposal.settles {
+                if proposal.confirms_leadership {
                     leading.confirm_leadership(now);
                 }
                 leading.proposal = None;
@@ -241,10 +250,10 @@ impl<D: Disk> Replica<D> {
                 | ErrorCode::UNKNOWN_TOPIC_ID,
             ) => proposal.stage = Stage::Superseded,
             Err(ErrorCode::INELIGIBLE_REPLICA | ErrorCode::OPERATION_NOT_ATTEMPTED | ErrorCode::INVALID_REQUEST) => {
-                match proposal.doubt_since {
+                match proposal.in_doubt_since {
                     Some(since) => {
-                        let (until, again_at) = (since.plus_ms(lag_max_ms), now.plus_ms(RETRY_MS));
-                        proposal.stage = Stage::Refused { until, again_at };
+                        let (until, retry_at) = (since.plus_ms(lag_max_ms), now.plus_ms(RETRY_MS));
+                        proposal.stage = Stage::Rejected { until, retry_at };
                     }
                     None => {
                         leading.proposal = None;
@@ -253,8 +262,8 @@ impl<D: Disk> Replica<D> {
                 }
             }
             Err(_) => {
-                proposal.doubt_since = Some(now);
-                proposal.stage = Stage::Again { at: now.plus_ms(RETRY_MS) };
+                proposal.in_doubt_since = Some(now);
+                proposal.stage = Stage::Retry { at: now.plus_ms(RETRY_MS) };
             }
         }
         self.advance();

@@ -8,25 +8,26 @@ use crate::{Fetcher, Leadership, Replica};
 use log::{Config, Disk};
 use types::{BrokerEpoch, Instant, NodeId, Offset};
 
-/// Until the caller names another `replica.lag.time.max.ms`: Kafka's default.
+/// Kafka's default `replica.lag.time.max.ms`, used until the caller passes another.
 const LAG_MAX_MS: u64 = 30_000;
 
 /// The state of a leader replica.
 pub(crate) struct LeaderState {
-    /// As the controller committed it.
+    /// The ISR that the controller has committed.
     pub isr: Vec<NodeId>,
-    /// The change that the controller was asked for, and whose fate is not known.
+    /// The proposed ISR change whose result is not known yet.
     pub proposal: Option<Proposal>,
     /// All replicas but this one.
     pub followers: Vec<Progress>,
-    /// Where the log ended when this term began: until that is committed, the end that clients may know is not known.
+    /// The log end offset at the start of this epoch. Until the high watermark reaches it, the latest offset for
+    /// clients is unknown.
     pub epoch_start: Offset,
-    /// When this term began.
+    /// When this leader epoch began.
     pub since: Instant,
     pub lag_max_ms: u64,
-    /// Until then a batch may come before its predecessor, and is asked for again.
+    /// Until then, a batch that arrives before its predecessor gets a retriable error.
     pub sequence_grace_until: Instant,
-    /// What a reader knows that this leader does not: records beyond its end.
+    /// The leadership check that a consumer's fetch beyond the log end triggers.
     pub leadership_check: LeadershipCheck,
 }
 
@@ -35,23 +36,23 @@ pub(crate) struct LeaderState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LeadershipCheck {
     None,
-    /// The controller is to be asked.
+    /// The controller must be asked.
     Open,
-    /// It has said since that this replica leads.
+    /// The controller has confirmed the leadership.
     Settled {
         until: Instant,
     },
 }
 
-/// How long a reader that was told to ask again may take for it.
+/// How long a confirmation is valid, so that the consumer has time to retry.
 const SETTLED_MS: u64 = 5_000;
 
-/// One follower, as its fetches in this term show it.
+/// A follower's state, from its fetches in this leader epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct Progress {
     pub id: NodeId,
     pub broker_epoch: BrokerEpoch,
-    /// It has everything below; -1 until it fetches.
+    /// Its log end offset; -1 until it fetches.
     pub log_end: Offset,
     pub log_start: Offset,
     pub fetched_at: Option<Instant>,
@@ -59,13 +60,13 @@ pub(crate) struct Progress {
     pub session: Option<i32>,
     /// When that session was last known to be active.
     pub polled_at: Option<Instant>,
-    /// The leader's end when it fetched.
+    /// The leader's log end offset at its last fetch.
     end_when_fetched: Offset,
-    /// When it last had everything that the leader had.
+    /// When it was last caught up with the leader.
     pub caught_up_at: Option<Instant>,
-    /// The controller would take it into the ISR.
+    /// The controller would accept it into the ISR.
     pub eligible: bool,
-    /// It is about to get into the ISR: the high watermark waits for it, or it would run ahead of it for ever.
+    /// It is about to join the ISR. The high watermark waits for it, or it might never catch up.
     pub joining: bool,
 }
 
@@ -86,7 +87,7 @@ impl Progress {
         }
     }
 
-    /// It has everything, or had it recently and has not gone silent.
+    /// Whether it has all records, or was caught up recently and is still fetching.
     pub(crate) fn is_caught_up(&self, now: Instant, end: Offset, lag_max_ms: u64) -> bool {
         let is_recent = |at: Instant| now.ms_since(at) <= lag_max_ms;
         let active_at = self.fetched_at.max(self.polled_at);
@@ -95,19 +96,19 @@ impl Progress {
 
     fn note_fetch(&mut self, now: Instant, fetcher: &Fetcher, offset: Offset, end: Offset) {
         if fetcher.is_full {
-            // As if it had nothing, so that it leaves the ISR at once.
+            // Treat its log as empty, so that it leaves the ISR at once.
             (self.log_end, self.caught_up_at, self.fetched_at) = (Offset::NONE, None, Some(now));
             return;
         }
         if fetcher.broker_epoch != self.broker_epoch {
-            // Another run of the broker: whether it is eligible must be asked anew.
+            // The broker has restarted, so its eligibility must be checked again.
             self.broker_epoch = fetcher.broker_epoch;
             self.eligible = false;
         }
         if offset >= end {
             self.caught_up_at = Some(now);
         } else if offset >= self.end_when_fetched {
-            // By now it has what there was when it last asked.
+            // It has reached the log end offset as of its previous fetch.
             self.caught_up_at = self.caught_up_at.max(self.fetched_at);
         }
         self.end_when_fetched = end;
@@ -124,10 +125,10 @@ impl LeaderState {
         now: Instant,
         leadership: &Leadership,
         epoch_start: Offset,
-        taken: bool,
+        was_follower: bool,
     ) -> LeaderState {
         let (isr, followers) = (Vec::new(), Vec::new());
-        let sequence_grace_until = if taken { now.plus_ms(SEQUENCE_GRACE_MS) } else { now };
+        let sequence_grace_until = if was_follower { now.plus_ms(SEQUENCE_GRACE_MS) } else { now };
         let mut leading = LeaderState {
             isr,
             proposal: None,
@@ -142,8 +143,8 @@ impl LeaderState {
         leading
     }
 
-    /// Takes over what the controller committed, which ends a change that it was asked for: that was for an older
-    /// version, so it can no longer be committed.
+    /// Applies the controller's state and drops a pending proposal, whose older partition epoch can no longer be
+    /// committed.
     pub(crate) fn update(&mut self, me: NodeId, now: Instant, leadership: &Leadership) {
         self.isr.clone_from(&leadership.isr);
         self.proposal = None;
@@ -152,7 +153,7 @@ impl LeaderState {
         others.sort_unstable();
         others.dedup();
         let known = |id: NodeId| self.followers.iter().find(|follower| follower.id == id).cloned();
-        // A new term gives everyone in sync the time to show up.
+        // In a new epoch, each ISR member starts as caught up, so that it has time to fetch.
         let begin = |id: NodeId| Progress::new(id, leadership.isr.contains(&id).then_some(now));
         self.followers = others.into_iter().map(|id| known(id).unwrap_or_else(|| begin(id))).collect();
         self.settle(now);
@@ -170,18 +171,20 @@ impl LeaderState {
         self.followers.iter_mut().find(|follower| follower.id == id)
     }
 
-    /// Of `min.insync.replicas`, which no partition with fewer replicas can be asked for.
+    /// Whether the ISR is smaller than `min.insync.replicas`, capped at the replication factor.
     pub(crate) fn is_under_min_isr(&self, config: &Config) -> bool {
         self.isr.len() < (config.min_insync_replicas as usize).min(self.followers.len() + 1)
     }
 
-    /// Everybody who is in the ISR or may be by now. Whoever is to leave it stays until that is committed.
+    /// Whether a replica is in the maximal ISR: the committed ISR and the pending additions. A replica that is being
+    /// removed counts until the removal is committed.
     pub(crate) fn may_be_in_sync(&self, id: NodeId) -> bool {
         self.isr.contains(&id) || self.proposal.as_ref().is_some_and(|proposal| proposal.added.contains(&id))
     }
 
-    /// Whether what lies beyond the end of this leader's log is nowhere. Another may lead by now only if it was in sync.
-    pub(crate) fn knows_the_end(&mut self, now: Instant) -> bool {
+    /// Whether offsets beyond this log's end certainly do not exist. Only an in-sync replica can have replaced this
+    /// leader.
+    pub(crate) fn is_log_end_authoritative(&mut self, now: Instant) -> bool {
         let is_alone = !self.followers.iter().any(|follower| self.may_be_in_sync(follower.id));
         if is_alone || matches!(self.leadership_check, LeadershipCheck::Settled { until } if now < until) {
             return true;
@@ -190,31 +193,31 @@ impl LeaderState {
         false
     }
 
-    /// The controller has answered what was asked after the doubt came up.
+    /// The controller has accepted a proposal that was sent after the leadership check began.
     pub(crate) fn confirm_leadership(&mut self, now: Instant) {
         self.leadership_check = LeadershipCheck::Settled { until: now.plus_ms(SETTLED_MS) };
     }
 
-    /// Decides anew who is about to join.
+    /// Recomputes which followers are about to join the ISR.
     pub(crate) fn settle(&mut self, now: Instant) {
         for at in 0..self.followers.len() {
             let inside = self.may_be_in_sync(self.followers[at].id);
             let lag_max_ms = self.lag_max_ms;
             let follower = &mut self.followers[at];
-            // Who has everything now had it when it fetched, too.
+            // A follower that is at the log end now was also caught up when it fetched.
             follower.joining = follower.eligible && !inside && follower.is_caught_up(now, Offset(i64::MAX), lag_max_ms);
         }
     }
 
-    /// How far all that count hold the log. `own` is what the leader holds.
-    fn held_by_all(&self, own: Offset) -> Offset {
+    /// The lowest log end offset among the replicas that the high watermark waits for. `own` is the leader's.
+    fn min_log_end(&self, own: Offset) -> Offset {
         let counts = |follower: &&Progress| follower.joining || self.may_be_in_sync(follower.id);
         self.followers.iter().filter(counts).map(|follower| follower.log_end).fold(own, Offset::min)
     }
 }
 
 impl<D: Disk> Replica<D> {
-    /// Notes where a follower is: it has everything below `offset`, and what it has was found to be what the leader has.
+    /// Records a follower's progress: it has everything below `offset`, and its log has not diverged.
     pub(crate) fn acknowledge(&mut self, now: Instant, fetcher: &Fetcher, offset: Offset) {
         let (Ok(log), Role::Leader(leading)) = (&self.log, &mut self.role) else { return };
         let end = log.end_offset();
@@ -241,14 +244,14 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// The high watermark is the least offset that every replica in sync holds; it never goes back. With fewer than
-    /// `min.insync.replicas` nothing more is committed.
+    /// Advances the high watermark to the lowest log end offset in the ISR; it never decreases. Nothing is committed
+    /// while the ISR is below `min.insync.replicas`.
     pub(crate) fn advance(&mut self) {
         let (Ok(log), Role::Leader(leading)) = (&self.log, &self.role) else { return };
         let own = own_end(log);
         self.waiters.store(own);
         if !leading.is_under_min_isr(log.config()) {
-            self.raise_high_watermark(leading.held_by_all(own));
+            self.raise_high_watermark(leading.min_log_end(own));
         }
     }
 
@@ -261,7 +264,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// True where this leader has fewer replicas in sync than `min.insync.replicas`.
+    /// Whether this is a leader whose ISR is below `min.insync.replicas`.
     #[must_use]
     pub fn has_too_few_in_sync(&self) -> bool {
         match (&self.log, &self.role) {

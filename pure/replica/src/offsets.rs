@@ -5,10 +5,10 @@ use crate::{Failure, Isolation, Replica};
 use log::{Disk, Log};
 use types::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 
-/// What ListOffsets asks for, by its special timestamps.
+/// The offset that ListOffsets requests, by its special timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetSpec {
-    /// -1: the end as the isolation level allows.
+    /// -1: the latest offset for the isolation level.
     Latest,
     /// -2: the log start offset.
     Earliest,
@@ -41,7 +41,7 @@ impl OffsetSpec {
     }
 }
 
-/// What ListOffsets answers; -1 in a field is Kafka's "none".
+/// A ListOffsets result; -1 in a field means none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListedOffset {
     pub offset: Offset,
@@ -66,7 +66,8 @@ impl<D: Disk> Replica<D> {
         let (high_watermark, stable) = (self.high_watermark, self.last_stable_offset());
         let leader_epoch = self.leader_epoch;
         let (log, leading) = self.leading()?;
-        // What earlier terms committed reaches up to where this one began, at most; it may be more than is known yet.
+        // Earlier leaders may have committed up to the start of this epoch, which can be above the known high
+        // watermark.
         let unknown = (isolation != Isolation::LogEnd && high_watermark < leading.epoch_start).then(|| {
             let message = format!("the high watermark has not reached the start of leader epoch {leader_epoch} yet");
             Failure::new(ErrorCode::OFFSET_NOT_AVAILABLE, message)
@@ -78,7 +79,7 @@ impl<D: Disk> Replica<D> {
         };
         let undated = |offset, leader_epoch| ListedOffset { offset, timestamp: Timestamp::NONE, leader_epoch };
         let at = |log: &Log<D>, offset| {
-            // A log that was never written to is of its first leader's term.
+            // A log without records reports the current leader's epoch.
             let unwritten = log.latest_epoch().is_none().then_some(leader_epoch);
             undated(offset, log.epoch_at(offset).or(unwritten).unwrap_or(LeaderEpoch::NONE))
         };
@@ -122,15 +123,15 @@ impl<D: Disk> Replica<D> {
     ) -> Result<(LeaderEpoch, Offset), Failure> {
         self.check_epoch(current_leader_epoch)?;
         self.leading()?;
-        // Compaction may have taken what followed of it here, which a consumer may have read.
+        // Compaction may have removed the epoch's last records, which a consumer may have read.
         match self.epoch_end(epoch)? {
             Some((epoch, end)) => Ok((epoch, self.next_batch(end)?)),
             None => Ok((LeaderEpoch::NONE, Offset::NONE)),
         }
     }
 
-    /// As the log tells it. A leader's own term is known from its start on, not only from its first record on: until then
-    /// it begins at the log's end, and every epoch between the last record's and it has ended there.
+    /// Looks up the end offset of an epoch. A leader's own epoch counts even before its first record: until then it
+    /// starts at the log end offset, where every epoch since the last record's also ends.
     pub(crate) fn epoch_end(&mut self, epoch: LeaderEpoch) -> Result<Option<(LeaderEpoch, Offset)>, Failure> {
         let current = match &self.role {
             Role::Leader(_) => Some(self.leader_epoch),
@@ -147,8 +148,7 @@ impl<D: Disk> Replica<D> {
         })
     }
 
-    /// Moves the log start offset up to `before` (-1 is the high watermark), as DeleteRecords asks; returns where the
-    /// log starts now.
+    /// Raises the log start offset to `before` (-1 is the high watermark) for DeleteRecords, and returns the new value.
     pub fn delete_records(&mut self, before: Offset) -> Result<Offset, Failure> {
         let high_watermark = self.high_watermark;
         let (log, _) = self.leading()?;

@@ -7,7 +7,7 @@ use record::Header;
 use std::ops::ControlFlow;
 use types::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Now, Offset, ProducerId};
 
-/// How far a reader may see.
+/// The upper bound of a read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Isolation {
     /// Up to the high watermark: `read_uncommitted`.
@@ -23,12 +23,12 @@ pub enum Isolation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fetcher {
     pub id: NodeId,
-    /// Which run of its broker; -1 where it does not say.
+    /// Its broker epoch; -1 if it was not sent.
     pub broker_epoch: BrokerEpoch,
     pub log_start_offset: Offset,
-    /// As the follower knows it, where it says so.
+    /// The follower's high watermark, if it was sent.
     pub high_watermark: Option<Offset>,
-    /// Its disk takes no more: it had better not be waited for.
+    /// Its disk is full, so the leader should not wait for it.
     pub is_full: bool,
     /// Its fetch session, if that reads only the partitions that have changed. See `Replica::note_sessions`.
     pub session: Option<i32>,
@@ -36,23 +36,23 @@ pub struct Fetcher {
     pub is_kafka: bool,
 }
 
-/// What to read.
+/// The parameters of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Read {
     pub offset: Offset,
     pub max_bytes: u32,
-    /// The first batch comes even where it is larger than `max_bytes`.
+    /// Return the first batch even if it exceeds `max_bytes`.
     pub min_one_batch: bool,
     pub isolation: Isolation,
-    /// The leader's term as the reader knows it; -1 is not checked.
+    /// The leader epoch that the reader knows; -1 skips the check.
     pub current_leader_epoch: LeaderEpoch,
-    /// The epoch of the last record that the reader has; -1 where it does not say.
+    /// The epoch of the reader's last record; -1 if it was not sent.
     pub last_fetched_epoch: LeaderEpoch,
-    /// Only a leader may answer. A consumer that told its rack may be served by a follower (KIP-392).
+    /// Only the leader may serve it. A consumer that sent its rack may fetch from a follower (KIP-392).
     pub leader_only: bool,
-    /// The follower that asks, where it is not a consumer.
+    /// The fetching follower; `None` for a consumer.
     pub fetcher: Option<Fetcher>,
-    /// The reader wants to know which replicas there are: it may be sent to one that is closer.
+    /// Return the replicas, so that a preferred read replica can be selected.
     pub wants_replicas: bool,
 }
 
@@ -72,7 +72,7 @@ impl Default for Read {
     }
 }
 
-/// What a reader gets: where the bytes are, and the offsets that go with them, all of one moment.
+/// The result of a read: file ranges and a consistent snapshot of the partition's offsets.
 #[derive(Clone, Debug)]
 pub struct Slice<F = log::DynFile> {
     pub pieces: Vec<FileRange<F>>,
@@ -83,9 +83,9 @@ pub struct Slice<F = log::DynFile> {
     pub leader_epoch: LeaderEpoch,
     /// The aborted transactions among the records, with `Isolation::Committed`.
     pub aborted: Vec<(ProducerId, Offset)>,
-    /// The reader's log is not this one's beyond this epoch and offset; then there are no pieces.
+    /// The epoch and offset at which the reader's log diverges. If set, there are no pieces.
     pub diverging: Option<(LeaderEpoch, Offset)>,
-    /// All replicas, the leader first, where they were asked for and this one leads.
+    /// All replicas, the leader first, if they were requested and this is the leader.
     pub replicas: Vec<ReplicaView>,
     /// There are no pieces because their download has not finished.
     pub is_pending: bool,
@@ -98,27 +98,26 @@ impl<F> Slice<F> {
         self.pieces.iter().map(|piece| u64::from(piece.length)).sum()
     }
 
-    /// What counts for a reader that wants a minimum: all that is there for it, also what a later read brings.
+    /// The size to compare with a fetch's minimum bytes. Includes bytes that only a later read returns.
     #[must_use]
     pub fn ready_length(&self) -> u64 {
         self.pieces.iter().map(|piece| u64::from(piece.ready_length)).sum()
     }
 
-    /// True where the same read would bring the same later on, whatever is appended, or would do so only after the reader
-    /// has cut off what it has: to wait is of no use.
+    /// Whether waiting is useless: later appends would not change the result, or the reader must truncate first.
     #[must_use]
     pub fn is_final(&self) -> bool {
         self.diverging.is_some() || self.is_pending || self.pieces.iter().any(|piece| piece.is_sealed)
     }
 
-    /// True where nothing of it waits for the disk.
+    /// Whether all pieces can be sent without blocking on the disk.
     #[must_use]
     pub fn is_cached(&self) -> bool {
         self.pieces.iter().all(|piece| piece.cached)
     }
 }
 
-/// Why a read is refused.
+/// The error of a read.
 pub type ReadError = Failure;
 
 impl<D: Disk> Replica<D> {
@@ -165,15 +164,19 @@ impl<D: Disk> Replica<D> {
             Err(error) => {
                 let is_beyond = request.offset > slice.log_end_offset;
                 let failure = self.failure(error);
-                // Only a leader knows what is nowhere. A reader that took this for the leader would lose its place, while
-                // a follower that starts after a power loss has not fetched again yet what the reader has long read.
+                // Only the leader knows that an offset does not exist. OFFSET_OUT_OF_RANGE would reset the consumer's
+                // position, although a follower may just be catching up after a power loss.
                 let code = match &mut self.role {
                     Role::Follower(_) if failure.code == ErrorCode::OFFSET_OUT_OF_RANGE => {
                         ErrorCode::OFFSET_NOT_AVAILABLE
                     }
-                    // A follower has its own ways to find out who leads.
+                    // Only consumers need the check: a follower learns of a new leader in other ways.
                     Role::Leader(leading) if is_beyond && request.fetcher.is_none() => {
-                        if leading.knows_the_end(now.at) { failure.code } else { ErrorCode::NOT_LEADER_OR_FOLLOWER }
+                        if leading.is_log_end_authoritative(now.at) {
+                            failure.code
+                        } else {
+                            ErrorCode::NOT_LEADER_OR_FOLLOWER
+                        }
                     }
                     Role::Follower(_) | Role::Leader(_) => failure.code,
                 };
@@ -213,19 +216,19 @@ impl<D: Disk> Replica<D> {
         visited.map_err(|error| self.failure(error))
     }
 
-    /// Whether the controller is being asked if this replica leads, for a reader wants what lies beyond its end.
+    /// Whether a leadership check with the controller is pending, because a consumer fetched beyond the log end.
     pub fn is_in_doubt(&self) -> bool {
         matches!(&self.role, Role::Leader(leading) if leading.leadership_check == crate::leader::LeadershipCheck::Open)
     }
 
-    /// Where the records from `from` on are, whoever leads: for a copy of them in another log directory.
+    /// The records from `from` on, regardless of role, for a future replica in another log directory.
     pub fn read_own(&mut self, from: Offset, max_bytes: u32) -> Result<Option<FileRange<D::File>>, Failure> {
         let log = self.online()?;
         let range = Range { from, upper: log.end_offset(), max_bytes, min_one_batch: true };
         log.read(&range).map_err(|error| self.failure(error))
     }
 
-    /// Whether this replica answers this reader.
+    /// Checks that this replica may serve the reader.
     fn check_reader(&mut self, request: &Read) -> Result<(), Failure> {
         self.online()?;
         if matches!(self.role, Role::Follower(_))
@@ -238,7 +241,7 @@ impl<D: Disk> Replica<D> {
         let (_, leading) = self.leading()?;
         let Some(fetcher) = &request.fetcher else { return Ok(()) };
         match leading.follower(fetcher.id) {
-            // The controller may have told it before this leader.
+            // The follower may have received the new assignment before this leader.
             None => {
                 let message = format!("node {} is not a known replica of the partition", fetcher.id);
                 Err(Failure::new(ErrorCode::UNKNOWN_LEADER_EPOCH, message))
@@ -251,45 +254,50 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Where the reader's log went another way than this one: the largest epoch up to the reader's, and its end here.
+    /// Where the reader's log diverges from this one: the largest epoch up to the reader's, and its end offset here.
     fn divergence(&mut self, request: &Read) -> Result<Option<(LeaderEpoch, Offset)>, Failure> {
-        let asked = request.last_fetched_epoch;
-        if asked == LeaderEpoch::NONE {
+        let requested = request.last_fetched_epoch;
+        if requested == LeaderEpoch::NONE {
             return Ok(None);
         }
-        // A follower whose records are all of epochs that are deleted here may lack some of them and have others: how long
-        // such an epoch was is not known any more.
-        let term = self.leader_epoch;
+        // If all of a follower's epochs are deleted here, their end offsets are unknown, so it may lack some of their
+        // records and have divergent ones.
+        let current_epoch = self.leader_epoch;
         let log = self.online()?;
         // After a power loss, the epochs of remote records may be unknown.
         let start = Some(log.start_offset()).filter(|start| log.epoch_at(*start).is_some());
         let start = start.unwrap_or(log.local_start_offset());
-        // Where nothing is left, the next record will be of this term.
+        // If the log is empty, the next record will have the current epoch.
         let nothing_left = log.latest_epoch().is_none() && start == log.end_offset();
-        let first = if nothing_left { Some(term) } else { log.epoch_at(start) };
-        let is_deleted = start > Offset::ZERO && first.is_some_and(|first| asked < first);
+        let first = if nothing_left { Some(current_epoch) } else { log.epoch_at(start) };
+        let is_deleted = start > Offset::ZERO && first.is_some_and(|first| requested < first);
         // Kafka resets its log only if that ends below the leader's start, and would otherwise repeat the fetch for ever.
         if is_deleted && request.fetcher.is_some_and(|fetcher| !fetcher.is_kafka || request.offset < start) {
-            let message = format!("the follower's last fetched epoch {asked} ended before the log start offset");
+            let message = format!("the follower's last fetched epoch {requested} ended before the log start offset");
             return Err(Failure::new(ErrorCode::OFFSET_OUT_OF_RANGE, message));
         }
-        let (epoch, end) = self.epoch_end(asked)?.ok_or_else(|| {
-            let message = format!("the last fetched epoch {asked} is unknown to this replica");
+        let (epoch, end) = self.epoch_end(requested)?.ok_or_else(|| {
+            let message = format!("the last fetched epoch {requested} is unknown to this replica");
             Failure::new(ErrorCode::OFFSET_OUT_OF_RANGE, message)
         })?;
-        if epoch == asked && end >= request.offset {
+        if epoch == requested && end >= request.offset {
             return Ok(None);
         }
-        // What compaction took here may have been of the epoch asked for. A reader that has that has nothing else than this
-        // log had, as far as it was committed; and consumers see only what is.
+        // The offsets that compaction removed here may have belonged to the requested epoch. A reader that has them has
+        // not diverged, as far as they were committed; and consumers see only committed records.
         let committed =
             request.fetcher.as_ref().map_or(Offset(i64::MAX), |fetcher| fetcher.high_watermark.unwrap_or(Offset::NONE));
-        let doubted = end.min(Offset(committed.0 - 1));
-        let kept = if committed > Offset::ZERO { self.next_batch(doubted)?.min(committed) } else { doubted };
-        Ok(if kept > doubted { (kept < request.offset).then_some((asked, kept)) } else { Some((epoch, end)) })
+        let uncertain_from = end.min(Offset(committed.0 - 1));
+        let kept =
+            if committed > Offset::ZERO { self.next_batch(uncertain_from)?.min(committed) } else { uncertain_from };
+        Ok(if kept > uncertain_from {
+            (kept < request.offset).then_some((requested, kept))
+        } else {
+            Some((epoch, end))
+        })
     }
 
-    /// Where the first record at or after `offset` is, or the log's end.
+    /// The first offset at or after `offset` that a batch covers, or the log end offset.
     pub fn next_batch(&mut self, offset: Offset) -> Result<Offset, Failure> {
         let found = self.online()?.next_batch(offset);
         found.map_err(|error| self.failure(error))

@@ -11,7 +11,7 @@ use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionEpoch};
 /// The reason why a replica is offline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offline {
-    /// Names the file and what to do.
+    /// Names the file and the remedy.
     pub reason: String,
     /// The disk itself failed.
     pub is_of_disk: bool,
@@ -56,39 +56,38 @@ impl std::fmt::Display for Failure {
 
 pub struct Replica<D: Disk = log::DynDisk> {
     pub(crate) log: Result<Log<D>, Offline>,
-    /// Those of the log when it went offline.
+    /// The log's offsets when it went offline.
     last_offsets: Option<Box<CheckpointOffsets>>,
     pub(crate) me: NodeId,
     pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) partition_epoch: PartitionEpoch,
     pub(crate) role: Role,
     pub(crate) high_watermark: Offset,
-    /// As a follower it tells its leader of its high watermark.
+    /// As a follower, it includes its high watermark in fetches.
     pub(crate) sends_high_watermark: bool,
     pub(crate) waiters: Waiters,
-    /// Since when something is appended that no sync covers.
+    /// When the oldest unsynced append happened.
     pub(crate) unsynced_since: Option<Instant>,
     pub(crate) syncing: bool,
     pub(crate) is_sync_requested: bool,
-    /// When its disk last took no more, where nothing has been stored since: others in sync had better go on without it.
+    /// When an append last failed on a full disk, unless one has succeeded since. The ISR should continue without it.
     pub(crate) full_at: Option<Instant>,
     /// It has led or fetched since it was opened.
     pub(crate) has_served: bool,
 }
 
-/// After that a follower on a full disk tries again whether there is room.
+/// How long a follower waits before it retries on a full disk.
 const FULL_MS: u64 = 10_000;
 
 impl<D: Disk> Replica<D> {
-    /// A replica that knows no leader yet. `high_watermark` is what the last run wrote down; 0 where it wrote nothing.
+    /// A replica without a known leader. `high_watermark` is the checkpointed one, or 0.
     pub fn open(mut log: Log<D>, me: NodeId, high_watermark: Offset) -> Replica<D> {
         let high_watermark = high_watermark.clamp(log.local_start_offset(), log.end_offset());
         log.set_high_watermark(high_watermark);
         Replica::new(Ok(log), me, high_watermark)
     }
 
-    /// Leads the partition that `log` holds, and is all its replicas: what it has is committed as far as it is durable
-    /// enough.
+    /// The leader and only replica of a partition. Its records are committed as soon as they are durable enough.
     pub fn lead(log: Log<D>, me: NodeId, leader_epoch: LeaderEpoch) -> Replica<D> {
         let mut replica = Replica::open(log, me, Offset::ZERO);
         replica.become_leader(Instant::default(), &Leadership::alone(me, leader_epoch));
@@ -119,7 +118,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// What the log said to an append.
+    /// Records whether an append failed on a full disk.
     pub(crate) fn track_disk_full<T>(&mut self, now: Instant, appended: &Result<T, Error>) {
         match appended {
             Ok(_) => self.full_at = None,
@@ -128,7 +127,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Whether the disk took no more a moment ago.
+    /// Whether an append recently failed on a full disk.
     pub fn is_full(&mut self, now: Instant) -> bool {
         self.full_at = self.full_at.filter(|at| now.ms_since(*at) < FULL_MS);
         self.full_at.is_some()
@@ -140,19 +139,19 @@ impl<D: Disk> Replica<D> {
         self.full_at.is_some_and(|at| now.ms_since(at) < FULL_MS)
     }
 
-    /// Why the partition serves nothing, where that is so.
+    /// Why the partition is offline, if it is.
     #[must_use]
     pub fn offline_reason(&self) -> Option<&str> {
         self.log.as_ref().err().map(|offline| offline.reason.as_str())
     }
 
-    /// Whether it is offline because its disk failed, and not for what its own files hold.
+    /// Whether it is offline because its disk failed, rather than because its files are corrupt.
     #[must_use]
     pub fn has_disk_failed(&self) -> bool {
         self.log.as_ref().is_err_and(|offline| offline.is_of_disk)
     }
 
-    /// The log, where the partition is online. For views: sizes, producers, offsets.
+    /// The log, if the partition is online, for reading its sizes, producers and offsets.
     #[must_use]
     pub fn log(&self) -> Option<&Log<D>> {
         self.log.as_ref().ok()
@@ -173,7 +172,7 @@ impl<D: Disk> Replica<D> {
         self.high_watermark
     }
 
-    /// The first offset that a reader of committed transactions may not see yet.
+    /// The upper bound for `read_committed` consumers.
     #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
         let unstable = self.log.as_ref().ok().and_then(Log::first_unstable_offset);
@@ -187,8 +186,8 @@ impl<D: Disk> Replica<D> {
         self.advance();
     }
 
-    /// Goes on with a copy of its log, which is in the folder now that the log was in.
-    pub fn replace_log(&mut self, now: Instant, mut copy: Log<D>, folder: &str) {
+    /// Switches to a future log, which has been renamed to the current log's directory.
+    pub fn replace_log(&mut self, now: Instant, mut copy: Log<D>, directory: &str) {
         let Ok(log) = &self.log else { return };
         if copy.end_offset() != log.end_offset() {
             let (end, wanted) = (copy.end_offset(), log.end_offset());
@@ -197,7 +196,7 @@ impl<D: Disk> Replica<D> {
                 copy.describe()
             ));
         }
-        copy.take_over(log, folder);
+        copy.take_over(log, directory);
         copy.set_high_watermark(self.high_watermark);
         self.unsynced_since = (copy.synced_offset() < copy.end_offset()).then_some(now);
         self.syncing = false;
@@ -205,12 +204,12 @@ impl<D: Disk> Replica<D> {
         self.advance();
     }
 
-    /// For acks=all: fires when the high watermark reaches `offset`, at once where it is there already.
+    /// For acks=all: fires when the high watermark reaches `offset`, or at once if it already has.
     pub fn wait_committed(&mut self, offset: Offset, waiter: u64) {
         match self.refuses_waiters() {
             Some(code) => self.waiters.fire(Fired::Failed { waiter, code }),
             None if offset > self.high_watermark => self.waiters.wait_committed(offset, waiter),
-            // It was committed when more were in sync; the promise of now is another.
+            // The records are committed, but the ISR has since fallen below `min.insync.replicas`.
             None if self.has_too_few_in_sync() => {
                 self.waiters.fire(Fired::Failed { waiter, code: ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND });
             }
@@ -244,7 +243,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Forgets a waiter or watcher that has not fired.
+    /// Removes a waiter or watcher that has not fired.
     pub fn cancel(&mut self, waiter: u64) {
         self.waiters.cancel(waiter);
     }
@@ -253,12 +252,12 @@ impl<D: Disk> Replica<D> {
         self.waiters.take(into);
     }
 
-    /// The partition is deleted or moves away: everyone who waits is told `code`.
+    /// Fails all waiters with `code`, because the partition is deleted or reassigned.
     pub fn resign(&mut self, code: ErrorCode) {
         self.waiters.fail(code);
     }
 
-    /// Takes the partition offline where the error is fatal.
+    /// Takes the partition offline if the error is fatal.
     pub fn fail(&mut self, error: &Error) {
         if error.is_fatal() {
             self.go_offline_for(error);
@@ -269,7 +268,7 @@ impl<D: Disk> Replica<D> {
         self.end(Offline { reason: error.to_string(), is_of_disk: error.is_of_disk() });
     }
 
-    /// Serves nothing any more.
+    /// Takes the partition offline.
     pub fn go_offline(&mut self, reason: String) {
         self.end(Offline { reason, is_of_disk: false });
     }
@@ -288,23 +287,26 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Where the asker's view of the leader's term is not this replica's.
-    pub(crate) fn check_epoch(&self, asked: LeaderEpoch) -> Result<(), Failure> {
-        if asked == LeaderEpoch::NONE || asked == self.leader_epoch {
+    /// Checks a request's current leader epoch against this replica's.
+    pub(crate) fn check_epoch(&self, requested: LeaderEpoch) -> Result<(), Failure> {
+        if requested == LeaderEpoch::NONE || requested == self.leader_epoch {
             return Ok(());
         }
-        let (code, word) = match asked < self.leader_epoch {
+        let (code, relation) = match requested < self.leader_epoch {
             true => (ErrorCode::FENCED_LEADER_EPOCH, "older"),
             false => (ErrorCode::UNKNOWN_LEADER_EPOCH, "newer"),
         };
-        Err(Failure::new(code, format!("leader epoch {asked} is {word} than the current epoch {}", self.leader_epoch)))
+        Err(Failure::new(
+            code,
+            format!("leader epoch {requested} is {relation} than the current epoch {}", self.leader_epoch),
+        ))
     }
 
     pub(crate) fn online(&mut self) -> Result<&mut Log<D>, Failure> {
         self.log.as_mut().map_err(|offline| Failure::new(ErrorCode::KAFKA_STORAGE_ERROR, offline.reason.clone()))
     }
 
-    /// The log with what a leader knows, where this replica is online and leads.
+    /// The log and the leader state, if this replica is online and the leader.
     pub(crate) fn leading(&mut self) -> Result<(&mut Log<D>, &mut LeaderState), Failure> {
         match (&mut self.log, &mut self.role) {
             (Err(offline), _) => Err(Failure::new(ErrorCode::KAFKA_STORAGE_ERROR, offline.reason.clone())),
@@ -319,13 +321,13 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// What the asker is told of the log's error; a fatal one takes the partition offline.
+    /// Maps a log error to a Kafka error code. A fatal one takes the partition offline.
     pub(crate) fn failure(&mut self, error: Error) -> Failure {
         self.fail(&error);
         let message = error.to_string();
         match error {
             Error::Refused { code, message } => Failure { code, message },
-            // Kafka's word for it, which no client takes for its own fault.
+            // Kafka uses this code too, and no client takes it for its own fault.
             Error::Unreadable { .. } => Failure::new(ErrorCode::UNKNOWN_SERVER_ERROR, message),
             Error::OutOfRange { .. } => Failure::new(ErrorCode::OFFSET_OUT_OF_RANGE, message),
             Error::Remote { .. } => Failure::new(ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE, message),
@@ -336,7 +338,7 @@ impl<D: Disk> Replica<D> {
     }
 }
 
-/// What this replica itself holds: what is in the page cache, or with `flush.messages=1` only what is durable.
+/// The end offset that this replica has stored: in the page cache, or on disk with `flush.messages=1`.
 pub(crate) fn own_end<D: Disk>(log: &Log<D>) -> Offset {
     if log.config().flush_messages == 1 { log.synced_offset() } else { log.end_offset() }
 }

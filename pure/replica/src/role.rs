@@ -5,14 +5,14 @@ use crate::leader::LeaderState;
 use log::{Disk, Log};
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
-/// What the controller says of a partition that is led here.
+/// The controller's state of a partition that this broker leads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leadership {
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
-    /// All replicas, those that are being added too.
+    /// All replicas, including those being added.
     pub replicas: Vec<NodeId>,
-    /// Those in sync, this one among them.
+    /// The ISR, which includes this replica.
     pub isr: Vec<NodeId>,
 }
 
@@ -24,14 +24,14 @@ impl Leadership {
     }
 }
 
-/// What the controller says of a partition that is led elsewhere, or by nobody.
+/// The controller's state of a partition that has another leader, or none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Following {
     pub leader: Option<NodeId>,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
-    /// The last epoch whose leader was elected though it might lack what was committed, as the operator asked for: of older
-    /// epochs what goes beyond its log is given up. Without that, it is a broken promise. -1 where there was none.
+    /// The epoch of the last unclean leader election, which the operator allowed, or -1. Committed records of older
+    /// epochs are truncated if the leader lacks them. Any other loss of committed records violates an invariant.
     pub unclean_epoch: LeaderEpoch,
 }
 
@@ -52,22 +52,21 @@ pub(crate) enum Role {
 }
 
 impl<D: Disk> Replica<D> {
-    /// Takes the lead, or as the leader takes over a new ISR or new replicas. False where that was known already, or is
-    /// older than what is known.
+    /// Becomes the leader, or applies a new ISR or replica set as the leader. Returns false if the state is not newer.
     pub fn become_leader(&mut self, now: Instant, leadership: &Leadership) -> bool {
         if !self.is_newer(leadership.leader_epoch, leadership.partition_epoch) {
             return false;
         }
         self.has_served = true;
-        let same_term = leadership.leader_epoch == self.leader_epoch;
+        let is_same_epoch = leadership.leader_epoch == self.leader_epoch;
         self.leader_epoch = leadership.leader_epoch;
         self.partition_epoch = leadership.partition_epoch;
         match &mut self.role {
-            Role::Leader(leading) if same_term => leading.update(self.me, now, leadership),
+            Role::Leader(leading) if is_same_epoch => leading.update(self.me, now, leadership),
             Role::Leader(_) | Role::Follower(_) => {
                 let end = self.log.as_ref().map_or(Offset::ZERO, Log::end_offset);
-                let taken = matches!(self.role, Role::Follower(it) if it.leader_epoch != LeaderEpoch::NONE);
-                self.role = Role::Leader(Box::new(LeaderState::new(self.me, now, leadership, end, taken)));
+                let was_follower = matches!(self.role, Role::Follower(it) if it.leader_epoch != LeaderEpoch::NONE);
+                self.role = Role::Leader(Box::new(LeaderState::new(self.me, now, leadership, end, was_follower)));
                 if let Ok(log) = &mut self.log {
                     log.withdraw_questions();
                 }
@@ -78,7 +77,7 @@ impl<D: Disk> Replica<D> {
         true
     }
 
-    /// Follows another leader, or waits for one. False where that was known already, or is older than what is known.
+    /// Follows another leader, or waits for one. Returns false if the state is not newer.
     pub fn become_follower(&mut self, following: Following) -> bool {
         if !self.is_newer(following.leader_epoch, following.partition_epoch) {
             return false;
@@ -87,12 +86,12 @@ impl<D: Disk> Replica<D> {
         self.partition_epoch = following.partition_epoch;
         self.role = Role::Follower(following);
         self.sends_high_watermark = false;
-        // Whether what they wait for is ever committed, the next leader decides.
+        // The next leader determines whether their records are committed.
         self.waiters.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         true
     }
 
-    /// What a broker hears of the past after a start may be older than its log.
+    /// The metadata that a broker replays after a restart may be older than its log.
     fn is_newer(&self, leader_epoch: LeaderEpoch, partition_epoch: PartitionEpoch) -> bool {
         let latest = self.log.as_ref().ok().and_then(Log::latest_epoch);
         let newest = (leader_epoch, partition_epoch) > (self.leader_epoch, self.partition_epoch);
@@ -107,7 +106,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// When this replica's current term as the leader began.
+    /// When this replica became the leader of the current epoch.
     pub fn leader_since(&self) -> Option<Instant> {
         match &self.role {
             Role::Leader(leading) => Some(leading.since),

@@ -5,8 +5,8 @@ use log::{Disk, Job, JobDone, Log, SyncJob, Synced};
 use types::{Instant, Now};
 
 impl<D: Disk> Replica<D> {
-    /// True where a sync should begin now: `flush.messages` or `flush.ms` asks for one, or a segment was sealed, and none
-    /// is under way.
+    /// Whether a sync should start now: none is running, and `flush.messages`, `flush.ms` or a sealed segment requires
+    /// one.
     #[must_use]
     pub fn needs_sync(&self, now: Instant) -> bool {
         !self.syncing && self.log.as_ref().is_ok_and(|log| log.has_sealed_unsynced() || self.is_flush_due(log, now))
@@ -30,7 +30,7 @@ impl<D: Disk> Replica<D> {
         many || self.unsynced_since.is_some_and(|since| now.ms_since(since) >= config.flush_ms)
     }
 
-    /// A sync of what needs one; hand its outcome to `sync_done`.
+    /// Creates the sync job that is due. Pass its result to `sync_done`.
     pub fn start_sync(&mut self, now: Instant) -> Option<SyncJob<D>> {
         let whole = self.is_flush_due(self.log.as_ref().ok()?, now);
         let log = self.log.as_mut().ok()?;
@@ -43,7 +43,7 @@ impl<D: Disk> Replica<D> {
         Some(log.start_sync())
     }
 
-    /// Closes the files of a log that nobody uses; a sync that it needs before is asked for by `needs_sync`.
+    /// Closes the files of an idle log. `needs_sync` reports a sync that is required first.
     pub fn rest(&mut self) {
         if let Ok(log) = &mut self.log {
             log.rest();
@@ -63,8 +63,8 @@ impl<D: Disk> Replica<D> {
         self.advance();
     }
 
-    /// What is due now and then, about once a second: index entries are written out, segments rolled, deleted, compacted.
-    /// The jobs are run elsewhere and their outcomes handed to `job_done`.
+    /// Periodic maintenance, about once a second: writes index entries, and rolls, deletes and compacts segments. The
+    /// caller runs the jobs and passes their results to `job_done`.
     pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job<D>>) {
         let Ok(log) = &mut self.log else { return };
         let before = log.start_offset();
@@ -109,7 +109,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Writes out what a clean stop must leave in the files.
+    /// Writes the state that a clean shutdown must leave on disk.
     pub fn stop(&mut self) {
         if let Ok(log) = &mut self.log
             && let Err(error) = log.stop()

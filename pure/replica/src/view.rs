@@ -9,7 +9,8 @@ use types::{BrokerEpoch, Instant, NodeId, Offset};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaView {
     pub id: NodeId,
-    /// Of its last fetch; -1 where it has not fetched in this term, as with the offsets. Of no meaning for the leader.
+    /// From its last fetch; like the offsets, -1 if it has not fetched in this leader epoch. Meaningless for the
+    /// leader.
     pub broker_epoch: BrokerEpoch,
     pub log_start_offset: Offset,
     pub log_end_offset: Offset,
@@ -19,7 +20,7 @@ pub struct ReplicaView {
 }
 
 impl<D: Disk> Replica<D> {
-    /// All replicas, the leader first; none where this replica does not lead.
+    /// All replicas, the leader first; empty unless this is the leader.
     #[must_use]
     pub fn replicas_view(&self, now: Instant) -> Vec<ReplicaView> {
         let (Ok(log), Role::Leader(leading)) = (&self.log, &self.role) else { return Vec::new() };
@@ -44,7 +45,7 @@ impl<D: Disk> Replica<D> {
         std::iter::once(leader).chain(followers).collect()
     }
 
-    /// The ISR as the controller committed it; empty where this replica does not lead.
+    /// The committed ISR; empty unless this is the leader.
     #[must_use]
     pub fn isr(&self) -> &[NodeId] {
         match &self.role {
@@ -65,14 +66,13 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// The least log start offset of the replicas that live, as DeleteRecords answers it; -1 while one that lives has not
-    /// said.
+    /// The lowest log start offset of the live replicas, for DeleteRecords; -1 until each of them has reported one.
     #[must_use]
-    pub fn low_watermark(&self, lives: impl Fn(NodeId) -> bool) -> Offset {
+    pub fn low_watermark(&self, is_alive: impl Fn(NodeId) -> bool) -> Offset {
         let own = self.log.as_ref().map_or(Offset::NONE, Log::start_offset);
         match &self.role {
             Role::Leader(leading) => {
-                let others = leading.followers.iter().filter(|follower| lives(follower.id));
+                let others = leading.followers.iter().filter(|follower| is_alive(follower.id));
                 others.map(|follower| follower.log_start).fold(own, Offset::min)
             }
             Role::Follower(_) => own,

@@ -4,14 +4,14 @@
 use std::collections::VecDeque;
 use types::{ErrorCode, Offset};
 
-/// What became of a waiter. Each fires once.
+/// The result of a waiter. Each fires once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fired {
     /// The offset that it waited for was reached.
     Committed { waiter: u64 },
-    /// The partition can no longer commit it, or no longer here.
+    /// This replica can no longer commit the offset.
     Failed { waiter: u64, code: ErrorCode },
-    /// What a reader could see changed.
+    /// The data visible to a reader has changed.
     Changed { watcher: u64 },
 }
 
@@ -20,13 +20,13 @@ type Queue = VecDeque<(Offset, u64)>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Waiters {
-    /// For the high watermark.
+    /// Waiting for the high watermark.
     committed: Queue,
-    /// For what the leader itself holds.
+    /// Waiting for the leader's own write.
     stored: Queue,
-    /// For what consumers may see.
+    /// Consumers that wait for new data.
     watchers: Vec<u64>,
-    /// For the log's end: followers.
+    /// Followers that wait for the log end offset.
     end_watchers: Vec<u64>,
     fired: Vec<Fired>,
 }
@@ -93,7 +93,7 @@ impl Waiters {
         wake(&mut self.end_watchers, &mut self.fired);
     }
 
-    /// Anything that a reader is told of changed.
+    /// Any state that a fetch response reports has changed.
     pub(crate) fn change(&mut self) {
         wake(&mut self.watchers, &mut self.fired);
         wake(&mut self.end_watchers, &mut self.fired);
@@ -109,7 +109,7 @@ impl Waiters {
         into.append(&mut self.fired);
     }
 
-    /// Gives back memory that an idle partition needs no more.
+    /// Frees the memory of an idle partition.
     pub(crate) fn release(&mut self) {
         let idle = self.committed.is_empty() && self.stored.is_empty();
         if idle && self.watchers.is_empty() && self.end_watchers.is_empty() && self.fired.is_empty() {

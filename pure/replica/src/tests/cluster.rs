@@ -29,7 +29,7 @@ const NODE_2: Fetcher = Fetcher {
 struct Fixture {
     nodes: BTreeMap<i32, Replica<MemoryDisk>>,
     ms: u64,
-    asked: Option<IsrProposal>,
+    proposal: Option<IsrProposal>,
     waiter: u64,
     out: String,
 }
@@ -58,7 +58,7 @@ impl Fixture {
             let log = Log::create(MemoryDisk::new(1), identity, config(1), Now::default());
             (id, Replica::open(log, NodeId(id), Offset::ZERO))
         };
-        Fixture { nodes: (1..=3).map(open).collect(), ms: 0, asked: None, waiter: 0, out: String::new() }
+        Fixture { nodes: (1..=3).map(open).collect(), ms: 0, proposal: None, waiter: 0, out: String::new() }
     }
 
     fn now(&self) -> Now {
@@ -69,19 +69,19 @@ impl Fixture {
         self.nodes.get_mut(&id).unwrap()
     }
 
-    /// Where node `id` stands: log start, high watermark, log end.
+    /// Prints the log start offset, log end offset and high watermark of node `id`.
     fn show(&mut self, id: i32) {
         let replica = &self.nodes[&id];
         let Some(log) = replica.log() else {
             let reason = replica.offline_reason().unwrap().to_owned();
-            return self.say(&format!("{id} is offline: {reason}"));
+            return self.print(&format!("{id} is offline: {reason}"));
         };
         let (start, end) = (log.start_offset(), log.end_offset());
         let line = format!("{id}: {start}..{end} hw={}", replica.high_watermark());
-        self.say(&line);
+        self.print(&line);
     }
 
-    fn say(&mut self, line: &str) {
+    fn print(&mut self, line: &str) {
         writeln!(self.out, "{line}").unwrap();
     }
 
@@ -99,9 +99,9 @@ impl Fixture {
                     replicas: ids("1,2,3"),
                     isr: ids(word(2)),
                 };
-                let news = self.node(1).become_leader(now.at, &leadership);
-                if !news {
-                    self.say("no news");
+                let is_applied = self.node(1).become_leader(now.at, &leadership);
+                if !is_applied {
+                    self.print("no news");
                 }
             }
             "follow" => {
@@ -115,31 +115,33 @@ impl Fixture {
             "copy" => self.copy(number(1).try_into().unwrap()),
             "ms" => self.ms += u64::try_from(number(1)).unwrap(),
             "isr" => {
-                // In which run node 2 is.
-                let run = words.get(1).map_or(7, |word| word.parse().unwrap());
-                let run_of = |id: NodeId| BrokerEpoch(if id == NodeId(2) { run } else { 7 });
-                let lives = |id: NodeId| (id != NodeId(3)).then_some(run_of(id));
-                let asked = self.node(1).isr_proposal(now.at, 1000, lives);
-                let line = match &asked {
-                    Some(asked) => format!("propose {:?}", asked.isr.iter().map(|(id, _)| id.0).collect::<Vec<_>>()),
+                // The broker epoch of node 2.
+                let broker_epoch = words.get(1).map_or(7, |word| word.parse().unwrap());
+                let epoch_of = |id: NodeId| BrokerEpoch(if id == NodeId(2) { broker_epoch } else { 7 });
+                let eligible_epoch = |id: NodeId| (id != NodeId(3)).then_some(epoch_of(id));
+                let proposal = self.node(1).isr_proposal(now.at, 1000, eligible_epoch);
+                let line = match &proposal {
+                    Some(proposal) => {
+                        format!("propose {:?}", proposal.isr.iter().map(|(id, _)| id.0).collect::<Vec<_>>())
+                    }
                     None => "nothing to propose".to_owned(),
                 };
-                self.asked = asked.or(self.asked.take());
-                self.say(&line);
+                self.proposal = proposal.or(self.proposal.take());
+                self.print(&line);
             }
             "done" => {
-                let asked = self.asked.clone().unwrap();
+                let proposal = self.proposal.clone().unwrap();
                 let state = IsrState {
-                    isr: asked.isr.iter().map(|(id, _)| *id).collect(),
-                    leader_epoch: asked.leader_epoch,
-                    partition_epoch: PartitionEpoch(asked.partition_epoch.0 + 1),
+                    isr: proposal.isr.iter().map(|(id, _)| *id).collect(),
+                    leader_epoch: proposal.leader_epoch,
+                    partition_epoch: PartitionEpoch(proposal.partition_epoch.0 + 1),
                 };
-                self.node(1).proposal_done(now.at, &asked, Ok(state));
+                self.node(1).proposal_done(now.at, &proposal, Ok(state));
                 self.show(1);
             }
             "error" => {
-                let asked = self.asked.clone().unwrap();
-                self.node(1).proposal_done(now.at, &asked, Err(code(word(1))));
+                let proposal = self.proposal.clone().unwrap();
+                self.node(1).proposal_done(now.at, &proposal, Err(code(word(1))));
                 self.show(1);
             }
             "wait" => {
@@ -153,7 +155,7 @@ impl Fixture {
                     Ok(listed) => format!("latest is {}", listed.offset),
                     Err(failure) => failure.to_string(),
                 };
-                self.say(&line);
+                self.print(&line);
             }
             "config" => self.node(1).set_config(config(number(1).try_into().unwrap())),
             "delete" => {
@@ -165,8 +167,8 @@ impl Fixture {
         self.node(1).take_fired(&mut fired);
         for event in fired {
             match event {
-                Fired::Committed { waiter } => self.say(&format!("waiter {waiter} is committed")),
-                Fired::Failed { waiter, code } => self.say(&format!("waiter {waiter} fails: {code}")),
+                Fired::Committed { waiter } => self.print(&format!("waiter {waiter} is committed")),
+                Fired::Failed { waiter, code } => self.print(&format!("waiter {waiter} fails: {code}")),
                 Fired::Changed { .. } => {}
             }
         }
@@ -180,11 +182,11 @@ impl Fixture {
         }
         match self.node(1).append(now, builder.finish(), Origin::Client, acks) {
             Ok(_) => self.show(1),
-            Err(rejected) => self.say(&format!("{}: {}", rejected.code, rejected.message)),
+            Err(rejected) => self.print(&format!("{}: {}", rejected.code, rejected.message)),
         }
     }
 
-    /// `N@OFFSET/EPOCH`: node N asks the leader.
+    /// `N@OFFSET/EPOCH`: node N sends a fetch to the leader.
     fn fetch(&mut self, text: &str) {
         let now = self.now();
         let (id, at) = text.split_once('@').unwrap();
@@ -211,10 +213,10 @@ impl Fixture {
             },
             Err(failure) => failure.to_string(),
         };
-        self.say(&line);
+        self.print(&line);
     }
 
-    /// Node `id` fetches from the leader and takes the answer over.
+    /// Node `id` fetches from the leader and applies the response.
     fn copy(&mut self, id: i32) {
         let now = self.now();
         let (leader_epoch, partition_epoch) = (self.nodes[&1].leader_epoch(), self.nodes[&1].partition_epoch());
@@ -272,7 +274,7 @@ fn check(script: &str, expected: Expect) {
 }
 
 #[test]
-fn the_least_of_the_isr_is_committed() {
+fn the_high_watermark_is_the_lowest_log_end_in_the_isr() {
     check(
         "lead 3.0 1,2,3; append 10; fetch 2@10/3; fetch 3@7/3; wait 10; fetch 3@10/3",
         expect![[r#"
@@ -286,7 +288,7 @@ fn the_least_of_the_isr_is_committed() {
 }
 
 #[test]
-fn a_follower_acknowledges_only_what_is_the_same() {
+fn a_diverging_fetch_acknowledges_nothing() {
     check(
         "lead 3.0 1,2; append 10; fetch 2@10/2; fetch 2@11/3; fetch 2@4/3; fetch 4@4/3",
         expect![[r#"
@@ -300,7 +302,7 @@ fn a_follower_acknowledges_only_what_is_the_same() {
 }
 
 #[test]
-fn too_few_in_sync_commit_nothing() {
+fn nothing_is_committed_below_min_isr() {
     check(
         "config 2; lead 3.0 1; append 1; append 2 1; wait 2; lead 3.1 1,2; fetch 2@2/3; append 1",
         expect![[r#"
@@ -331,7 +333,7 @@ fn append_in_sequence(fixture: &mut Fixture, sequence: i32) -> ErrorCode {
 }
 
 #[test]
-fn a_batch_that_too_few_were_in_sync_for_is_waited_for() {
+fn a_batch_rejected_below_min_isr_must_be_retried_first() {
     let mut fixture = Fixture::new();
     fixture.run("config 2");
     fixture.run("lead 3.0 1");
@@ -343,10 +345,10 @@ fn a_batch_that_too_few_were_in_sync_for_is_waited_for() {
     assert_eq!(append_in_sequence(&mut fixture, 1), ErrorCode::NONE);
 }
 
-/// librdkafka sends on to the new leader while the old one, cut off but alive, still owes it answers. "Out of order" makes
-/// it begin a new epoch and repeat in it what had been stored under the old one.
+/// librdkafka sends to the new leader while the old one, partitioned but alive, still owes it responses. An
+/// out-of-order error makes it bump its epoch and resend batches that are already stored.
 #[test]
-fn a_new_leader_waits_for_what_the_old_one_has_not_answered() {
+fn a_sequence_gap_is_retriable_after_a_leader_change() {
     let mut fixture = Fixture::new();
     fixture.run("lead 3.0 1,2");
     assert_eq!(append_in_sequence(&mut fixture, 0), ErrorCode::NONE);
@@ -363,7 +365,7 @@ fn a_new_leader_waits_for_what_the_old_one_has_not_answered() {
 }
 
 #[test]
-fn who_lags_leaves_the_isr_once_that_is_committed() {
+fn a_lagging_follower_counts_until_its_removal_is_committed() {
     check(
         "lead 3.0 1,2,3; append 5; fetch 2@5/3; isr; ms 1500; fetch 2@5/3; append 1; isr; isr; fetch 2@6/3; done; \
          lead 3.1 1,2; append 1; fetch 2@7/3",
@@ -383,9 +385,9 @@ fn who_lags_leaves_the_isr_once_that_is_committed() {
     );
 }
 
-/// The controller counts by the new minimum from the moment on at which it decides it.
+/// The controller uses a new `min.insync.replicas` from the moment that it is committed.
 #[test]
-fn a_smaller_isr_commits_by_the_minimum_that_it_was_decided_by() {
+fn a_shrunk_isr_commits_under_the_min_isr_in_effect_for_the_shrink() {
     check(
         "lead 3.0 1,2; append 5; fetch 2@5/3; ms 1500; append 1; isr; done; config 2; lead 3.1 1",
         expect![[r#"
@@ -399,7 +401,7 @@ fn a_smaller_isr_commits_by_the_minimum_that_it_was_decided_by() {
 }
 
 #[test]
-fn who_has_all_that_is_committed_joins() {
+fn a_caught_up_follower_joins_the_isr() {
     check(
         "lead 3.0 1; append 5; fetch 2@3/3; isr; fetch 2@5/3; isr; append 1; error timeout; isr; ms 60; isr; done; \
          fetch 2@6/3",
@@ -429,7 +431,7 @@ fn who_has_all_that_is_committed_joins() {
 }
 
 #[test]
-fn a_change_of_unknown_fate_counts() {
+fn the_high_watermark_waits_for_an_isr_change_with_unknown_result() {
     // It waits for the controller's image.
     check(
         "lead 3.0 1; append 5; fetch 2@5/3; isr; error version; append 1; isr; lead 3.2 1; append 1",
@@ -443,7 +445,7 @@ fn a_change_of_unknown_fate_counts() {
             1: 0..7 hw=5
         "#]],
     );
-    // A plain refusal ends it; one after an attempt without an answer does not.
+    // A rejection ends the proposal, unless an earlier attempt got no response.
     check(
         "lead 3.0 1; append 5; fetch 2@5/3; isr; error ineligible; ms 1500; isr; append 1",
         expect![[r#"
@@ -470,7 +472,7 @@ fn a_change_of_unknown_fate_counts() {
             1: 0..7 hw=7
         "#]],
     );
-    // Meanwhile it is asked for again, until the run that it was for is over.
+    // Meanwhile it is retried, until its broker epoch is stale.
     check(
         "lead 3.0 1; append 5; fetch 2@5/3; isr; error timeout; ms 60; isr; error ineligible; ms 60; isr; error ineligible; append 1; isr 8; append 1",
         expect![[r#"
@@ -490,7 +492,7 @@ fn a_change_of_unknown_fate_counts() {
 }
 
 #[test]
-fn who_loses_the_lead_lets_its_waiters_know() {
+fn losing_leadership_fails_the_waiters() {
     check(
         "lead 3.0 1,2; append 5; wait 5; follow 2; append 1; wait 6; lead 3.4 1; list",
         expect![[r#"
@@ -505,7 +507,7 @@ fn who_loses_the_lead_lets_its_waiters_know() {
 }
 
 #[test]
-fn a_new_leader_does_not_know_the_end_at_once() {
+fn a_new_leader_has_no_latest_offset_until_the_high_watermark_catches_up() {
     check(
         "lead 3.0 1,2; append 5; list; lead 4.1 1,2; list; fetch 2@5/3; list",
         expect![[r#"
@@ -528,7 +530,7 @@ fn a_new_leader_does_not_know_the_end_at_once() {
 }
 
 #[test]
-fn a_follower_copies_and_cuts_back() {
+fn a_follower_replicates_and_truncates() {
     check(
         "lead 3.0 1,2; append 5; append 2; copy 2; copy 2; copy 2; delete 3; append 1; copy 2",
         expect![[r#"
@@ -541,7 +543,7 @@ fn a_follower_copies_and_cuts_back() {
         2: 3..8 hw=7
     "#]],
     );
-    // Node 2 has records of a term that this leader has never heard of.
+    // Node 2 has records of an epoch that this leader does not know.
     let mut fixture = Fixture::new();
     let alone = Leadership::alone(NodeId(2), LeaderEpoch(2));
     let two = fixture.node(2);
@@ -560,7 +562,7 @@ fn a_follower_copies_and_cuts_back() {
 }
 
 #[test]
-fn what_was_committed_is_not_cut_off_in_silence() {
+fn a_follower_goes_offline_rather_than_truncate_committed_records() {
     let mut fixture = Fixture::new();
     fixture.node(2).become_leader(Instant(0), &Leadership::alone(NodeId(2), LeaderEpoch(2)));
     fixture.node(2).append(Now::default(), one_record(), Origin::Client, Acks::All).unwrap();
@@ -589,13 +591,14 @@ fn batch_at(offset: i64, epoch: i32) -> Vec<u8> {
     bytes
 }
 
-/// Node 2 has records 0 to 6 of epoch 3, up to `committed` committed. Node 1 has of those only the first, then one of
-/// epoch 4 at offset 5: compaction took what was between.
+/// Node 2 has records 0 to 6 of epoch 3, with high watermark `committed`. Node 1 has only the first of them, then one
+/// of epoch 4 at offset 5: compaction removed the rest.
 fn compacted(committed: i64) -> Fixture {
     between(&[0, 1, 2, 3, 4, 5, 6].map(|offset| (offset, 3)), committed, &[(0, 3), (5, 4)])
 }
 
-/// Node 2 has `theirs`, up to `committed` committed, node 1 has `ours` and leads. Each is a record's offset and epoch.
+/// Node 2 has `theirs`, with high watermark `committed`; the leader, node 1, has `ours`. Each is an offset and an
+/// epoch.
 fn between(theirs: &[(i64, i32)], committed: i64, ours: &[(i64, i32)]) -> Fixture {
     let mut fixture = Fixture::new();
     let mut take = |id: i32, epoch: i32, batches: &[(i64, i32)], high_watermark: i64| {
@@ -618,9 +621,9 @@ fn between(theirs: &[(i64, i32)], committed: i64, ours: &[(i64, i32)]) -> Fixtur
 }
 
 #[test]
-fn an_epoch_that_compaction_made_shorter_takes_nothing_that_was_committed() {
+fn an_epoch_shortened_by_compaction_truncates_no_committed_record() {
     let mut fixture = compacted(3);
-    // That the record at 3 was not committed, only the follower knows.
+    // Only the follower knows that the record at 3 was not committed.
     for _ in 0..3 {
         fixture.run("copy 2");
     }
@@ -633,7 +636,7 @@ fn an_epoch_that_compaction_made_shorter_takes_nothing_that_was_committed() {
 }
 
 #[test]
-fn a_record_in_the_place_of_a_committed_one_is_not_compaction() {
+fn a_replaced_committed_record_is_not_mistaken_for_compaction() {
     let mut fixture = compacted(6);
     fixture.run("copy 2");
     fixture.run("copy 2");
@@ -644,9 +647,9 @@ fn a_record_in_the_place_of_a_committed_one_is_not_compaction() {
     .assert_eq(&fixture.out);
 }
 
-/// The leader was recovered after compaction had taken all of epoch 3, and knows nothing of that epoch any more.
+/// The leader was recovered after compaction had removed all of epoch 3, so it does not know that epoch.
 #[test]
-fn an_epoch_that_compaction_took_whole_takes_nothing_that_was_committed() {
+fn an_epoch_removed_by_compaction_truncates_no_committed_record() {
     let theirs = [(0, 2), (1, 3), (2, 3), (3, 3), (4, 3)];
     let mut fixture = between(&theirs, 3, &[(0, 2), (5, 4)]);
     for _ in 0..3 {
@@ -666,7 +669,7 @@ fn an_epoch_that_compaction_took_whole_takes_nothing_that_was_committed() {
 }
 
 #[test]
-fn consumers_are_not_told_of_a_truncation_that_compaction_only_looks_like() {
+fn compaction_is_not_reported_to_consumers_as_truncation() {
     let mut fixture = compacted(3);
     let leader = fixture.node(1);
     let mut diverging = |offset, epoch| {
@@ -681,8 +684,8 @@ fn consumers_are_not_told_of_a_truncation_that_compaction_only_looks_like() {
     assert_eq!(ends.map(|(epoch, end)| (epoch.0, end.0)), [(3, 5), (4, 6), (5, 6)]);
 }
 
-/// Node 2 led in epoch 2 and committed a record. It follows node 1 in epoch 5, whose log goes another way from the start;
-/// the last unclean election was for `unclean_epoch`.
+/// Node 2 led in epoch 2 and committed a record. In epoch 5 it follows node 1, whose log diverges from the start. The
+/// last unclean election was in `unclean_epoch`.
 fn after_an_election(unclean_epoch: i32) -> (Result<Offset, ErrorCode>, Offset) {
     let mut fixture = Fixture::new();
     let two = fixture.node(2);
@@ -698,12 +701,12 @@ fn after_an_election(unclean_epoch: i32) -> (Result<Offset, ErrorCode>, Offset) 
 }
 
 #[test]
-fn after_an_unclean_election_it_is_cut_off() {
-    // Also where the leader has recovered since, with others, and even where they have elected again.
+fn an_unclean_election_truncates_committed_records() {
+    // Even if the leader has recovered since, and even after further elections.
     for unclean_epoch in 3..=5 {
         assert_eq!(after_an_election(unclean_epoch), (Ok(Offset::ZERO), Offset::ZERO));
     }
-    // What was committed after it counts.
+    // Records that were committed after the unclean election are protected.
     for unclean_epoch in [-1, 1, 2] {
         assert_eq!(after_an_election(unclean_epoch), (Err(ErrorCode::KAFKA_STORAGE_ERROR), Offset(1)));
     }
@@ -730,7 +733,7 @@ fn a_follower_forgets_a_diverging_epoch_whose_records_are_all_deleted() {
 }
 
 #[test]
-fn a_leader_does_not_know_how_long_a_deleted_epoch_was() {
+fn fetching_from_a_deleted_epoch_is_out_of_range() {
     let mut fixture = Fixture::new();
     let (one, now) = (fixture.node(1), Now::default());
     for epoch in [2, 4] {
@@ -747,7 +750,7 @@ fn a_leader_does_not_know_how_long_a_deleted_epoch_was() {
 }
 
 #[test]
-fn a_leader_with_nothing_left_does_not_know_how_long_an_epoch_was() {
+fn fetching_an_older_epoch_from_an_empty_leader_is_out_of_range() {
     let now = Now { at: Instant(1000), wall: Timestamp(1) };
     let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
     let mut log = Log::create(MemoryDisk::new(1), identity, config(1), now);
@@ -756,15 +759,15 @@ fn a_leader_with_nothing_left_does_not_know_how_long_an_epoch_was() {
     let (replicas, isr) = (vec![NodeId(1), NodeId(2)], vec![NodeId(1)]);
     let (leader_epoch, partition_epoch) = (LeaderEpoch(4), PartitionEpoch(4));
     one.become_leader(now.at, &Leadership { leader_epoch, partition_epoch, replicas, isr });
-    let mut ask = |offset, epoch| {
+    let mut fetch_result = |offset, epoch| {
         let last_fetched_epoch = LeaderEpoch(epoch);
         let read = Read { offset: Offset(offset), last_fetched_epoch, fetcher: Some(NODE_2), ..Read::default() };
         one.read(now, &read).map(|slice| slice.diverging).map_err(|failure| failure.code)
     };
-    assert_eq!(ask(6, 1), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
-    assert_eq!(ask(3, 1), Err(ErrorCode::OFFSET_OUT_OF_RANGE), "what lies below may be other records");
-    assert_eq!(ask(3, 4), Ok(None));
-    assert_eq!(ask(3, -1), Ok(None), "it has begun anew");
+    assert_eq!(fetch_result(6, 1), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
+    assert_eq!(fetch_result(3, 1), Err(ErrorCode::OFFSET_OUT_OF_RANGE), "what lies below may be other records");
+    assert_eq!(fetch_result(3, 4), Ok(None));
+    assert_eq!(fetch_result(3, -1), Ok(None), "it has begun anew");
 }
 
 #[test]
@@ -793,7 +796,7 @@ fn a_kafka_follower_of_a_deleted_epoch_gets_the_responses_of_a_kafka_leader() {
 }
 
 #[test]
-fn a_follower_out_of_range_begins_anew_or_cuts_back() {
+fn a_follower_out_of_range_restarts_or_truncates() {
     let mut fixture = Fixture::new();
     for command in ["lead 3.0 1,2", "append 3", "append 2", "copy 2"] {
         fixture.run(command);
@@ -814,7 +817,7 @@ fn a_follower_out_of_range_begins_anew_or_cuts_back() {
 }
 
 #[test]
-fn a_follower_acknowledges_nothing_while_a_full_disk_does_not_take_where_it_begins() {
+fn a_follower_does_not_fetch_until_its_log_start_offset_is_persisted() {
     let (disk, now, leader_epoch) = (MemoryDisk::new(1), Now::default(), LeaderEpoch(3));
     disk.set_capacity_bytes(0);
     let identity = Identity { folder: "t-0".into(), topic: Uuid([1; 16]) };
@@ -847,7 +850,7 @@ fn a_full_leader_goes_offline_if_the_controller_does_not_let_it_leave_the_isr() 
 }
 
 #[test]
-fn a_follower_serves_consumers_that_may_read_there() {
+fn a_follower_serves_consumers_that_allow_follower_fetching() {
     let mut fixture = Fixture::new();
     for command in ["lead 3.0 1,2", "append 3", "copy 2", "copy 2"] {
         fixture.run(command);
@@ -866,42 +869,42 @@ fn a_follower_serves_consumers_that_may_read_there() {
     assert_eq!(two.read(now, &beyond).unwrap_err().code, ErrorCode::OFFSET_NOT_AVAILABLE, "the leader may have it");
 }
 
-/// A leader that is cut off from the controller does not know yet that another leads, and a consumer that it told "out of
-/// range" would begin anew and do all its work twice.
+/// A leader that is cut off from the controller may have been replaced. OFFSET_OUT_OF_RANGE would make a consumer reset
+/// its position and process everything twice.
 #[test]
-fn a_leader_asks_the_controller_before_it_calls_an_offset_out_of_range() {
+fn a_leader_confirms_its_leadership_before_returning_out_of_range() {
     let mut fixture = Fixture::new();
     for command in ["lead 3.0 1,2", "append 3", "copy 2", "copy 2"] {
         fixture.run(command);
     }
     let beyond = Read { offset: Offset(4), ..Read::default() };
-    let ask = |fixture: &mut Fixture| {
+    let fetch_result = |fixture: &mut Fixture| {
         let now = fixture.now();
         fixture.node(1).read(now, &beyond).unwrap_err().code
     };
     fixture.run("isr");
-    assert!(fixture.asked.is_none(), "nothing is in doubt");
-    assert_eq!(ask(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert!(fixture.proposal.is_none(), "nothing is in doubt");
+    assert_eq!(fetch_result(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER);
     fixture.run("isr");
-    let asked = fixture.asked.clone().unwrap();
+    let proposal = fixture.proposal.clone().unwrap();
     assert_eq!(
-        asked.isr.iter().map(|(id, _)| id.0).collect::<Vec<_>>(),
+        proposal.isr.iter().map(|(id, _)| id.0).collect::<Vec<_>>(),
         [1, 2],
         "the question is the ISR as it stands"
     );
-    assert_eq!(ask(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(fetch_result(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER);
     fixture.run("error timeout");
-    assert_eq!(ask(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER, "nobody has answered");
+    assert_eq!(fetch_result(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER, "nobody has answered");
     for command in ["ms 100", "isr", "done"] {
         fixture.run(command);
     }
-    assert_eq!(ask(&mut fixture), ErrorCode::OFFSET_OUT_OF_RANGE);
+    assert_eq!(fetch_result(&mut fixture), ErrorCode::OFFSET_OUT_OF_RANGE);
     fixture.run("ms 5000");
-    assert_eq!(ask(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER, "it may have changed since");
+    assert_eq!(fetch_result(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER, "it may have changed since");
 }
 
 #[test]
-fn a_leader_that_nobody_can_replace_knows_what_is_out_of_range() {
+fn the_only_in_sync_replica_returns_out_of_range_at_once() {
     let mut fixture = Fixture::new();
     for command in ["lead 3.0 1", "append 3"] {
         fixture.run(command);

@@ -105,7 +105,7 @@ fn group_commit_waits_for_the_sync_that_covers_it() {
 }
 
 #[test]
-fn epochs_and_offsets_are_answered() {
+fn offsets_and_epochs_are_looked_up() {
     let disk = MemoryDisk::new(1);
     let mut replica = replica(&disk, Config::default());
     let earliest = replica.list_offset(OffsetSpec::Earliest, Isolation::HighWatermark, LeaderEpoch(3)).unwrap();
@@ -176,7 +176,7 @@ fn a_full_disk_refuses_and_a_failing_one_takes_the_partition_offline() {
 }
 
 #[test]
-fn committed_readers_see_no_undecided_record() {
+fn read_committed_stops_at_the_last_stable_offset() {
     let disk = MemoryDisk::new(1);
     let mut replica = replica(&disk, Config::default());
     let template = Template {

@@ -26,32 +26,32 @@ struct Node {
     id: NodeId,
     disk: MemoryDisk,
     replica: Option<Replica<MemoryDisk>>,
-    /// Counts the runs of the process.
+    /// Incremented at each restart.
     run: BrokerEpoch,
     fenced: bool,
-    /// How much the controller had decided when this run was registered.
+    /// The index in the controller's history at which this broker epoch was registered.
     registered: usize,
-    /// It lost power and has not told the controller yet.
+    /// It lost power and has not registered again yet.
     lost: bool,
     fetching: bool,
     sync: Option<SyncJob<MemoryDisk>>,
-    /// What the checkpoints of the last run say, and where its log ended.
+    /// The checkpoints and the log end offset of the previous run.
     high_watermark: Offset,
     recovery_point: Offset,
     start: Offset,
     end: Offset,
-    /// The high watermark of this run that was looked at last.
+    /// The high watermark at the last check in this run.
     checked: Offset,
 }
 
 enum Message {
     Fetch { from: NodeId, run: BrokerEpoch, at: FetchPosition },
-    Fetched { to: NodeId, run: BrokerEpoch, at: FetchPosition, answer: Answer },
-    Alter { from: NodeId, run: BrokerEpoch, asked: IsrProposal, silent: bool },
-    Altered { to: NodeId, run: BrokerEpoch, asked: IsrProposal, result: Result<IsrState, ErrorCode> },
+    Fetched { to: NodeId, run: BrokerEpoch, at: FetchPosition, response: FetchResponse },
+    Alter { from: NodeId, run: BrokerEpoch, proposal: IsrProposal, silent: bool },
+    Altered { to: NodeId, run: BrokerEpoch, proposal: IsrProposal, result: Result<IsrState, ErrorCode> },
 }
 
-enum Answer {
+enum FetchResponse {
     Records { bytes: Vec<u8>, high_watermark: Offset, start: Offset },
     Diverging(LeaderEpoch, Offset),
     OutOfRange(Offset, Offset),
@@ -59,7 +59,7 @@ enum Answer {
 }
 
 #[derive(Default, Debug)]
-struct Figures {
+struct Stats {
     committed: u64,
     acknowledged: u64,
     elections: u64,
@@ -73,18 +73,18 @@ struct World {
     rng: Rng,
     ms: u64,
     config: Arc<Config>,
-    /// Power losses are no unclean shutdowns, for everything that counts was synced.
+    /// Every acknowledged record is synced, so a power loss is not an unclean shutdown.
     durable: bool,
     nodes: Vec<Node>,
     state: State,
     history: Vec<State>,
     net: Vec<Message>,
-    /// What was committed where, and in which epoch.
+    /// The value and epoch of each committed offset.
     committed: BTreeMap<i64, (u64, LeaderEpoch)>,
     /// Appended with acks=all: waiter to the offsets and their values.
     waiting: BTreeMap<u64, Vec<(i64, u64)>>,
     next: u64,
-    figures: Figures,
+    stats: Stats,
 }
 
 fn identity() -> Identity {
@@ -147,7 +147,7 @@ impl World {
             committed: BTreeMap::new(),
             waiting: BTreeMap::new(),
             next: 1,
-            figures: Figures::default(),
+            stats: Stats::default(),
             rng,
         };
         for id in ids {
@@ -191,7 +191,7 @@ impl World {
             0..15 => self.produce(at),
             15..36 => self.fetch(at),
             36..68 => self.deliver(),
-            68..78 => self.tell(at),
+            68..78 => self.deliver_metadata(at),
             78..82 => self.ms += self.rng.below(400),
             82..87 => self.propose(at),
             87..92 => self.sync(at),
@@ -251,51 +251,51 @@ impl World {
         }
         match message {
             Message::Fetch { from, run, at } => {
-                let answer = self.answer(from, run, &at);
-                self.net.push(Message::Fetched { to: from, run, at, answer });
+                let response = self.serve_fetch(from, run, &at);
+                self.net.push(Message::Fetched { to: from, run, at, response });
             }
-            Message::Fetched { to, run, at, answer } => self.fetched(to, run, &at, answer),
-            Message::Alter { from, run, asked, silent } => {
+            Message::Fetched { to, run, at, response } => self.fetched(to, run, &at, response),
+            Message::Alter { from, run, proposal, silent } => {
                 if !silent && self.chance(5) {
-                    // The leader gives up waiting, while the request is still on its way.
+                    // The leader times out while the request is still in flight.
                     let result = Err(ErrorCode::REQUEST_TIMED_OUT);
-                    self.net.push(Message::Altered { to: from, run, asked: asked.clone(), result });
-                    self.net.push(Message::Alter { from, run, asked, silent: true });
+                    self.net.push(Message::Altered { to: from, run, proposal: proposal.clone(), result });
+                    self.net.push(Message::Alter { from, run, proposal, silent: true });
                     return;
                 }
-                let result = self.alter(from, run, &asked);
+                let result = self.alter(from, run, &proposal);
                 if !silent {
-                    self.net.push(Message::Altered { to: from, run, asked, result });
+                    self.net.push(Message::Altered { to: from, run, proposal, result });
                 }
             }
-            Message::Altered { to, run, asked, result } => {
+            Message::Altered { to, run, proposal, result } => {
                 let now = self.now().at;
                 let node = self.node(to);
                 if let Some(replica) = node.replica.as_mut().filter(|_| node.run == run) {
-                    replica.proposal_done(now, &asked, result);
+                    replica.proposal_done(now, &proposal, result);
                 }
             }
         }
     }
 
-    /// A message does not arrive, which its sender notices at last.
+    /// Drops a message, which its sender eventually notices.
     fn lose(&mut self, message: Message) {
         match message {
             Message::Fetch { from: to, run, at } | Message::Fetched { to, run, at, .. } => {
-                self.fetched(to, run, &at, Answer::Refused);
+                self.fetched(to, run, &at, FetchResponse::Refused);
             }
-            Message::Alter { from: to, run, asked, silent: false } | Message::Altered { to, run, asked, .. } => {
+            Message::Alter { from: to, run, proposal, silent: false } | Message::Altered { to, run, proposal, .. } => {
                 let result = Err(ErrorCode::REQUEST_TIMED_OUT);
-                self.net.push(Message::Altered { to, run, asked, result });
+                self.net.push(Message::Altered { to, run, proposal, result });
             }
             Message::Alter { silent: true, .. } => {}
         }
     }
 
-    fn answer(&mut self, from: NodeId, run: BrokerEpoch, at: &FetchPosition) -> Answer {
+    fn serve_fetch(&mut self, from: NodeId, run: BrokerEpoch, at: &FetchPosition) -> FetchResponse {
         let now = self.now();
         let max_bytes = 100 + u32::try_from(self.rng.next_u64() % 500).unwrap();
-        let Some(replica) = &mut self.node(at.leader).replica else { return Answer::Refused };
+        let Some(replica) = &mut self.node(at.leader).replica else { return FetchResponse::Refused };
         let read = Read {
             offset: at.offset,
             max_bytes,
@@ -315,7 +315,7 @@ impl World {
         };
         match replica.read(now, &read) {
             Ok(slice) => match slice.diverging {
-                Some((epoch, end)) => Answer::Diverging(epoch, end),
+                Some((epoch, end)) => FetchResponse::Diverging(epoch, end),
                 None => {
                     let mut bytes = Vec::new();
                     for piece in &slice.pieces {
@@ -323,79 +323,83 @@ impl World {
                         bytes.resize(from + piece.length as usize, 0);
                         piece.file.read_at(piece.position, &mut bytes[from..]).unwrap();
                     }
-                    Answer::Records { bytes, high_watermark: slice.high_watermark, start: slice.log_start_offset }
+                    FetchResponse::Records {
+                        bytes,
+                        high_watermark: slice.high_watermark,
+                        start: slice.log_start_offset,
+                    }
                 }
             },
             Err(failure) if failure.code == ErrorCode::OFFSET_OUT_OF_RANGE => {
                 let log = replica.log().unwrap();
-                Answer::OutOfRange(log.start_offset(), log.end_offset())
+                FetchResponse::OutOfRange(log.start_offset(), log.end_offset())
             }
-            Err(_) => Answer::Refused,
+            Err(_) => FetchResponse::Refused,
         }
     }
 
-    fn fetched(&mut self, to: NodeId, run: BrokerEpoch, at: &FetchPosition, answer: Answer) {
+    fn fetched(&mut self, to: NodeId, run: BrokerEpoch, at: &FetchPosition, response: FetchResponse) {
         let now = self.now();
         let node = self.node(to);
         let Some(replica) = node.replica.as_mut().filter(|_| node.run == run) else { return };
         node.fetching = false;
         let leader_epoch = at.leader_epoch;
         let before = replica.log().unwrap().end_offset();
-        match answer {
-            Answer::Records { bytes, high_watermark, start: log_start_offset } => {
+        match response {
+            FetchResponse::Records { bytes, high_watermark, start: log_start_offset } => {
                 let records = &bytes[..];
                 let offset = at.offset;
                 let fetched = Fetched { leader_epoch, offset, records, high_watermark, log_start_offset };
                 let _ = replica.append_fetched(now, &fetched);
             }
-            Answer::Diverging(epoch, end_offset) => {
+            FetchResponse::Diverging(epoch, end_offset) => {
                 let _ = replica.diverged(now, &Divergence { leader_epoch, epoch, end_offset });
             }
-            Answer::OutOfRange(start_offset, end_offset) => {
+            FetchResponse::OutOfRange(start_offset, end_offset) => {
                 let _ = replica.out_of_range(now, &OutOfRange { leader_epoch, start_offset, end_offset });
             }
-            Answer::Refused => {}
+            FetchResponse::Refused => {}
         }
         assert_eq!(replica.offline_reason(), None);
         if replica.log().unwrap().end_offset() < before {
-            // The broker writes its checkpoints anew.
+            // The broker rewrites its checkpoints.
             node.recovery_point = node.recovery_point.min(replica.log().unwrap().synced_offset());
-            self.figures.truncations += 1;
+            self.stats.truncations += 1;
         }
     }
 
     fn commit(&mut self, state: State) {
-        self.figures.elections += u64::from(state.leader_epoch > self.state.leader_epoch);
+        self.stats.elections += u64::from(state.leader_epoch > self.state.leader_epoch);
         self.state = State { partition_epoch: PartitionEpoch(self.state.partition_epoch.0 + 1), ..state };
         self.history.push(self.state.clone());
     }
 
-    fn alter(&mut self, from: NodeId, run: BrokerEpoch, asked: &IsrProposal) -> Result<IsrState, ErrorCode> {
+    fn alter(&mut self, from: NodeId, run: BrokerEpoch, proposal: &IsrProposal) -> Result<IsrState, ErrorCode> {
         if self.node(from).run != run {
             return Err(ErrorCode::STALE_BROKER_EPOCH);
         }
-        if self.state.leader != Some(from) || self.state.leader_epoch != asked.leader_epoch {
+        if self.state.leader != Some(from) || self.state.leader_epoch != proposal.leader_epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
-        if self.state.partition_epoch != asked.partition_epoch {
+        if self.state.partition_epoch != proposal.partition_epoch {
             return Err(ErrorCode::INVALID_UPDATE_VERSION);
         }
-        for (id, run) in &asked.isr {
+        for (id, run) in &proposal.isr {
             let node = self.node(*id);
             if node.fenced || (node.run != *run && *run != BrokerEpoch::NONE) {
                 return Err(ErrorCode::INELIGIBLE_REPLICA);
             }
         }
-        let isr = asked.isr.iter().map(|(id, _)| *id).collect();
+        let isr = proposal.isr.iter().map(|(id, _)| *id).collect();
         self.commit(State { isr, ..self.state.clone() });
-        self.figures.isr_changes += 1;
+        self.stats.isr_changes += 1;
         let State { leader_epoch, partition_epoch, isr, .. } = self.state.clone();
         Ok(IsrState { isr, leader_epoch, partition_epoch })
     }
 
-    /// A broker hears of the controller's decisions, now and then of old ones.
-    fn tell(&mut self, at: usize) {
-        // A broker acts on what the controller says only once it has heard of its own registration.
+    /// Delivers the controller's state to a broker, occasionally a stale one.
+    fn deliver_metadata(&mut self, at: usize) {
+        // A broker applies metadata only from its own registration on.
         let registered = self.nodes[at].registered;
         let old = registered + self.pick(self.history.len() - registered);
         let state = if self.chance(10) { self.history[old].clone() } else { self.state.clone() };
@@ -414,7 +418,7 @@ impl World {
         }
         let is_newer = leader_epoch > replica.leader_epoch();
         replica.become_leader(now, &Leadership { leader_epoch, partition_epoch, replicas, isr });
-        // Only what is committed by now is promised to be here: this is the newest leader.
+        // Only the newest leader is guaranteed to have everything committed so far.
         if is_newer && leader_epoch == self.state.leader_epoch {
             let log = replica.log.as_mut().unwrap();
             let (start, end) = (log.start_offset(), log.end_offset());
@@ -432,8 +436,8 @@ impl World {
             self.nodes.iter().filter(|node| !node.fenced).map(|node| (node.id, node.run)).collect();
         let node = &mut self.nodes[at];
         let Some(replica) = &mut node.replica else { return };
-        if let Some(asked) = replica.isr_proposal(now, LAG_MAX_MS, |id| runs.get(&id).copied()) {
-            self.net.push(Message::Alter { from: node.id, run: node.run, asked, silent: false });
+        if let Some(proposal) = replica.isr_proposal(now, LAG_MAX_MS, |id| runs.get(&id).copied()) {
+            self.net.push(Message::Alter { from: node.id, run: node.run, proposal, silent: false });
         }
     }
 
@@ -464,7 +468,7 @@ impl World {
         node.start = log.start_offset();
     }
 
-    /// Somebody else is to lead, or a broker that lives is taken for dead, or for alive again.
+    /// Elects another leader, fences a live broker, or unfences one.
     fn disturb_controller(&mut self, at: usize) {
         let id = self.nodes[at].id;
         let in_isr = self.state.isr.contains(&id);
@@ -482,7 +486,7 @@ impl World {
         let id = self.nodes[at].id;
         self.nodes[at].fenced = true;
         let mut state = self.state.clone();
-        // Who has everything is never the one to go: the last of the ISR stays in it, fenced or not.
+        // The last ISR member with all records stays in the ISR, even if it is fenced.
         let others = self.nodes.iter().any(|node| node.id != id && !node.lost && state.isr.contains(&node.id));
         if others {
             state.isr.retain(|other| *other != id);
@@ -525,7 +529,7 @@ impl World {
         let power = self.chance(2);
         let id = self.nodes[at].id;
         let Some(replica) = self.nodes[at].replica.take() else { return };
-        // Somebody who has everything must be left; what comes then is no clean election.
+        // A replica with all records must remain, or the next election would be unclean.
         let others = self.nodes.iter().any(|node| node.id != id && !node.lost && self.state.isr.contains(&node.id));
         let power = power && (self.durable || others || !self.state.isr.contains(&id));
         let node = &mut self.nodes[at];
@@ -533,10 +537,10 @@ impl World {
         node.sync = None;
         node.fetching = false;
         if !power {
-            self.figures.kills += 1;
+            self.stats.kills += 1;
             return;
         }
-        self.figures.power_losses += 1;
+        self.stats.power_losses += 1;
         node.disk.lose_power();
         node.lost = true;
         self.net.retain(|message| !matches!(message, Message::Alter { from, .. } if *from == id));
@@ -552,7 +556,7 @@ impl World {
             // An unclean shutdown: it leaves the ISR before it may lead.
             self.fence(at);
         } else if lost && self.state.leader == Some(self.nodes[at].id) {
-            // Followers may have what it lost: it must not write something else in the same epoch.
+            // Followers may have the records that it lost, so it must not write others in the same epoch.
             let leader_epoch = LeaderEpoch(self.state.leader_epoch.0 + 1);
             self.commit(State { leader_epoch, ..self.state.clone() });
         } else if self.chance(2) {
@@ -603,7 +607,7 @@ impl World {
                     Fired::Committed { waiter } => {
                         for (offset, value) in self.waiting.remove(&waiter).unwrap() {
                             assert_eq!(self.committed.get(&offset).map(|(value, _)| *value), Some(value));
-                            self.figures.acknowledged += 1;
+                            self.stats.acknowledged += 1;
                         }
                     }
                     Fired::Failed { waiter, .. } => drop(self.waiting.remove(&waiter)),
@@ -611,14 +615,14 @@ impl World {
                 }
             }
         }
-        self.figures.committed = u64::try_from(self.committed.len()).unwrap();
+        self.stats.committed = u64::try_from(self.committed.len()).unwrap();
         for node in self.nodes.iter().filter(|node| self.state.isr.contains(&node.id) && !node.lost) {
             let end = node.replica.as_ref().map_or(node.end, |replica| replica.log().unwrap().end_offset());
             assert!(highest <= end, "{highest} is committed, but node {} in the ISR ends at {end}", node.id);
         }
     }
 
-    /// All live and reach each other: in time everyone is in the ISR, and everything is committed and the same.
+    /// Without faults, all replicas eventually join the ISR, and their logs are identical and committed.
     fn heal(&mut self) {
         for at in 0..self.nodes.len() {
             self.start(at);
@@ -628,7 +632,7 @@ impl World {
                 if self.nodes[at].fenced {
                     self.unfence(at);
                 }
-                self.tell(at);
+                self.deliver_metadata(at);
                 self.sync(at);
                 self.propose(at);
                 self.fetch(at);
@@ -657,30 +661,30 @@ impl World {
     }
 }
 
-fn run(seed: u64) -> Figures {
+fn run(seed: u64) -> Stats {
     let mut world = World::new(seed);
     for _ in 0..STEPS {
         world.step();
     }
     world.heal();
-    world.figures
+    world.stats
 }
 
 #[test]
-fn what_is_committed_stays_whoever_leads() {
+fn committed_records_survive_leader_changes() {
     let seeds = 0..400;
-    let mut sum = Figures::default();
+    let mut sum = Stats::default();
     for seed in seeds {
-        let figures = std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|_| {
+        let stats = std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|_| {
             panic!("cargo test -p vltava-replica simulation, with seed {seed}");
         });
-        sum.committed += figures.committed;
-        sum.acknowledged += figures.acknowledged;
-        sum.elections += figures.elections;
-        sum.truncations += figures.truncations;
-        sum.isr_changes += figures.isr_changes;
-        sum.kills += figures.kills;
-        sum.power_losses += figures.power_losses;
+        sum.committed += stats.committed;
+        sum.acknowledged += stats.acknowledged;
+        sum.elections += stats.elections;
+        sum.truncations += stats.truncations;
+        sum.isr_changes += stats.isr_changes;
+        sum.kills += stats.kills;
+        sum.power_losses += stats.power_losses;
     }
     println!("{sum:?}");
     // A simulation in which nothing happens finds nothing.
@@ -697,7 +701,7 @@ fn many_seeds() {
 }
 
 #[test]
-fn bytes_of_a_message_are_never_trusted() {
+fn corrupt_fetched_bytes_never_take_a_follower_offline() {
     let world = World::new(1);
     let log = Log::create(world.nodes[0].disk.clone(), identity(), world.config.clone(), world.now());
     let mut replica = Replica::open(log, NodeId(2), Offset::ZERO);
