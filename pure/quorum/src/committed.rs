@@ -3,18 +3,19 @@
 //! Raft never truncates committed records, but a majority of voters that start on empty disks elects a leader that lacks them.
 //! With this checkpoint a restarted survivor stops instead of following it. Any lower value is true too, so it is not synced.
 
-use crate::storage::FOLDER;
+use crate::storage::PARTITION_DIRECTORY;
 use log::{Disk, DiskFile, DiskResult, Open};
 use types::Offset;
 
 const NAME: &str = ".vltava_committed";
 
 pub(crate) fn load<D: Disk>(disk: &D) -> Offset {
-    let bytes = disk.read_small(&format!("{FOLDER}/{NAME}"), 32).unwrap_or_default();
+    let bytes = disk.read_small(&format!("{PARTITION_DIRECTORY}/{NAME}"), 32).unwrap_or_default();
     Offset(String::from_utf8_lossy(&bytes).parse().unwrap_or(0))
 }
 
 /// Overwrites a fixed width in place. Replacing the file would wait for a busy disk, on the thread that runs elections.
 pub(crate) fn store<D: Disk>(disk: &D, offset: Offset) -> DiskResult<()> {
-    disk.open(&format!("{FOLDER}/{NAME}"), Open::Create)?.write_at(0, &[format!("{:020}", offset.0).as_bytes()])
+    disk.open(&format!("{PARTITION_DIRECTORY}/{NAME}"), Open::Create)?
+        .write_at(0, &[format!("{:020}", offset.0).as_bytes()])
 }

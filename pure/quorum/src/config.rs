@@ -7,10 +7,10 @@ use types::{NodeId, Text, Uuid};
 #[derive(Clone, Debug)]
 pub struct Config {
     pub node: NodeId,
-    /// Of the disk that holds the metadata log.
+    /// The id of the metadata log directory.
     pub directory: Uuid,
     pub cluster_id: Text,
-    /// Where the other voters reach this node.
+    /// This node's controller endpoint.
     pub endpoint: Endpoint,
     /// The first of `controller.listener.names`. Without it the name in the log is kept.
     pub listener: Option<Text>,
@@ -18,7 +18,7 @@ pub struct Config {
     pub voters: Vec<Voter>,
     /// This node is an observer that is registered at other addresses than it has now.
     pub has_moved: bool,
-    /// Whom to ask for the leader where no voters are known.
+    /// The servers to ask for the leader if no voters are known.
     pub bootstrap: Vec<Endpoint>,
     /// `controller.quorum.election.timeout.ms`.
     pub election_timeout_ms: u64,
@@ -30,7 +30,7 @@ pub struct Config {
     pub request_timeout_ms: u64,
     /// `controller.quorum.retry.backoff.ms`.
     pub retry_backoff_ms: u64,
-    /// How long a leader keeps a fetch that it has nothing new for.
+    /// How long the leader holds a fetch without new data.
     pub fetch_max_wait_ms: u64,
     pub fetch_bytes_max: u32,
     /// `metadata.log.segment.bytes`.

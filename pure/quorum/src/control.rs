@@ -8,7 +8,7 @@ use record::{Builder, ControlType, Record, Template};
 use types::codec::{DecodeError, Reader, TaggedFields, Writer};
 use types::{NodeId, Text, Timestamp};
 
-/// The version of the quorum's protocol that has directory ids and voters in the log.
+/// The `kraft.version` that has directory ids and voter sets in the log.
 const KRAFT_VERSION: i16 = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl Control {
         let mut writer = Writer::default();
         match self {
             Control::LeaderChange { leader, voters, granting } => {
-                // Version 0, which leaves out the directories: Kafka's own tools read no other.
+                // Version 0, without directory ids: Kafka's tools read no other.
                 writer.i16(0);
                 writer.i32(leader.0);
                 for replicas in [voters, granting] {
@@ -89,8 +89,8 @@ pub(crate) fn batch(template: Template, timestamp: Timestamp, records: &[Control
     builder.finish()
 }
 
-/// The voter set that a record of a control batch names; none where it is another record. Kafka's voters have an endpoint
-/// for each controller listener: that of `listener` is taken, or else the first.
+/// The voter set in a control record; `None` for other record types. Kafka's voters have an endpoint for each
+/// controller listener: that of `listener` is used, or else the first.
 pub(crate) fn voters(record: &Record<'_>, listener: Option<&Text>) -> Result<Option<VoterSet>, DecodeError> {
     if ControlType::of(record) != Some(ControlType::KRaftVoters) {
         return Ok(None);
@@ -132,7 +132,7 @@ mod tests {
     use kafka_protocol::protocol::{Decodable, Encodable};
     use types::Uuid;
 
-    /// What an independent reader makes of our bytes, which it would have written alike.
+    /// Decodes our bytes with an independent implementation, and checks that it encodes the same bytes.
     fn read<M: Decodable + Encodable>(control: &Control, version: i16) -> M {
         let ours = control.encode();
         let mut rest = ours.clone();
@@ -145,11 +145,11 @@ mod tests {
     }
 
     #[test]
-    fn records_are_kafkas() {
+    fn control_records_use_kafkas_format() {
         let key = |id, byte| ReplicaKey { id: NodeId(id), directory: Uuid([byte; 16]) };
         let change =
             Control::LeaderChange { leader: NodeId(2), voters: vec![key(1, 7), key(2, 8)], granting: vec![key(2, 8)] };
-        // The independent writer puts directories where version 0 has none, so that it can only be read.
+        // The independent encoder writes directory ids even in version 0, so only decoding is checked.
         let mut bytes = change.encode();
         let read_change = LeaderChangeMessage::decode(&mut bytes, 0).expect("it reads what we wrote");
         assert!(bytes.is_empty());

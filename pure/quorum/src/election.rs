@@ -10,16 +10,16 @@ use log::Disk;
 use std::collections::BTreeSet;
 use types::{ErrorCode, NodeId, Now, Offset};
 
-/// How often a node that knows no leader asks for one.
+/// How often a node without a leader probes for one.
 const PROBE_MS: u64 = 200;
-/// The first of those that a leader wants to follow it begins at once, each other so much later.
+/// The delay between a resigning leader's preferred successors; the first starts its election at once.
 const SUCCESSION_MS: u64 = 60;
 
 impl<D: Disk> Quorum<D> {
     pub(crate) fn on_vote(&mut self, now: Now, token: u64, vote: &Vote) {
         let error = self.check_vote(now, vote);
         let granted = error.is_ok() && if vote.pre_vote { self.would_grant(now, vote) } else { self.grant(now, vote) };
-        let response = Response::Vote(VoteResponse { error, leader: self.heard_view(now), granted });
+        let response = Response::Vote(VoteResponse { error, leader: self.live_leader_view(now), granted });
         self.push(Output::Reply { token, response });
     }
 
@@ -37,7 +37,8 @@ impl<D: Disk> Quorum<D> {
         ErrorCode::NONE
     }
 
-    /// Whether the key means this node with this disk: one that lost its disk lost its votes, and must not give them again.
+    /// Whether the key matches this node and directory. A node that lost its disk lost its votes, and must not vote
+    /// again.
     fn is_me(&self, key: ReplicaKey) -> bool {
         key.id == self.config.node && (key.directory.is_zero() || key.directory == self.config.directory)
     }
@@ -46,30 +47,30 @@ impl<D: Disk> Quorum<D> {
         (vote.last_epoch, vote.last_offset) >= (self.storage.last_epoch(), self.storage.end())
     }
 
-    /// Whether the candidate would have this node's vote: not as long as this node hears a leader.
+    /// Whether to grant a pre-vote: never while this node is in contact with a leader.
     fn would_grant(&self, now: Now, vote: &Vote) -> bool {
-        !self.hears_leader(now) && self.is_up_to_date(vote)
+        !self.has_live_leader(now) && self.is_up_to_date(vote)
     }
 
-    fn hears_leader(&self, now: Now) -> bool {
+    fn has_live_leader(&self, now: Now) -> bool {
         match &self.role {
             Role::Leader(_) => true,
             Role::Follower(following) => {
-                following.heard_at.is_some_and(|at| now.at.ms_since(at) < self.config.fetch_timeout_ms)
+                following.last_response_at.is_some_and(|at| now.at.ms_since(at) < self.config.fetch_timeout_ms)
             }
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) | Role::Resigned(_) => false,
         }
     }
 
-    /// What those who look for a leader are told: one that is not heard of is not worth following.
-    pub(crate) fn heard_view(&self, now: Now) -> LeaderView {
-        match self.hears_leader(now) {
+    /// The leader to report to nodes that look for one. An unresponsive leader is omitted.
+    pub(crate) fn live_leader_view(&self, now: Now) -> LeaderView {
+        match self.has_live_leader(now) {
             true => self.view(),
             false => LeaderView { leader: None, epoch: self.epoch, endpoint: None },
         }
     }
 
-    /// Gives the one vote of this epoch; it is durable before it is heard of.
+    /// Casts the one vote of this epoch, and persists it before the response is sent.
     fn grant(&mut self, now: Now, vote: &Vote) -> bool {
         match &self.role {
             Role::Unattached(_) | Role::Prospective(_) => {}
@@ -83,13 +84,13 @@ impl<D: Disk> Quorum<D> {
         }
         self.voted = Some(vote.candidate);
         self.persist();
-        // The candidate gets the time to win.
+        // Give the candidate time to win.
         let wait_ms = self.election_wait_ms();
         self.wait(now, wait_ms);
         true
     }
 
-    /// Asks the voters whether they would elect this node.
+    /// Becomes prospective and requests pre-votes.
     pub(crate) fn start_pre_vote(&mut self, now: Now) {
         self.leave(now);
         self.has_unchecked_pre_vote = false;
@@ -107,7 +108,7 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Begins an epoch of its own and asks for votes.
+    /// Starts a new epoch as a candidate and requests votes.
     pub(crate) fn start_election(&mut self, now: Now) {
         let epoch = self.epoch.0.checked_add(1).expect("an epoch for each second of 68 years");
         self.epoch = types::LeaderEpoch(epoch);
@@ -132,13 +133,13 @@ impl<D: Disk> Quorum<D> {
         Ballot {
             granted: own.into_iter().collect(),
             rejected: BTreeSet::new(),
-            unreached: BTreeSet::new(),
+            unreachable: BTreeSet::new(),
             due: others.map(|id| (id, now.at)).collect(),
             deadline: now.at.plus_ms(wait_ms),
         }
     }
 
-    /// The ballot that is under way, of one kind.
+    /// The current ballot, if it is of the given kind.
     fn ballot_of(&mut self, pre_vote: bool) -> Option<&mut Ballot> {
         match &mut self.role {
             Role::Prospective(ballot) if pre_vote => Some(ballot),
@@ -162,7 +163,7 @@ impl<D: Disk> Quorum<D> {
         let Some(node) = sent.node else { return };
         let founds = self.founds_cluster(pre_vote);
         let Some(ballot) = self.ballot_of(pre_vote) else { return };
-        ballot.unreached.remove(&node);
+        ballot.unreachable.remove(&node);
         if vote.granted && vote.error.is_ok() {
             ballot.granted.insert(node);
         } else {
@@ -215,14 +216,14 @@ impl<D: Disk> Quorum<D> {
         pre_vote && self.storage.end() == Offset::ZERO
     }
 
-    /// No majority is left to win: the node tries again after a while that grows.
+    /// A majority is no longer possible, so the node retries with exponential backoff.
     fn lost(&mut self, now: Now) {
         // Its log may be behind. Each quick retry would start an epoch, and postpone the election of a voter that can win.
         if self.has_unchecked_pre_vote && matches!(self.role, Role::Candidate(_)) {
             return;
         }
-        let most = self.config.election_backoff_max_ms.min(50 << self.lost_elections.min(10));
-        let wait_ms = 10 + self.rng.below(most);
+        let backoff_max_ms = self.config.election_backoff_max_ms.min(50 << self.lost_elections.min(10));
+        let wait_ms = 10 + self.rng.below(backoff_max_ms);
         self.lost_elections = self.lost_elections.saturating_add(1);
         if let Role::Prospective(ballot) | Role::Candidate(ballot) = &mut self.role {
             ballot.deadline = ballot.deadline.min(now.at.plus_ms(wait_ms));
@@ -230,7 +231,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     pub(crate) fn vote_failed(&mut self, now: Now, sent: Sent, pre_vote: bool) {
-        let again = now.at.plus_ms(self.config.retry_backoff_ms);
+        let retry_at = now.at.plus_ms(self.config.retry_backoff_ms);
         let Some(node) = sent.node.filter(|_| sent.epoch == self.epoch) else { return };
         let (voters, majority) = (self.storage.voters().len(), self.storage.voters().majority());
         let founds = self.founds_cluster(pre_vote);
@@ -238,8 +239,8 @@ impl<D: Disk> Quorum<D> {
             && !ballot.granted.contains(&node)
             && !ballot.rejected.contains(&node)
         {
-            ballot.due.insert(node, again);
-            if ballot.unreached.insert(node) && ballot.is_lost(voters, majority) {
+            ballot.due.insert(node, retry_at);
+            if ballot.unreachable.insert(node) && ballot.is_lost(voters, majority) {
                 self.lost(now);
             } else if founds && ballot.is_won(majority) && ballot.is_unopposed(voters) {
                 self.start_election(now);
@@ -247,8 +248,8 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Whether this node may become leader: as a voter; or where its removal is not committed as far as it knows, and others
-    /// could need its log. It does not count itself then.
+    /// Whether this node may become the leader: as a voter, or if its removal is not known to be committed and others
+    /// could need its log. In that case its own vote does not count.
     pub(crate) fn may_be_candidate(&self) -> bool {
         if self.catching_up && self.storage.is_static() {
             return false;
@@ -272,7 +273,8 @@ impl<D: Disk> Quorum<D> {
             Role::Prospective(ballot) | Role::Candidate(ballot) if ballot.deadline <= now.at => {
                 self.start_pre_vote(now);
             }
-            // As long as the last fetch is not durable this node asks for no more, so that the leader's silence says nothing.
+            // This node does not fetch until its last fetch is durable, so the leader's silence means nothing until
+            // then.
             Role::Follower(following)
                 if following.deadline <= now.at && self.storage.synced() >= self.storage.end() =>
             {
@@ -311,7 +313,7 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Asks one of those whose address is known for the leader.
+    /// Asks the next known address for the leader.
     fn probe(&mut self, now: Now) {
         if self.storage.synced() < self.storage.end() {
             return;
@@ -364,10 +366,10 @@ impl<D: Disk> Quorum<D> {
             self.observe(now, &LeaderView { leader: None, epoch: end.epoch, endpoint: None });
             if let Role::Follower(_) | Role::Unattached(_) = &self.role {
                 let me = self.key();
-                let place = end.preferred.iter().position(|key| *key == me).unwrap_or(end.preferred.len());
-                let behind = u64::try_from(place).unwrap_or(u64::MAX).saturating_mul(SUCCESSION_MS);
-                let jitter = if place == 0 { 0 } else { self.rng.below(SUCCESSION_MS) };
-                self.wait(now, behind.saturating_add(jitter));
+                let rank = end.preferred.iter().position(|key| *key == me).unwrap_or(end.preferred.len());
+                let delay_ms = u64::try_from(rank).unwrap_or(u64::MAX).saturating_mul(SUCCESSION_MS);
+                let jitter = if rank == 0 { 0 } else { self.rng.below(SUCCESSION_MS) };
+                self.wait(now, delay_ms.saturating_add(jitter));
             }
         }
         let response = Response::EndQuorumEpoch(EpochResponse { error, leader: self.view() });

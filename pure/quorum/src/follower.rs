@@ -13,9 +13,9 @@ use crate::storage::StorageError;
 use log::Disk;
 use types::{ErrorCode, Instant, NodeId, Now, Offset};
 
-/// A closed link makes a node doubt its leader at most so often.
+/// The minimum interval between suspicions of the leader after closed connections.
 const HINT_PAUSE_MS: u64 = 300;
-/// How often a voter that moved says so.
+/// How often a voter with a new endpoint sends UpdateRaftVoter.
 const UPDATE_MS: u64 = 1000;
 /// The leader may have a shorter fetch timeout than this node, as while that setting is being raised.
 const KEEPALIVE_MS_MAX: u64 = 1000;
@@ -34,7 +34,7 @@ impl<D: Disk> Quorum<D> {
         if self.failed {
             return;
         }
-        // What was fetched last counts only when it is durable.
+        // Fetched records are acknowledged only once they are durable.
         if self.storage.synced() < self.storage.end() {
             return self.keep_alive(now);
         }
@@ -99,7 +99,7 @@ impl<D: Disk> Quorum<D> {
         if let Some(following) =
             self.following().filter(|following| is_from_leader && sent.node == Some(following.leader))
         {
-            following.heard_at = following.heard_at.and(Some(now.at));
+            following.last_response_at = following.last_response_at.and(Some(now.at));
         }
     }
 
@@ -115,7 +115,7 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Tells the leader where this voter is reached, where the log says something else.
+    /// Sends this voter's endpoint to the leader, if it differs from the one in the log.
     fn update_voter(&mut self, now: Now, leader: Peer) {
         let key = self.key();
         let moved = |voter: &crate::Voter| voter.directory == key.directory && voter.endpoint != self.config.endpoint;
@@ -123,7 +123,7 @@ impl<D: Disk> Quorum<D> {
             return;
         }
         let Some(following) = self.following() else { return };
-        if following.update_at > now.at || following.heard_at.is_none() {
+        if following.update_at > now.at || following.last_response_at.is_none() {
             return;
         }
         following.update_at = now.at.plus_ms(UPDATE_MS);
@@ -138,7 +138,7 @@ impl<D: Disk> Quorum<D> {
 
     pub(crate) fn on_fetched(&mut self, now: Now, token: u64, sent: Sent, fetched: &FetchResponse) {
         self.observe(now, &fetched.leader);
-        if !self.is_answer(now, token, sent, fetched.error, &fetched.leader) {
+        if !self.accept_response(now, token, sent, fetched.error, &fetched.leader) {
             return;
         }
         if let Some(own) = self.unverified.take() {
@@ -150,7 +150,7 @@ impl<D: Disk> Quorum<D> {
                 self.begin_download(id);
                 Ok(())
             }
-            // Only here the logs are known to be one up to this one's end, so that the high watermark means the same in both.
+            // Only here are the logs known to match up to this log's end, so that the leader's high watermark applies.
             (None, None) => self.storage.append_fetched(now, &fetched.records, self.epoch).map(|()| {
                 self.learn_high_watermark(now, fetched.high_watermark);
                 if self.catching_up && fetched.records.is_empty() {
@@ -164,8 +164,8 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Whether this answers the fetch that is under way, and answers it well; otherwise all is done.
-    fn is_answer(&mut self, now: Now, token: u64, sent: Sent, error: ErrorCode, leader: &LeaderView) -> bool {
+    /// Whether this is a successful response to the pending fetch. Any other response is fully handled here.
+    fn accept_response(&mut self, now: Now, token: u64, sent: Sent, error: ErrorCode, leader: &LeaderView) -> bool {
         let epoch = self.epoch;
         let deadline = now.at.plus_ms(self.config.fetch_timeout_ms);
         let Some(following) = self.following().filter(|following| following.fetching == Some(token)) else {
@@ -177,14 +177,14 @@ impl<D: Disk> Quorum<D> {
             return false;
         }
         if error.is_ok() {
-            following.heard_at = Some(now.at);
+            following.last_response_at = Some(now.at);
             following.deadline = deadline;
             self.lost_elections = 0;
             return true;
         }
         following.download = None;
         if error == ErrorCode::NOT_LEADER_OR_FOLLOWER && leader.epoch == epoch && leader.leader.is_none() {
-            // The leader resigned, and what would have said so was lost.
+            // The leader resigned, and its EndQuorumEpoch was lost.
             if self.is_voter() {
                 self.resigned_epoch = epoch;
             }
@@ -210,7 +210,7 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// The logs went different ways: what this one has beyond the common part was never committed.
+    /// Truncates the diverging tail, which was never committed.
     fn truncate_diverging(&mut self, now: Now, theirs: EpochEnd) -> Result<(), StorageError> {
         let end = self.storage.common_end(theirs);
         let committed = self.high_watermark.max(self.storage.committed());
@@ -253,22 +253,22 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// The leader may be gone. Asking the others whether they would elect this node is harmless: as long as they hear the
-    /// leader they refuse.
+    /// The leader may be down. Starting a pre-vote is harmless: voters in contact with the leader reject it.
     fn suspect_leader(&mut self, now: Now) {
         let jitter = self.rng.below(HINT_JITTER_MS);
         let earliest = self.suspected_at.map_or(now.at, |at| at.plus_ms(HINT_PAUSE_MS)).max(now.at);
         if let Some(following) = self.following() {
-            following.heard_at = None;
+            following.last_response_at = None;
             following.deadline = following.deadline.min(earliest.plus_ms(jitter));
         }
     }
 
-    /// A sync ended: the next fetch may promise what it covers. The time it took is not the leader's silence.
+    /// A sync has finished, so the next fetch may acknowledge it. Its duration does not count towards the fetch
+    /// timeout.
     pub(crate) fn synced(&mut self, now: Now) {
         let deadline = now.at.plus_ms(self.config.fetch_timeout_ms);
         if let Some(following) = self.following()
-            && following.heard_at.is_some()
+            && following.last_response_at.is_some()
             && following.fetching.is_none()
         {
             following.deadline = following.deadline.max(deadline);
@@ -283,7 +283,7 @@ impl<D: Disk> Quorum<D> {
 
     pub(crate) fn on_snapshot_chunk(&mut self, now: Now, token: u64, sent: Sent, piece: &FetchSnapshotResponse) {
         self.observe(now, &piece.leader);
-        if !self.is_answer(now, token, sent, piece.error, &piece.leader) {
+        if !self.accept_response(now, token, sent, piece.error, &piece.leader) {
             return;
         }
         let Some(following) = self.following() else { return };

@@ -9,52 +9,52 @@ use types::{LeaderEpoch, NodeId, Offset};
 /// An event for the quorum.
 #[derive(Debug)]
 pub enum Input {
-    /// A node or a tool asks; the answer carries the token.
+    /// A request from a node or a tool. The reply carries the token.
     Request { token: u64, request: Request },
-    /// The answer to a request that went out with the token.
+    /// The response to the request that was sent with the token.
     Response { token: u64, response: Response },
-    /// The request with the token will not be answered: nobody listens, or the connection closed.
+    /// The request with the token will get no response: the connection failed or closed.
     Failed { token: u64 },
     /// The request with the token was not sent, because the other node's release lacks it.
     Unsupported { token: u64 },
-    /// The connection to a node closed. A leader that is killed is noticed so at once.
+    /// The connection to a node closed. This detects a killed leader at once.
     LinkClosed { node: NodeId },
     /// A job is done.
     JobDone(JobDone),
-    /// It is `next_wake`.
+    /// The time of `next_wake` has come.
     Wake,
 }
 
 /// The destination of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// Not known where only an address is.
+    /// `None` if only the address is known.
     pub node: Option<NodeId>,
     pub endpoint: Endpoint,
 }
 
 /// An action or notification for the caller.
 pub enum Output<D: Disk = log::DynDisk> {
-    /// Send it; `Response` or `Failed` follows.
+    /// Send the request; `Response` or `Failed` follows.
     Send { to: Peer, request: Request, token: u64 },
-    /// Answer the request that came with the token.
+    /// Send the response to the request with the token.
     Reply { token: u64, response: Response },
-    /// Run it elsewhere; `JobDone` follows.
+    /// Run the job on another thread; `JobDone` follows.
     Job(Job<D>),
-    /// What the snapshot holds is the state, in place of all that was applied.
+    /// Replace all applied state with the snapshot's.
     LoadSnapshot { id: SnapshotId, records: Vec<Bytes> },
-    /// These records are committed: in order, each once, from the snapshot or the log's start on. Between them are
-    /// records of the quorum itself, so that there may be none, and `end_offset` says where they end.
+    /// Committed records, in order and exactly once, from the snapshot or the log start on. Control records are
+    /// omitted, so `entries` may be empty; `end_offset` is the end of the range.
     Committed { entries: Vec<Entry>, end_offset: Offset },
-    /// Who leads has changed.
+    /// The leader or the epoch has changed.
     Leader(LeaderView),
-    /// This node leads, and all that was committed before was applied; it may append now.
+    /// This node is the leader and has delivered all earlier commits, so it may append now.
     BecameLeader { epoch: LeaderEpoch },
-    /// It does not lead this epoch any more: what it appended and what is not committed may be lost or not.
+    /// This node no longer leads the epoch. Its uncommitted records may or may not be lost.
     Resigned { epoch: LeaderEpoch },
-    /// For the operator.
+    /// A message for the operator.
     Note(String),
-    /// Nothing more can be done with this log.
+    /// The log can no longer be used.
     Fatal { reason: String },
 }
 

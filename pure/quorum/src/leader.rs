@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use types::limits::{METADATA_FETCHES_PARKED_MAX, METADATA_OBSERVERS_MAX};
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Timestamp, Uuid};
 
-/// An observer that has not fetched for so long is gone.
+/// An observer that has not fetched for this long is dropped.
 const OBSERVER_MS: u64 = 300_000;
 
 impl LeaderState {
@@ -33,8 +33,8 @@ impl LeaderState {
         }
     }
 
-    /// How far a voter got. Only the disk that the voter set names counts; where none is named yet, the one that fetched
-    /// last.
+    /// A voter's progress. Only the directory id in the voter set counts; if that is not known yet, the one that
+    /// fetched last.
     pub fn progress_of(&self, voter: &Voter) -> Option<(ReplicaKey, &Progress)> {
         let id = voter.id;
         let all = ReplicaKey { id, directory: Uuid::ZERO }..=ReplicaKey { id, directory: Uuid([0xff; 16]) };
@@ -58,8 +58,8 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// The election is won. The epoch begins with a record of its own, and with the voters where the log does not name
-    /// them yet, unless the quorum is static.
+    /// Becomes the leader. The epoch starts with a LeaderChange record, and with the voter set if the log has none yet
+    /// and the quorum is not static.
     pub(crate) fn lead(&mut self, now: Now) {
         let granting = match &self.role {
             Role::Candidate(ballot) => ballot.granted.clone(),
@@ -71,7 +71,7 @@ impl<D: Disk> Quorum<D> {
         self.leader_endpoint = None;
         self.lost_elections = 0;
         self.unverified = None;
-        // A node of Kafka's that goes on from here ends where others tell it that it led an epoch of which it knows nothing.
+        // A Kafka node that later runs on this directory exits if others report that it led an epoch unknown to it.
         self.persist();
         self.role = Role::Leader(Box::new(LeaderState::new(self.storage.end(), now.at)));
         self.announce();
@@ -101,8 +101,8 @@ impl<D: Disk> Quorum<D> {
         Ok(())
     }
 
-    /// Appends the controller's records as one batch: they are committed together or not at all. `epoch` is that of
-    /// `BecameLeader`. Returns where they end; they are committed when `Committed` reaches it.
+    /// Appends the controller's records as one batch, so that they are committed atomically. `epoch` is that of
+    /// `BecameLeader`. Returns their end offset; they are committed when `Committed` reaches it.
     pub fn append(&mut self, now: Now, epoch: LeaderEpoch, records: &[Bytes]) -> Result<Offset, AppendError> {
         if self.failed || epoch != self.epoch || !self.leading().is_some_and(|leading| leading.confirmed) {
             return Err(AppendError::NotLeader);
@@ -131,7 +131,7 @@ impl<D: Disk> Quorum<D> {
     pub(crate) fn on_fetch(&mut self, now: Now, token: u64, fetch: Fetch) {
         let error = self.check_epoch(fetch.current_epoch);
         if !error.is_ok() {
-            let leader = self.heard_view(now);
+            let leader = self.live_leader_view(now);
             self.reply_fetch(token, FetchResponse { error, leader, ..self.empty_fetch() });
             return;
         }
@@ -144,7 +144,7 @@ impl<D: Disk> Quorum<D> {
                 self.note_fetch(now, fetch.replica, Some(fetch.offset));
                 self.advance(now);
                 self.learn_directories(now);
-                self.answer_or_park(now, token, fetch);
+                self.respond_or_park(now, token, fetch);
             }
         }
     }
@@ -153,11 +153,11 @@ impl<D: Disk> Quorum<D> {
         self.reply_fetch(token, FetchResponse { diverging: Some(end), ..self.empty_fetch() });
     }
 
-    /// Whether this node leads the epoch that the asker is in.
-    pub(crate) fn check_epoch(&mut self, asked: LeaderEpoch) -> ErrorCode {
-        if asked < self.epoch {
+    /// Checks that this node is the leader of the request's epoch.
+    pub(crate) fn check_epoch(&mut self, requested: LeaderEpoch) -> ErrorCode {
+        if requested < self.epoch {
             ErrorCode::FENCED_LEADER_EPOCH
-        } else if asked > self.epoch {
+        } else if requested > self.epoch {
             ErrorCode::UNKNOWN_LEADER_EPOCH
         } else if self.leading().is_none() {
             ErrorCode::NOT_LEADER_OR_FOLLOWER
@@ -191,7 +191,7 @@ impl<D: Disk> Quorum<D> {
         self.push(Output::Reply { token, response: Response::Fetch(response) });
     }
 
-    /// Notes that a replica fetched, and that it holds everything below `offset`.
+    /// Records a replica's fetch, which acknowledges everything below `offset`.
     fn note_fetch(&mut self, now: Now, replica: ReplicaKey, offset: Option<Offset>) {
         let end = self.storage.end();
         let voter = self.storage.voters().contains(replica);
@@ -216,21 +216,21 @@ impl<D: Disk> Quorum<D> {
             } else if offset >= progress.leader_end && progress.offset != Offset::NONE {
                 (progress.caught_up_at, progress.caught_up_wall) = (Some(progress.fetched_at), progress.fetched_wall);
             }
-            // An older fetch may arrive late; what it promised before still holds.
+            // An older fetch may arrive late, and does not undo a newer acknowledgement.
             progress.offset = progress.offset.max(offset);
             progress.leader_end = end;
         }
         (progress.fetched_at, progress.fetched_wall) = (now.at, now.wall);
     }
 
-    fn answer_or_park(&mut self, now: Now, token: u64, fetch: Fetch) {
-        let news = self.has_new_data(&fetch);
+    fn respond_or_park(&mut self, now: Now, token: u64, fetch: Fetch) {
+        let has_data = self.has_new_data(&fetch);
         let wait_ms = fetch.max_wait_ms.min(self.config.fetch_wait_ms());
         match self.leading() {
-            Some(leading) if !news && wait_ms > 0 && leading.parked.len() < METADATA_FETCHES_PARKED_MAX => {
+            Some(leading) if !has_data && wait_ms > 0 && leading.parked.len() < METADATA_FETCHES_PARKED_MAX => {
                 leading.parked.push(Parked { token, fetch, until: now.at.plus_ms(wait_ms) });
             }
-            Some(_) => self.answer_fetch(token, &fetch),
+            Some(_) => self.respond_to_fetch(token, &fetch),
             None => {
                 let error = ErrorCode::NOT_LEADER_OR_FOLLOWER;
                 self.reply_fetch(token, FetchResponse { error, ..self.empty_fetch() });
@@ -250,7 +250,7 @@ impl<D: Disk> Quorum<D> {
         self.storage.end() > fetch.offset || self.announced_high_watermark() > known
     }
 
-    fn answer_fetch(&mut self, token: u64, fetch: &Fetch) {
+    fn respond_to_fetch(&mut self, token: u64, fetch: &Fetch) {
         let mut response = self.empty_fetch();
         if let Some(progress) = self.leading().and_then(|leading| leading.progress.get_mut(&fetch.replica)) {
             progress.sent_high_watermark = response.high_watermark;
@@ -268,12 +268,12 @@ impl<D: Disk> Quorum<D> {
         self.reply_fetch(token, response);
     }
 
-    /// Answers the fetches that have waited for what there is now.
+    /// Completes the parked fetches that have new data or have timed out.
     pub(crate) fn serve_parked(&mut self, now: Now) {
         let Some(leading) = self.leading() else { return };
         for parked in std::mem::take(&mut leading.parked) {
             if parked.until <= now.at || self.has_new_data(&parked.fetch) {
-                self.answer_fetch(parked.token, &parked.fetch);
+                self.respond_to_fetch(parked.token, &parked.fetch);
             } else if let Some(leading) = self.leading() {
                 leading.parked.push(parked);
             }
@@ -309,8 +309,8 @@ impl<D: Disk> Quorum<D> {
         self.push(Output::Reply { token, response: Response::FetchSnapshot(response) });
     }
 
-    /// The high watermark is what a majority of the voters holds durably, and counts only once that reaches into this
-    /// leader's own epoch: what is before could still be replaced by a leader that lacks it.
+    /// Advances the high watermark to the offset that a majority of the voters has synced, but only once that is within
+    /// this leader's epoch: earlier records could still be replaced by a leader that lacks them.
     pub(crate) fn advance(&mut self, now: Now) {
         let (me, synced, end) = (self.key(), self.storage.synced(), self.storage.end());
         let Role::Leader(leading) = &self.role else { return };
@@ -332,7 +332,7 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Hands out what is committed and was not yet.
+    /// Delivers the newly committed records.
     pub(crate) fn deliver(&mut self, now: Now) {
         while self.applied < self.high_watermark && !self.failed {
             match self.storage.entries(self.applied, self.high_watermark) {
@@ -356,7 +356,7 @@ impl<D: Disk> Quorum<D> {
         self.settle_voters(now);
     }
 
-    /// Stops leading; those who hold most of the log are asked to take over.
+    /// Resigns, and names the voters with the longest logs as preferred successors.
     pub fn resign(&mut self, now: Now) {
         if self.leading().is_some() {
             self.resign_as(now, true);
@@ -364,7 +364,7 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    pub(crate) fn resign_as(&mut self, now: Now, tell: bool) {
+    pub(crate) fn resign_as(&mut self, now: Now, notify_voters: bool) {
         let wait_ms = self.election_wait_ms();
         let deadline = now.at.plus_ms(wait_ms);
         let next = Role::Resigned(Waiting { deadline, probe_at: deadline });
@@ -390,12 +390,12 @@ impl<D: Disk> Quorum<D> {
                 "the quorum leader changed; the voter change may still be committed",
             );
         }
-        if tell {
-            self.tell_end(now, &leading);
+        if notify_voters {
+            self.send_end_quorum_epoch(now, &leading);
         }
     }
 
-    fn tell_end(&mut self, now: Now, leading: &LeaderState) {
+    fn send_end_quorum_epoch(&mut self, now: Now, leading: &LeaderState) {
         let me = self.config.node;
         let others: Vec<Voter> = self.storage.voters().iter().filter(|voter| voter.id != me).cloned().collect();
         let held = |voter: &Voter| leading.progress_of(voter).map_or(Offset::NONE, |(_, progress)| progress.offset);
@@ -430,12 +430,12 @@ impl<D: Disk> Quorum<D> {
         self.expire_change(now);
         let voters = self.storage.voters().clone();
         if let Some(leading) = self.leading() {
-            let gone = |progress: &Progress| now.at.ms_since(progress.fetched_at) > OBSERVER_MS;
-            leading.progress.retain(|key, progress| voters.contains(*key) || !gone(progress));
+            let is_expired = |progress: &Progress| now.at.ms_since(progress.fetched_at) > OBSERVER_MS;
+            leading.progress.retain(|key, progress| voters.contains(*key) || !is_expired(progress));
         }
     }
 
-    /// When the leader gives up, where no more voters fetch until then. The others elect a new one meanwhile.
+    /// When the leader resigns unless more voters fetch. The others elect a new leader meanwhile.
     fn quorum_deadline(&self) -> Option<Instant> {
         let Role::Leader(leading) = &self.role else { return None };
         let (me, voters) = (self.config.node, self.storage.voters());
@@ -448,7 +448,7 @@ impl<D: Disk> Quorum<D> {
         Some(oldest.plus_ms(self.config.fetch_timeout_ms * 3 / 2))
     }
 
-    /// Tells the voters that do not fetch who leads.
+    /// Sends BeginQuorumEpoch to the voters that are not fetching.
     fn begin_epochs(&mut self, now: Now) {
         let interval_ms = self.config.fetch_timeout_ms / 2;
         let (me, epoch, own) = (self.config.node, self.epoch, self.config.endpoint.clone());
@@ -471,7 +471,7 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// When the role has something to do by the clock.
+    /// The next deadline of the current role.
     pub(crate) fn role_wake(&self) -> Option<Instant> {
         match &self.role {
             Role::Unattached(waiting) | Role::Resigned(waiting) => match self.may_be_candidate() {

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use types::{ErrorCode, LeaderEpoch, NodeId, Offset, Text, Uuid};
 
-/// Where a node is reached.
+/// A node's network address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
     pub host: Text,
@@ -17,22 +17,22 @@ impl std::fmt::Display for Endpoint {
     }
 }
 
-/// A node with the disk that it keeps its log on: with another disk it is another replica, which must not vote as the
-/// first one (KIP-853). A directory of zero is not known.
+/// A node and its log directory id. With another directory it is another replica, which must not vote as the first
+/// (KIP-853). A zero directory id is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ReplicaKey {
     pub id: NodeId,
     pub directory: Uuid,
 }
 
-/// Names a snapshot: it holds everything below `end_offset`, whose last record is of `epoch`.
+/// Identifies a snapshot: it covers everything below `end_offset`, and its last record has `epoch`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SnapshotId {
     pub end_offset: Offset,
     pub epoch: LeaderEpoch,
 }
 
-/// What a node knows of the leader; part of every answer.
+/// A node's view of the leader, included in every response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderView {
     pub leader: Option<NodeId>,
@@ -42,7 +42,7 @@ pub struct LeaderView {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// Every node of ours says it; tools of others may leave it out.
+    /// Vltava always sends it; other tools may omit it.
     pub cluster_id: Option<Text>,
     pub call: Call,
 }
@@ -97,13 +97,13 @@ impl Response {
     }
 }
 
-/// Asks for a vote, or with `pre_vote` whether there would be one (KIP-996).
+/// A vote request, or with `pre_vote` a pre-vote request (KIP-996).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Vote {
-    /// Whom the candidate takes the receiver for; a directory of zero fits any.
+    /// The intended receiver. A zero directory id matches any.
     pub voter: ReplicaKey,
     pub candidate: ReplicaKey,
-    /// The epoch that the candidate wants to lead; before that, the one that it is in.
+    /// The epoch that the candidate wants to lead; in a pre-vote, its current epoch.
     pub epoch: LeaderEpoch,
     /// The epoch of the candidate's last record, and the offset after it.
     pub last_epoch: LeaderEpoch,
@@ -132,7 +132,7 @@ pub struct BeginQuorumEpoch {
 pub struct EndQuorumEpoch {
     pub leader: NodeId,
     pub epoch: LeaderEpoch,
-    /// Those that should try to become leader, the best first.
+    /// The preferred successors, best first.
     pub preferred: Vec<ReplicaKey>,
     pub endpoint: Option<Endpoint>,
 }
@@ -143,7 +143,7 @@ pub struct EpochResponse {
     pub leader: LeaderView,
 }
 
-/// Asks the leader for what follows `offset`, below which the sender holds everything durably.
+/// Requests the records from `offset` on. The sender has synced everything below it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fetch {
     pub replica: ReplicaKey,
@@ -169,11 +169,11 @@ pub struct FetchResponse {
     pub leader: LeaderView,
     pub high_watermark: Offset,
     pub log_start_offset: Offset,
-    /// The logs went different ways: the sender cuts its own back to here.
+    /// The logs have diverged, and the fetcher must truncate to here.
     pub diverging: Option<EpochEnd>,
-    /// What was asked for is gone from the log: the sender takes this snapshot first.
+    /// The requested offset is no longer in the log, and the fetcher must download this snapshot first.
     pub snapshot: Option<SnapshotId>,
-    /// Batches; the last one may be cut off.
+    /// Batches; the last may be partial.
     pub records: Bytes,
 }
 
@@ -202,7 +202,7 @@ pub struct AddVoter {
     pub voter: ReplicaKey,
     pub endpoint: Endpoint,
     pub timeout_ms: u64,
-    /// Otherwise the answer comes once the change is in the leader's log.
+    /// Respond after the commit. Otherwise the response is sent once the change is in the leader's log.
     pub when_committed: bool,
 }
 
@@ -211,7 +211,7 @@ pub struct RemoveVoter {
     pub voter: ReplicaKey,
 }
 
-/// A voter is reached elsewhere now.
+/// Reports a voter's new endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpdateVoter {
     pub current_epoch: LeaderEpoch,

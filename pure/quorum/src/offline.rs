@@ -3,7 +3,7 @@
 use crate::control;
 use crate::message::SnapshotId;
 use crate::snapshot;
-use crate::storage::FOLDER;
+use crate::storage::PARTITION_DIRECTORY;
 use crate::voters::{Voter, VoterSet};
 use bytes::Bytes;
 use log::Disk;
@@ -32,15 +32,16 @@ pub fn read_at_rest<D: Disk>(disk: &D) -> Result<Vec<Bytes>, String> {
 
 /// Reads the whole log. `listener` chooses among the endpoints of voters that have several.
 pub fn read_stored<D: Disk>(disk: &D, listener: Option<&Text>) -> Result<Stored, String> {
-    let (mut end, mut voters, mut records) = match snapshot::list(disk, FOLDER)?.pop() {
-        Some(id) => snapshot::load(disk, FOLDER, id, listener).map(|content| (id, content.voters, content.records))?,
+    let (mut end, mut voters, mut records) = match snapshot::list(disk, PARTITION_DIRECTORY)?.pop() {
+        Some(id) => snapshot::load(disk, PARTITION_DIRECTORY, id, listener)
+            .map(|content| (id, content.voters, content.records))?,
         None => (SnapshotId { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) }, None, Vec::new()),
     };
-    let segments = disk.list(FOLDER).map_err(|error| error.to_string())?;
+    let segments = disk.list(PARTITION_DIRECTORY).map_err(|error| error.to_string())?;
     for segment in segments.iter().filter(|name| name.ends_with(".log")) {
-        let path = format!("{FOLDER}/{segment}");
+        let path = format!("{PARTITION_DIRECTORY}/{segment}");
         let bytes = disk.read_small(&path, snapshot::BYTES_MAX).map_err(|error| error.to_string())?;
-        // What is cut off at the end was never committed.
+        // A partial batch at the end was never committed.
         for (header, batch) in Batches::new(&bytes).map_while(Result::ok) {
             let corrupt = |why: String| {
                 format!("{}: corrupt batch at offset {}: {why}", disk.describe(&path), header.base_offset)
@@ -66,41 +67,42 @@ pub fn read_stored<D: Disk>(disk: &D, listener: Option<&Text>) -> Result<Stored,
     Ok(Stored { records, end, voters })
 }
 
-/// Where a log is put together, and where it goes before it is removed: half of one must not be taken for a whole one.
-const ASIDE: &str = "__cluster_metadata.making";
+/// Holds a log while it is created or removed, so that a partial log is never taken for a complete one.
+const STAGING_DIRECTORY: &str = "__cluster_metadata.making";
 
-/// Begins a metadata log with the controller's records of another home, as a snapshot before its first offset. Every voter must
-/// begin with the same ones. Nothing is there before all of it is.
+/// Atomically creates a metadata log from the records of another metadata store, as a snapshot before its first offset.
+/// Every voter must start with the same records.
 pub fn begin_with<D: Disk>(disk: &D, records: impl IntoIterator<Item = Bytes>) -> Result<(), String> {
     begin_at(disk, IMPORTED, [], records)
 }
 
-/// The same for a log that another home had up to here; `voters` go on with it. What was here before is removed.
+/// Like `begin_with`, for a log that another metadata store kept up to `id` and that `voters` continue. Removes any
+/// existing log.
 pub fn begin_at<D: Disk>(
     disk: &D,
     id: SnapshotId,
     voters: impl IntoIterator<Item = Voter>,
     records: impl IntoIterator<Item = Bytes>,
 ) -> Result<(), String> {
-    if disk.exists(FOLDER) {
+    if disk.exists(PARTITION_DIRECTORY) {
         remove(disk)?;
     }
     let bytes = snapshot::encode(id, &VoterSet::new(voters), Timestamp(0), records);
-    let made = disk
-        .remove_folder(ASIDE)
-        .and_then(|()| disk.create_folder(ASIDE))
-        .and_then(|()| disk.write_small(&snapshot::path(ASIDE, id), &bytes, true))
-        .and_then(|()| disk.rename(ASIDE, FOLDER))
+    let created = disk
+        .remove_folder(STAGING_DIRECTORY)
+        .and_then(|()| disk.create_folder(STAGING_DIRECTORY))
+        .and_then(|()| disk.write_small(&snapshot::path(STAGING_DIRECTORY, id), &bytes, true))
+        .and_then(|()| disk.rename(STAGING_DIRECTORY, PARTITION_DIRECTORY))
         .and_then(|()| disk.sync_folder(""));
-    made.map_err(|error| error.to_string())
+    created.map_err(|error| error.to_string())
 }
 
-/// Removes a metadata log that another home has taken over.
+/// Removes a metadata log that was migrated to another metadata store.
 pub fn remove<D: Disk>(disk: &D) -> Result<(), String> {
-    let gone = disk
-        .remove_folder(ASIDE)
-        .and_then(|()| disk.rename(FOLDER, ASIDE))
+    let removed = disk
+        .remove_folder(STAGING_DIRECTORY)
+        .and_then(|()| disk.rename(PARTITION_DIRECTORY, STAGING_DIRECTORY))
         .and_then(|()| disk.sync_folder(""))
-        .and_then(|()| disk.remove_folder(ASIDE));
-    gone.map_err(|error| error.to_string())
+        .and_then(|()| disk.remove_folder(STAGING_DIRECTORY));
+    removed.map_err(|error| error.to_string())
 }

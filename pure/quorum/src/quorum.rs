@@ -7,12 +7,12 @@ use crate::message::{Call, Endpoint, LeaderView, ReplicaKey, Request, Response};
 use crate::relocation::Relocation;
 use crate::role::{FollowerState, Role, Waiting};
 use crate::state_file::{self, ElectionState};
-use crate::storage::{FOLDER, Storage, StorageError};
+use crate::storage::{PARTITION_DIRECTORY, Storage, StorageError};
 use log::{Disk, JobDone, Trust};
 use std::collections::BTreeMap;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Rng};
 
-/// What a request that was sent is for.
+/// The purpose of an outgoing request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Vote {
@@ -32,7 +32,7 @@ pub(crate) enum Purpose {
 }
 
 impl Purpose {
-    fn is_answered_by(self, response: &Response) -> bool {
+    fn matches_response(self, response: &Response) -> bool {
         match self {
             Purpose::Vote { .. } | Purpose::DuplicateCheck => matches!(response, Response::Vote(_)),
             Purpose::Begin => matches!(response, Response::BeginQuorumEpoch(_)),
@@ -48,7 +48,7 @@ impl Purpose {
 pub(crate) struct Sent {
     pub node: Option<NodeId>,
     pub purpose: Purpose,
-    /// In which it was sent.
+    /// The epoch in which it was sent.
     pub epoch: LeaderEpoch,
     pub deadline: Instant,
 }
@@ -60,56 +60,56 @@ pub struct Quorum<D: Disk = log::DynDisk> {
     pub(crate) storage: Storage<D>,
     pub(crate) rng: Rng,
     pub(crate) epoch: LeaderEpoch,
-    /// For whom, in this epoch.
+    /// The candidate that this node voted for in this epoch.
     pub(crate) voted: Option<ReplicaKey>,
     pub(crate) leader: Option<NodeId>,
     pub(crate) leader_endpoint: Option<Endpoint>,
     pub(crate) role: Role,
     pub(crate) high_watermark: Offset,
-    /// Everything below was handed out.
+    /// Everything below was delivered.
     pub(crate) applied: Offset,
     pub(crate) sent: BTreeMap<u64, Sent>,
     next_token: u64,
     pub(crate) outputs: Vec<Output<D>>,
     tick_at: Instant,
-    /// Nothing is done any more.
+    /// A fatal error has stopped the node.
     pub(crate) failed: bool,
     /// Elections lost in a row.
     pub(crate) lost_elections: u32,
-    /// When this node last stood up against a leader that it followed.
+    /// When this node last started a pre-vote against a leader that it was following.
     pub(crate) suspected_at: Option<Instant>,
     /// The last epoch whose leader has told this voter that it resigned.
     pub(crate) resigned_epoch: LeaderEpoch,
     /// A pre-vote of the current election was granted without a comparison of logs.
     pub(crate) has_unchecked_pre_vote: bool,
-    /// Which of the known addresses is asked next for the leader.
+    /// Selects the next address to probe for the leader.
     pub(crate) probes: usize,
     pub(crate) relocation: Relocation,
     /// The marker `CATCHING_UP` exists.
     pub(crate) catching_up: bool,
     /// A committed batch that no leader has confirmed since the start.
     pub(crate) unverified: Option<BatchId>,
-    told: (Option<NodeId>, LeaderEpoch),
+    announced: (Option<NodeId>, LeaderEpoch),
 }
 
 /// Marks an empty directory that joined an existing cluster and has not yet replicated the whole metadata log. A static quorum
 /// does not know its voters' directories, so only the node itself knows that it may have lost votes and records.
 pub const CATCHING_UP: &str = ".vltava_catching_up";
 
-/// A follower waits at most so long after its link closed, so that those of one leader do not stand up together.
+/// The maximum jitter after a closed connection, so that a leader's followers do not all start an election at once.
 pub(crate) const HINT_JITTER_MS: u64 = 40;
-/// A node that starts tries to be elected so soon: who follows a leader will not let it, so that it disturbs nobody.
+/// The delay before a starting node's first pre-vote. It disrupts nobody, because voters with a leader reject it.
 const START_MS: u64 = 20;
 const START_JITTER_MS: u64 = 200;
 const TICK_MS: u64 = 1000;
 const STEPS_MAX: usize = 8;
 
 impl<D: Disk> Quorum<D> {
-    /// Opens what the disk holds. A node that is the only voter leads at once, and its log is committed and handed out.
+    /// Opens the stored log and state. The only voter becomes the leader at once, and commits and delivers its log.
     pub fn open(disk: D, config: Config, now: Now, trust: Trust, rng: Rng) -> Result<Quorum<D>, String> {
         let opened = Storage::open(disk.clone(), &config, now, trust)?;
         let mut storage = opened.storage;
-        let mut saved = state_file::load(&disk, FOLDER)?;
+        let mut saved = state_file::load(&disk, PARTITION_DIRECTORY)?;
         if saved.epoch < storage.last_epoch() {
             saved = ElectionState { epoch: storage.last_epoch(), ..ElectionState::NEW };
         }
@@ -142,7 +142,7 @@ impl<D: Disk> Quorum<D> {
             resigned_epoch: LeaderEpoch::NONE,
             has_unchecked_pre_vote: false,
             probes: 0,
-            told: (None, LeaderEpoch::NONE),
+            announced: (None, LeaderEpoch::NONE),
         };
         quorum
             .outputs
@@ -213,7 +213,7 @@ impl<D: Disk> Quorum<D> {
 
     fn on_request(&mut self, now: Now, token: u64, request: Request) {
         if request.cluster_id.is_some_and(|id| id != self.config.cluster_id) {
-            let response = self.refusal(&request.call, ErrorCode::INCONSISTENT_CLUSTER_ID);
+            let response = self.error_response(&request.call, ErrorCode::INCONSISTENT_CLUSTER_ID);
             self.push(Output::Reply { token, response });
             return;
         }
@@ -230,7 +230,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     fn on_response(&mut self, now: Now, token: u64, sent: Sent, mut response: Response) {
-        if !sent.purpose.is_answered_by(&response) {
+        if !sent.purpose.matches_response(&response) {
             self.on_failed(now, token, sent);
             return;
         }
@@ -250,8 +250,10 @@ impl<D: Disk> Quorum<D> {
                 self.end_duplicate_check(now, Some(&vote))
             }
             Response::Vote(vote) => self.on_voted(now, sent, &vote),
-            Response::BeginQuorumEpoch(told) | Response::EndQuorumEpoch(told) => self.observe(now, &told.leader),
-            // A node that looks for the leader follows what it is told, and fetches then.
+            Response::BeginQuorumEpoch(epoch_response) | Response::EndQuorumEpoch(epoch_response) => {
+                self.observe(now, &epoch_response.leader)
+            }
+            // A node that looks for the leader follows the one in the response, and then fetches from it.
             Response::Fetch(fetched) if sent.purpose == Purpose::Probe => self.on_probed(now, sent, &fetched),
             Response::Fetch(fetched) => self.on_fetched(now, token, sent, &fetched),
             Response::FetchSnapshot(piece) => self.on_snapshot_chunk(now, token, sent, &piece),
@@ -293,7 +295,7 @@ impl<D: Disk> Quorum<D> {
         self.synced(now);
     }
 
-    /// What is due by the clock, after every input.
+    /// Runs the timers that are due, after every input.
     fn drive(&mut self, now: Now) {
         let late: Vec<u64> =
             self.sent.iter().filter(|(_, sent)| sent.deadline <= now.at).map(|(token, _)| *token).collect();
@@ -333,13 +335,13 @@ impl<D: Disk> Quorum<D> {
         [Some(self.tick_at), sent, self.role_wake()].into_iter().flatten().min()
     }
 
-    /// Where this node is reached.
+    /// This node's controller endpoint.
     #[must_use]
     pub fn endpoint(&self) -> &Endpoint {
         &self.config.endpoint
     }
 
-    /// Whether this node with this disk votes.
+    /// Whether this node, with its directory id, is a voter.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.storage.voters().contains(self.key())
@@ -350,7 +352,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     pub(crate) fn push(&mut self, output: Output<D>) {
-        // A promise that could not be kept on disk must not be heard of.
+        // State that could not be persisted must not be revealed.
         if !self.failed {
             self.outputs.push(output);
         }
@@ -372,7 +374,7 @@ impl<D: Disk> Quorum<D> {
         self.failed = true;
     }
 
-    /// True where it was fatal.
+    /// Returns whether the error was fatal.
     pub(crate) fn on_storage_error(&mut self, failure: StorageError) -> bool {
         match failure {
             StorageError::Fatal(reason) => {
@@ -386,13 +388,15 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Writes down epoch, vote and leader, durably. Waits for the disk.
+    /// Durably writes the epoch, vote and leader. Blocks on the disk.
     pub(crate) fn persist(&mut self) {
         let saved = ElectionState { epoch: self.epoch, voted: self.voted, leader: self.leader };
         let disk = &self.disk;
         let voters = self.is_static().then(|| self.storage.voters().clone());
-        if let Err(error) =
-            self.storage.reserve.retry_when_full(|| state_file::store(disk, FOLDER, &saved, voters.as_ref()))
+        if let Err(error) = self
+            .storage
+            .reserve
+            .retry_when_full(|| state_file::store(disk, PARTITION_DIRECTORY, &saved, voters.as_ref()))
         {
             self.fatal(format!("failed to persist the quorum state: {error}"));
         }
@@ -404,16 +408,16 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Tells the owner of a new leader or epoch.
+    /// Notifies the caller of a new leader or epoch.
     pub(crate) fn announce(&mut self) {
-        if self.told != (self.leader, self.epoch) {
-            self.told = (self.leader, self.epoch);
+        if self.announced != (self.leader, self.epoch) {
+            self.announced = (self.leader, self.epoch);
             let view = self.view();
             self.push(Output::Leader(view));
         }
     }
 
-    /// What this node knows of the leader.
+    /// This node's view of the leader.
     #[must_use]
     pub fn view(&self) -> LeaderView {
         let of_voter =
@@ -426,7 +430,7 @@ impl<D: Disk> Quorum<D> {
         LeaderView { leader: self.leader, epoch: self.epoch, endpoint }
     }
 
-    /// Takes note of what another node says of the leader.
+    /// Applies another node's view of the leader.
     pub(crate) fn observe(&mut self, now: Now, view: &LeaderView) {
         let leader = view.leader.filter(|leader| *leader != self.config.node);
         if view.epoch > self.epoch {
@@ -470,7 +474,7 @@ impl<D: Disk> Quorum<D> {
         self.announce();
     }
 
-    /// Waits for a leader, and tries to become it after `wait_ms`.
+    /// Becomes unattached, and starts an election after `wait_ms` unless a leader appears.
     pub(crate) fn wait(&mut self, now: Now, wait_ms: u64) {
         self.leave(now);
         self.leader = None;
@@ -483,14 +487,14 @@ impl<D: Disk> Quorum<D> {
         self.config.election_timeout_ms + self.rng.below(self.config.election_timeout_ms)
     }
 
-    /// Before another role is taken.
+    /// Gives up leadership, if any, before a role change.
     pub(crate) fn leave(&mut self, now: Now) {
         if matches!(self.role, Role::Leader(_)) {
             self.resign_as(now, false);
         }
     }
 
-    /// Ends cleanly: a leader lets others take over. Send what `take_outputs` gives before the end.
+    /// Shuts down cleanly; a leader resigns. Send the outputs of `take_outputs` before exiting.
     pub fn stop(&mut self, now: Now) {
         if self.failed {
             return;
@@ -506,7 +510,7 @@ impl<D: Disk> Quorum<D> {
 /// A member of a static quorum that starts without its voter list would elect itself and split the cluster.
 fn refuse_lone_static_voter<D: Disk>(disk: &D, config: &Config, saved: ElectionState) -> Result<(), String> {
     let is_alone = matches!(&config.voters[..], [only] if only.id == config.node);
-    let mut known = state_file::static_voters(disk, FOLDER)?.into_iter().chain(saved.leader);
+    let mut known = state_file::static_voters(disk, PARTITION_DIRECTORY)?.into_iter().chain(saved.leader);
     match known.find(|id| is_alone && *id != config.node) {
         None => Ok(()),
         Some(other) => Err(format!(

@@ -3,7 +3,7 @@
 use crate::control::{self, Control};
 use crate::message::SnapshotId;
 use crate::offline::{Stored, read_stored};
-use crate::storage::FOLDER;
+use crate::storage::PARTITION_DIRECTORY;
 use crate::voters::{Voter, VoterSet};
 use crate::{snapshot, state_file};
 use bytes::Bytes;
@@ -12,8 +12,8 @@ use record::{Batches, Builder, Header, Template};
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{LeaderEpoch, NodeId, Text, Timestamp};
 
-/// How far a forced voter set skips ahead. The lost majority may have gone on without this node, and any node that saw some of that
-/// must find the new log ahead of its own, so that it takes the snapshot.
+/// How far a forced voter set skips ahead. The lost majority may have continued without this node, and any node that
+/// saw some of that must find the new log ahead of its own, so that it fetches the snapshot.
 const SKIPPED_EPOCHS: i32 = 10_000;
 const SKIPPED_OFFSETS: i64 = 1_000_000_000;
 
@@ -26,7 +26,7 @@ pub fn recorded_listener<D: Disk>(disk: &D) -> Result<Option<Text>, String> {
 /// own. Files are replaced atomically and oldest first: after an interruption the newest set still shows the old name.
 pub fn rename_listener<D: Disk>(disk: &D, listener: &Text) -> Result<(), String> {
     for name in log_files(disk)? {
-        let path = format!("{FOLDER}/{name}");
+        let path = format!("{PARTITION_DIRECTORY}/{name}");
         let before = disk.read_small(&path, snapshot::BYTES_MAX).map_err(|error| error.to_string())?;
         let (mut after, mut position) = (Vec::with_capacity(before.len()), 0);
         for (header, batch) in Batches::new(&before).map_while(Result::ok) {
@@ -42,7 +42,7 @@ pub fn rename_listener<D: Disk>(disk: &D, listener: &Text) -> Result<(), String>
         if let Some(stem) = path.strip_suffix(".log") {
             // Positions change. Both Kafka and Vltava rebuild a missing index.
             let removed = ["index", "timeindex"].iter().try_for_each(|suffix| disk.remove(&format!("{stem}.{suffix}")));
-            removed.and_then(|()| disk.sync_folder(FOLDER)).map_err(|error| error.to_string())?;
+            removed.and_then(|()| disk.sync_folder(PARTITION_DIRECTORY)).map_err(|error| error.to_string())?;
         }
         disk.write_small(&path, &after, true).map_err(|error| error.to_string())?;
     }
@@ -51,7 +51,7 @@ pub fn rename_listener<D: Disk>(disk: &D, listener: &Text) -> Result<(), String>
 
 /// The snapshots, then the segments, each oldest first.
 fn log_files<D: Disk>(disk: &D) -> Result<Vec<String>, String> {
-    let mut names = disk.list(FOLDER).map_err(|error| error.to_string())?;
+    let mut names = disk.list(PARTITION_DIRECTORY).map_err(|error| error.to_string())?;
     names.retain(|name| name.ends_with(".checkpoint") || name.ends_with(".log"));
     names.sort_by_key(|name| name.ends_with(".log"));
     Ok(names)
@@ -80,7 +80,7 @@ fn renamed(header: &Header, batch: &[u8], listener: &Text) -> Result<Option<Byte
 pub fn voter_ids<D: Disk>(disk: &D, stored: &Stored) -> Result<Vec<NodeId>, String> {
     match &stored.voters {
         Some(voters) => Ok(voters.iter().map(|voter| voter.id).collect()),
-        None => state_file::static_voters(disk, FOLDER),
+        None => state_file::static_voters(disk, PARTITION_DIRECTORY),
     }
 }
 
@@ -92,22 +92,22 @@ pub fn force_voter<D: Disk>(
     voter: Voter,
     records: impl IntoIterator<Item = Bytes>,
 ) -> Result<String, String> {
-    let newest = state_file::load(disk, FOLDER)?.epoch.max(stored.end.epoch);
+    let newest = state_file::load(disk, PARTITION_DIRECTORY)?.epoch.max(stored.end.epoch);
     let epoch = newest.0.checked_add(SKIPPED_EPOCHS).map(LeaderEpoch).ok_or("the quorum's epochs are exhausted")?;
     let id = SnapshotId { end_offset: stored.end.end_offset.plus(SKIPPED_OFFSETS), epoch };
     let voters = VoterSet::new([voter]).named(stored.voters.as_ref().map(VoterSet::listener));
     let bytes = snapshot::encode(id, &voters, Timestamp(0), records);
     // Kafka refuses a log directory with a subdirectory that is not a partition, and ignores one inside a partition.
-    let backup = format!("{FOLDER}/before-recovery-{}", stored.end.end_offset);
+    let backup = format!("{PARTITION_DIRECTORY}/before-recovery-{}", stored.end.end_offset);
     let copy = |name: &String| {
-        let bytes = disk.read_small(&format!("{FOLDER}/{name}"), snapshot::BYTES_MAX)?;
+        let bytes = disk.read_small(&format!("{PARTITION_DIRECTORY}/{name}"), snapshot::BYTES_MAX)?;
         disk.write_small(&format!("{backup}/{name}"), &bytes, true)
     };
     let names = log_files(disk)?;
     disk.create_folder(&backup)
         .and_then(|()| names.iter().try_for_each(copy))
-        .and_then(|()| disk.sync_folder(FOLDER))
-        .and_then(|()| disk.write_small(&snapshot::path(FOLDER, id), &bytes, true))
+        .and_then(|()| disk.sync_folder(PARTITION_DIRECTORY))
+        .and_then(|()| disk.write_small(&snapshot::path(PARTITION_DIRECTORY, id), &bytes, true))
         .map_err(|error| error.to_string())?;
     Ok(disk.describe(&backup))
 }

@@ -8,9 +8,9 @@ use types::Rng;
 
 const NAME: &str = ".vltava_reserve";
 const BYTES: u64 = 512 << 10;
-/// So much is given at a time: others may take what is free before we write, and must not get all of it at once.
+/// The amount released at a time. Other writers may take the freed space first, and must not get all of it.
 const PIECE_BYTES: u64 = 4 << 10;
-/// It is made only where so much is free: it must not be what fills the disk.
+/// The file is created only if this much is free, so that it does not fill the disk itself.
 const FREE_BYTES_MIN: u64 = 16 * BYTES;
 
 pub(crate) struct Reserve<D: Disk> {
@@ -19,18 +19,18 @@ pub(crate) struct Reserve<D: Disk> {
 }
 
 impl<D: Disk> Reserve<D> {
-    /// What is left of an earlier run's.
+    /// Opens what remains of an earlier run's reserve.
     pub fn find(disk: D) -> Reserve<D> {
         let length = disk.open(NAME, Open::Read).and_then(|file| file.length());
         Reserve { disk, bytes: length.unwrap_or(0) }
     }
 
-    /// Makes it whole again where there is room. Nothing depends on whether that succeeds.
+    /// Restores the full reserve if there is enough space. Failure is harmless.
     pub fn fill(&mut self) {
         if self.bytes >= BYTES || self.disk.space().is_ok_and(|space| space.usable_bytes < FREE_BYTES_MIN) {
             return;
         }
-        // A file system that compresses must not find that it takes no space.
+        // Random bytes, so that a compressing file system really allocates the space.
         let mut rng = Rng::new(BYTES);
         let noise: Vec<u8> = (0..BYTES / 8).flat_map(|_| rng.next_u64().to_le_bytes()).collect();
         let written = self.disk.open(NAME, Open::Create).and_then(|file| {
@@ -40,19 +40,20 @@ impl<D: Disk> Reserve<D> {
         self.bytes = if written.is_ok() { BYTES } else { Reserve::find(self.disk.clone()).bytes };
     }
 
-    /// Gives a piece of it back to the disk; false where nothing is left.
-    fn give(&mut self) -> bool {
+    /// Frees one piece of the reserve. Returns false if none is left.
+    fn release_piece(&mut self) -> bool {
         let left = self.bytes.saturating_sub(PIECE_BYTES);
-        let given = self.bytes > 0 && self.disk.open(NAME, Open::Write).and_then(|file| file.truncate(left)).is_ok();
-        self.bytes = if given { left } else { 0 };
-        given
+        let is_released =
+            self.bytes > 0 && self.disk.open(NAME, Open::Write).and_then(|file| file.truncate(left)).is_ok();
+        self.bytes = if is_released { left } else { 0 };
+        is_released
     }
 
-    /// Tries again with more room as long as the disk is full.
+    /// Retries `act` while the disk is full, freeing one piece each time.
     pub fn retry_when_full<T, E: IsFull>(&mut self, mut act: impl FnMut() -> Result<T, E>) -> Result<T, E> {
         loop {
             match act() {
-                Err(error) if error.is_full() && self.give() => {}
+                Err(error) if error.is_full() && self.release_piece() => {}
                 done => return done,
             }
         }

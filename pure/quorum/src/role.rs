@@ -7,53 +7,53 @@ use types::{Instant, NodeId, Offset, Timestamp};
 pub(crate) enum Role {
     /// Knows no leader of its epoch. It may have voted.
     Unattached(Waiting),
-    /// Asks whether it would be elected, before it disturbs anybody with a new epoch (KIP-996).
+    /// Requests pre-votes before it disrupts the quorum with a new epoch (KIP-996).
     Prospective(Ballot),
-    /// Asks for votes in an epoch of its own.
+    /// Requests votes in an epoch that it started.
     Candidate(Ballot),
     Follower(FollowerState),
     Leader(Box<LeaderState>),
-    /// Led its epoch and must not again.
+    /// Was the leader of its epoch, and must not lead it again.
     Resigned(Waiting),
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Waiting {
-    /// When a voter tries to become leader.
+    /// When a voter starts an election.
     pub deadline: Instant,
-    /// When somebody is asked next who leads.
+    /// When the next probe for the leader is sent.
     pub probe_at: Instant,
 }
 
-/// Votes, or answers to a pre-vote.
+/// The tally of a vote or pre-vote.
 #[derive(Debug)]
 pub(crate) struct Ballot {
     pub granted: BTreeSet<NodeId>,
     pub rejected: BTreeSet<NodeId>,
-    /// Those who could not be reached when they were asked last.
-    pub unreached: BTreeSet<NodeId>,
-    /// Who is to be asked, and from when on; those who were asked and have not answered are in none of the three.
+    /// The voters whose last request failed.
+    pub unreachable: BTreeSet<NodeId>,
+    /// When to send each outstanding request. A voter with a request in flight is not in it, nor granted or rejected.
     pub due: BTreeMap<NodeId, Instant>,
-    /// The ballot is over, won or not.
+    /// When the ballot times out.
     pub deadline: Instant,
 }
 
 #[derive(Debug)]
 pub(crate) struct FollowerState {
     pub leader: NodeId,
-    /// When the leader last answered; none where it did not, or where the link to it closed since.
-    pub heard_at: Option<Instant>,
-    /// When the leader is given up.
+    /// When the leader last responded; `None` if it has not, or if the connection has closed since.
+    pub last_response_at: Option<Instant>,
+    /// When the fetch timeout expires.
     pub deadline: Instant,
     /// When the next fetch may be sent.
     pub fetch_at: Instant,
-    /// The fetch that was sent.
+    /// The token of the fetch in flight.
     pub fetching: Option<u64>,
     /// The last fetch, and when it is repeated if its records are not durable by then.
     pub keepalive: Option<(Instant, Fetch)>,
     /// A snapshot that is being fetched.
     pub download: Option<Download>,
-    /// When the leader may be told again where this voter is reached.
+    /// When the next UpdateRaftVoter may be sent.
     pub update_at: Instant,
 }
 
@@ -64,27 +64,27 @@ pub(crate) struct Download {
 }
 
 pub(crate) struct LeaderState {
-    /// Where its epoch begins in the log. Only a record of its own epoch shows that what is before is committed.
+    /// The start offset of its epoch. Only committing a record of this epoch proves that earlier records are committed.
     pub epoch_start: Offset,
     pub since: Instant,
-    /// The record at `epoch_start` is committed, and the owner was told.
+    /// The record at `epoch_start` is committed, and `BecameLeader` was emitted.
     pub confirmed: bool,
     pub progress: BTreeMap<ReplicaKey, Progress>,
-    /// Fetches that wait for something to answer.
+    /// Fetches that wait for new data.
     pub parked: Vec<Parked>,
-    /// When each voter is told of the epoch next, as long as it does not fetch.
+    /// When to send the next BeginQuorumEpoch to each voter that is not fetching.
     pub begin_at: BTreeMap<NodeId, Instant>,
     pub change: Option<Change>,
 }
 
-/// How far a replica got.
+/// A replica's replication progress.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Progress {
-    /// It holds everything below durably.
+    /// It has synced everything below.
     pub offset: Offset,
     pub fetched_at: Instant,
     pub fetched_wall: Timestamp,
-    /// When it last had everything.
+    /// When it was last caught up.
     pub caught_up_at: Option<Instant>,
     pub caught_up_wall: Timestamp,
     /// Where the leader's log ended at its last fetch.
@@ -100,10 +100,10 @@ pub(crate) struct Parked {
     pub until: Instant,
 }
 
-/// A change of the voters that somebody waits for.
+/// A voter change whose response awaits the commit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Change {
-    /// Of the record; it is committed when the high watermark is above.
+    /// The offset of its record, which is committed once the high watermark is above it.
     pub offset: Offset,
     pub token: u64,
     pub kind: ChangeKind,
@@ -118,20 +118,20 @@ pub(crate) enum ChangeKind {
 }
 
 impl Ballot {
-    /// Whether so many voters have granted it.
+    /// Whether a majority has granted its vote.
     pub fn is_won(&self, majority: usize) -> bool {
         self.granted.len() >= majority
     }
 
     /// Whether every voter has granted it or is unreachable.
     pub fn is_unopposed(&self, voters: usize) -> bool {
-        self.granted.len() + self.unreached.len() >= voters
+        self.granted.len() + self.unreachable.len() >= voters
     }
 
-    /// Whether the voters that have not refused are too few. Where votes are split, those who cannot be reached decide
-    /// nothing: to wait for them is to wait for the election's whole time-out.
+    /// Whether too few voters remain for a majority. After any rejection, unreachable voters count as rejections:
+    /// waiting for them in a split vote would take the whole election timeout.
     pub fn is_lost(&self, voters: usize, majority: usize) -> bool {
-        let silent = if self.rejected.is_empty() { 0 } else { self.unreached.len() };
+        let silent = if self.rejected.is_empty() { 0 } else { self.unreachable.len() };
         voters - (self.rejected.len() + silent).min(voters) < majority
     }
 }
@@ -140,7 +140,7 @@ impl FollowerState {
     pub fn new(leader: NodeId, now: Instant, fetch_timeout_ms: u64) -> FollowerState {
         FollowerState {
             leader,
-            heard_at: None,
+            last_response_at: None,
             deadline: now.plus_ms(fetch_timeout_ms),
             fetch_at: now,
             fetching: None,

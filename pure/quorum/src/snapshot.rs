@@ -3,7 +3,7 @@
 
 use crate::control::{self, Control};
 use crate::message::SnapshotId;
-use crate::storage::FOLDER;
+use crate::storage::PARTITION_DIRECTORY;
 use crate::voters::VoterSet;
 use bytes::Bytes;
 use log::{Disk, DiskResult, ErrorKind};
@@ -11,9 +11,9 @@ use record::{Batches, Builder, ControlType, Template};
 use types::{LeaderEpoch, Offset, Text, Timestamp};
 
 const SUFFIX: &str = ".checkpoint";
-/// A batch of a snapshot is ended when it has this many bytes.
+/// The size at which a snapshot's batch is closed.
 const BATCH_BYTES: usize = 1 << 20;
-/// No snapshot is larger.
+/// The maximum size of a snapshot.
 pub(crate) const BYTES_MAX: usize = 1 << 30;
 
 /// A snapshot that was read.
@@ -48,16 +48,16 @@ impl<D: Disk> SnapshotWriter<D> {
         &self.disk
     }
 
-    /// Waits for the disk.
+    /// Blocks on the disk.
     pub fn write(self, records: impl IntoIterator<Item = Bytes>) -> WrittenSnapshot {
         let bytes = encode(self.id, &self.voters, self.timestamp, records);
-        let result = self.disk.write_small(&path(FOLDER, self.id), &bytes, true);
+        let result = self.disk.write_small(&path(PARTITION_DIRECTORY, self.id), &bytes, true);
         WrittenSnapshot { id: self.id, names_voters: !self.voters.is_empty(), result }
     }
 }
 
-pub(crate) fn path(folder: &str, id: SnapshotId) -> String {
-    format!("{folder}/{:020}-{:010}{SUFFIX}", id.end_offset.0, id.epoch.0)
+pub(crate) fn path(directory: &str, id: SnapshotId) -> String {
+    format!("{directory}/{:020}-{:010}{SUFFIX}", id.end_offset.0, id.epoch.0)
 }
 
 fn parse(name: &str) -> Option<SnapshotId> {
@@ -69,9 +69,9 @@ fn parse(name: &str) -> Option<SnapshotId> {
     Some(SnapshotId { end_offset: Offset(offset.parse().ok()?), epoch: LeaderEpoch(epoch.parse().ok()?) })
 }
 
-/// The snapshots of a folder, the oldest first.
-pub(crate) fn list<D: Disk>(disk: &D, folder: &str) -> Result<Vec<SnapshotId>, String> {
-    match disk.list(folder) {
+/// The snapshots in a directory, oldest first.
+pub(crate) fn list<D: Disk>(disk: &D, directory: &str) -> Result<Vec<SnapshotId>, String> {
+    match disk.list(directory) {
         Ok(names) => {
             let mut ids: Vec<SnapshotId> = names.iter().filter_map(|name| parse(name)).collect();
             ids.sort();
@@ -113,7 +113,7 @@ pub(crate) fn encode(
     out
 }
 
-/// Reads a snapshot; one without its footer is not whole.
+/// Decodes a snapshot. One without a footer is incomplete.
 pub(crate) fn decode(id: SnapshotId, bytes: &[u8], listener: Option<&Text>) -> Result<Content, String> {
     let mut content = Content { id, voters: None, records: Vec::new() };
     let mut kinds = Vec::new();
@@ -147,22 +147,22 @@ pub fn snapshot_records(bytes: &[u8]) -> Result<Vec<Bytes>, String> {
     Ok(decode(id, bytes, None)?.records)
 }
 
-/// Reads the snapshot of a file.
+/// Reads and decodes a snapshot file.
 pub(crate) fn load<D: Disk>(
     disk: &D,
-    folder: &str,
+    directory: &str,
     id: SnapshotId,
     listener: Option<&Text>,
 ) -> Result<Content, String> {
-    let path = path(folder, id);
+    let path = path(directory, id);
     let bytes = disk.read_small(&path, BYTES_MAX).map_err(|error| error.to_string())?;
     decode(id, &bytes, listener).map_err(|why| format!("{} is corrupt: {why}", disk.describe(&path)))
 }
 
 /// Removes all snapshots but this one.
-pub(crate) fn remove_others<D: Disk>(disk: &D, folder: &str, kept: SnapshotId) -> Result<(), String> {
-    for id in list(disk, folder)?.into_iter().filter(|id| *id != kept) {
-        disk.remove(&path(folder, id)).map_err(|error| error.to_string())?;
+pub(crate) fn remove_others<D: Disk>(disk: &D, directory: &str, kept: SnapshotId) -> Result<(), String> {
+    for id in list(disk, directory)?.into_iter().filter(|id| *id != kept) {
+        disk.remove(&path(directory, id)).map_err(|error| error.to_string())?;
     }
     Ok(())
 }

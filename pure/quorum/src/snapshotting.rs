@@ -24,7 +24,7 @@ impl<D: Disk> Quorum<D> {
         self.adopt_snapshot(written).inspect(|_| self.storage.remove_older_snapshots_later())
     }
 
-    /// Starts, writes and finishes a snapshot. Waits for the disk.
+    /// Starts, writes and finishes a snapshot. Blocks on the disk.
     pub fn snapshot(
         &mut self,
         now: Now,

@@ -60,7 +60,7 @@ impl ElectionState {
     }
 }
 
-/// What stands behind a key. The file is flat and names no key twice.
+/// The text after a key. The file is flat and has no duplicate keys.
 fn value<'t>(text: &'t str, name: &str) -> Option<&'t str> {
     let (_, after) = text.split_once(&format!("\"{name}\""))?;
     Some(after.trim_start().strip_prefix(':')?.trim_start())
@@ -71,8 +71,8 @@ fn number(text: &str, name: &str) -> Option<i32> {
     value[..value.find([',', '}'])?].trim().parse().ok()
 }
 
-pub(crate) fn load<D: Disk>(disk: &D, folder: &str) -> Result<ElectionState, String> {
-    let path = format!("{folder}/{NAME}");
+pub(crate) fn load<D: Disk>(disk: &D, partition_directory: &str) -> Result<ElectionState, String> {
+    let path = format!("{partition_directory}/{NAME}");
     match disk.read_small(&path, BYTES_MAX) {
         Ok(bytes) => std::str::from_utf8(&bytes).ok().and_then(ElectionState::decode).ok_or_else(|| {
             format!(
@@ -87,8 +87,8 @@ pub(crate) fn load<D: Disk>(disk: &D, folder: &str) -> Result<ElectionState, Str
 }
 
 /// The voters of a static quorum when the file was written.
-pub(crate) fn static_voters<D: Disk>(disk: &D, folder: &str) -> Result<Vec<NodeId>, String> {
-    let bytes = match disk.read_small(&format!("{folder}/{NAME}"), BYTES_MAX) {
+pub(crate) fn static_voters<D: Disk>(disk: &D, partition_directory: &str) -> Result<Vec<NodeId>, String> {
+    let bytes = match disk.read_small(&format!("{partition_directory}/{NAME}"), BYTES_MAX) {
         Err(error) if error.kind == ErrorKind::NotFound => Vec::new(),
         read => read.map_err(|error| error.to_string())?,
     };
@@ -97,11 +97,11 @@ pub(crate) fn static_voters<D: Disk>(disk: &D, folder: &str) -> Result<Vec<NodeI
 
 pub(crate) fn store<D: Disk>(
     disk: &D,
-    folder: &str,
+    partition_directory: &str,
     saved: &ElectionState,
     static_voters: Option<&VoterSet>,
 ) -> DiskResult<()> {
-    let path = format!("{folder}/{NAME}");
+    let path = format!("{partition_directory}/{NAME}");
     disk.write_small(&path, saved.encode(static_voters).as_bytes(), true)
 }
 
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_is_kafkas() {
+    fn the_file_uses_kafkas_format() {
         let voted = Some(ReplicaKey { id: NodeId(3), directory: Uuid([1; 16]) });
         let saved = ElectionState { epoch: LeaderEpoch(7), voted, leader: None };
         let text = saved.encode(None);

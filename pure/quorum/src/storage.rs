@@ -16,19 +16,19 @@ use std::sync::Arc;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{LeaderEpoch, Now, Offset, Text, Uuid};
 
-/// The folder of the one partition of the metadata topic.
-pub(crate) const FOLDER: &str = "__cluster_metadata-0";
+/// The directory of the metadata topic's only partition.
+pub(crate) const PARTITION_DIRECTORY: &str = "__cluster_metadata-0";
 /// Kafka's fixed id of the metadata topic.
 const TOPIC: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
-/// At most so many bytes of the log are read at once.
+/// The maximum size of one read.
 const READ_BYTES: u32 = 4 << 20;
 
-/// Why the disk did not do what it was asked for.
+/// A failed storage operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StorageError {
     /// The log must not be used any more.
     Fatal(String),
-    /// It may succeed later: the disk is full, or what was sent is no batch that belongs here.
+    /// It may succeed later: the disk is full, or a fetched batch is invalid or does not continue the log.
     Retriable(String),
 }
 
@@ -56,14 +56,14 @@ pub struct Entry {
     pub value: Bytes,
 }
 
-/// How a place in another log fits this one.
+/// The result of validating a fetch offset and epoch against this log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fit {
-    /// The other log is a beginning of this one.
+    /// The other log is a prefix of this one.
     Valid,
-    /// It went another way.
+    /// The other log has diverged.
     Diverging(EpochEnd),
-    /// What follows it is only in the snapshot.
+    /// The records that follow it are only in the snapshot.
     Snapshot(SnapshotId),
 }
 
@@ -72,35 +72,35 @@ pub(crate) struct Storage<D: Disk> {
     log: Log<D>,
     snapshot: Option<SnapshotId>,
     voters: History,
-    /// The snapshot says who votes. That of a cluster of Kafka's that had no such records, or was in ZooKeeper, does not.
+    /// The snapshot has a voter set. One from a static Kafka quorum or from ZooKeeper does not.
     names_voters: bool,
     listener: Option<Text>,
     /// The committed offset as last checkpointed.
     committed: Offset,
     syncing: bool,
-    /// For what must be written on a full disk, too.
+    /// Space for the writes that must succeed on a full disk.
     pub reserve: Reserve<D>,
 }
 
 pub(crate) struct Opened<D: Disk> {
     pub storage: Storage<D>,
     pub snapshot: Option<Content>,
-    /// For the operator.
+    /// Messages for the operator.
     pub notes: Vec<String>,
 }
 
 impl<D: Disk> Storage<D> {
-    /// Opens the log, or begins it. The configured voters count where neither log nor snapshot name any. Everything found is durable
-    /// afterwards.
+    /// Opens or creates the log. The configured voters apply if neither the log nor the snapshot has any. Everything
+    /// found is durable afterwards.
     pub fn open(disk: D, given: &Config, now: Now, trust: Trust) -> Result<Opened<D>, String> {
         let listener = given.listener.clone();
         let voters = VoterSet::new(given.voters.iter().cloned()).named(listener.as_ref());
-        if !disk.exists(FOLDER) {
-            disk.create_folder(FOLDER).map_err(|error| error.to_string())?;
+        if !disk.exists(PARTITION_DIRECTORY) {
+            disk.create_folder(PARTITION_DIRECTORY).map_err(|error| error.to_string())?;
             disk.sync_folder("").map_err(|error| error.to_string())?;
         }
-        let newest = snapshot::list(&disk, FOLDER)?.pop();
-        let content = newest.map(|id| snapshot::load(&disk, FOLDER, id, listener.as_ref())).transpose()?;
+        let newest = snapshot::list(&disk, PARTITION_DIRECTORY)?.pop();
+        let content = newest.map(|id| snapshot::load(&disk, PARTITION_DIRECTORY, id, listener.as_ref())).transpose()?;
         let config = Arc::new(log::Config {
             segment_bytes: given.segment_bytes,
             flush_messages: 1,
@@ -108,7 +108,7 @@ impl<D: Disk> Storage<D> {
             retention_bytes: None,
             ..log::Config::default()
         });
-        let identity = Identity { folder: FOLDER.into(), topic: TOPIC };
+        let identity = Identity { folder: PARTITION_DIRECTORY.into(), topic: TOPIC };
         let zero = Offset::ZERO;
         let recovery = || Recovery {
             disk: disk.clone(),
@@ -144,8 +144,8 @@ impl<D: Disk> Storage<D> {
         Ok(Opened { storage, snapshot: content, notes: report.notes })
     }
 
-    /// Makes log and snapshot fit: a crash may have come between the arrival of a snapshot and the end of the log that it
-    /// replaces.
+    /// Reconciles the log with the snapshot: a crash may have happened between installing a snapshot and truncating the
+    /// log.
     fn settle(&mut self, now: Now) -> Result<(), String> {
         let Some(id) = self.snapshot else {
             let start = self.log.start_offset();
@@ -153,12 +153,12 @@ impl<D: Disk> Storage<D> {
                 format!("{} starts at offset {start}, but has no snapshot of the earlier records", self.log.describe());
             return if start == Offset::ZERO { Ok(()) } else { Err(missing) };
         };
-        // Where it is of older epochs it is what was left of a log that the snapshot replaces.
+        // With older epochs, it is the remainder of a log that the snapshot replaces.
         let stale = self.log.start_offset() > id.end_offset && self.last_epoch() < id.epoch;
         if self.log.start_offset() > id.end_offset && !stale {
             let (start, end) = (self.log.start_offset(), id.end_offset);
-            let folder = self.log.describe();
-            return Err(format!("{folder} starts at offset {start}, but its latest snapshot ends at {end}"));
+            let directory = self.log.describe();
+            return Err(format!("{directory} starts at offset {start}, but its latest snapshot ends at {end}"));
         }
         let last = id.end_offset.plus(-1);
         let other = self.log.epoch_at(last).is_some_and(|epoch| epoch != id.epoch);
@@ -176,7 +176,7 @@ impl<D: Disk> Storage<D> {
         while at < self.end() {
             let bytes = self.read(at, self.end(), READ_BYTES)?;
             let before = at;
-            for batch in whole(&bytes) {
+            for batch in complete_batches(&bytes) {
                 at = batch.0.next_offset();
                 self.note_voters(&batch.0, batch.1)?;
             }
@@ -208,7 +208,7 @@ impl<D: Disk> Storage<D> {
         self.voters.latest()
     }
 
-    /// Where in the log the newest voter set is.
+    /// The offset of the newest voter set.
     pub fn voters_offset(&self) -> Option<Offset> {
         self.voters.latest_offset()
     }
@@ -218,7 +218,7 @@ impl<D: Disk> Storage<D> {
         self.voters.latest_offset().map(|offset| self.voters.below(offset))
     }
 
-    /// True where neither the log nor a snapshot that other nodes can get names the voters.
+    /// Whether neither the log nor a snapshot that other nodes can fetch has a voter set.
     pub fn voters_unwritten(&self) -> bool {
         let is_named = self.names_voters && self.snapshot.is_some_and(|id| id.end_offset > Offset::ZERO);
         self.voters.latest_offset().is_none() && !is_named
@@ -253,21 +253,21 @@ impl<D: Disk> Storage<D> {
         }
     }
 
-    /// The epoch of the last record; 0 where there is none.
+    /// The epoch of the last record, or 0.
     pub fn last_epoch(&self) -> LeaderEpoch {
         self.log.latest_epoch().unwrap_or(self.snapshot.map_or(LeaderEpoch(0), |id| id.epoch))
     }
 
-    /// The largest epoch at or below `asked`, with the offset after its last record.
-    pub fn epoch_end(&self, asked: LeaderEpoch) -> EpochEnd {
+    /// The largest epoch at or below `requested`, and its end offset.
+    pub fn epoch_end(&self, requested: LeaderEpoch) -> EpochEnd {
         let last = EpochEnd { epoch: self.last_epoch(), end_offset: self.end() };
-        if asked >= last.epoch {
+        if requested >= last.epoch {
             return last;
         }
-        self.log.epoch_end_offset(asked).map_or(last, |(epoch, end_offset)| EpochEnd { epoch, end_offset })
+        self.log.epoch_end_offset(requested).map_or(last, |(epoch, end_offset)| EpochEnd { epoch, end_offset })
     }
 
-    /// How a log that ends at `offset` with a record of `epoch` fits this one.
+    /// Validates a log that ends at `offset` with a record of `epoch` against this one.
     pub fn fit(&self, offset: Offset, epoch: LeaderEpoch) -> Fit {
         if self.start() == Offset::ZERO && offset == Offset::ZERO {
             return Fit::Valid;
@@ -281,13 +281,13 @@ impl<D: Disk> Storage<D> {
         if own.epoch != epoch || own.end_offset < offset { Fit::Diverging(own) } else { Fit::Valid }
     }
 
-    /// Where this log must end so that it can follow one in which the epoch ends so.
+    /// The offset to truncate to, given the leader's diverging epoch.
     pub fn common_end(&self, theirs: EpochEnd) -> Offset {
         let own = self.epoch_end(theirs.epoch);
         if own.epoch == theirs.epoch { own.end_offset.min(theirs.end_offset) } else { own.end_offset }
     }
 
-    /// Batches from `from` on, which begins one, and below `upper`; the last one may be cut off.
+    /// The batches from `from`, which must start a batch, up to `upper`. The last may be partial.
     pub fn read(&mut self, from: Offset, upper: Offset, max_bytes: u32) -> Result<Bytes, StorageError> {
         let range = Range { from, upper, max_bytes, min_one_batch: true };
         let Some(found) = self.log.read(&range)? else { return Ok(Bytes::new()) };
@@ -297,12 +297,12 @@ impl<D: Disk> Storage<D> {
         Ok(Bytes::from(bytes))
     }
 
-    /// The controller's records from `from` up to `upper` or before, and where they end.
+    /// The controller's records from `from` up to at most `upper`, and their end offset.
     pub fn entries(&mut self, from: Offset, upper: Offset) -> Result<(Vec<Entry>, Offset), StorageError> {
         let bytes = self.read(from, upper, READ_BYTES)?;
         let mut entries = Vec::new();
         let mut next = from;
-        for (header, batch) in whole(&bytes) {
+        for (header, batch) in complete_batches(&bytes) {
             if header.base_offset != next {
                 break;
             }
@@ -331,10 +331,11 @@ impl<D: Disk> Storage<D> {
         self.note_voters(&batches[0].header, &batch)
     }
 
-    /// Appends what a leader of `epoch` sent; what is cut off or does not follow is left out.
+    /// Appends the batches from the leader of `epoch`. Ignores a partial batch, and fails at one that does not continue
+    /// the log.
     pub fn append_fetched(&mut self, now: Now, bytes: &Bytes, epoch: LeaderEpoch) -> Result<(), StorageError> {
         let mut at = 0;
-        for (header, batch) in whole(bytes) {
+        for (header, batch) in complete_batches(bytes) {
             let batch = bytes.slice(at..at + batch.len());
             at += batch.len();
             let (sent, end) = (header.base_offset, self.end());
@@ -375,7 +376,7 @@ impl<D: Disk> Storage<D> {
         Ok(())
     }
 
-    /// Takes back everything from `end` on.
+    /// Removes everything from `end` on.
     pub fn truncate(&mut self, now: Now, end: Offset) -> Result<(), StorageError> {
         self.log.truncate_to(now, end)?;
         self.voters.truncate(self.log.end_offset());
@@ -386,7 +387,7 @@ impl<D: Disk> Storage<D> {
         self.log.set_high_watermark(high_watermark);
     }
 
-    /// A sync where something waits for one and none is under way.
+    /// Creates a sync job if one is needed and none is running.
     pub fn start_sync(&mut self) -> Option<Job<D>> {
         if self.syncing || self.synced() >= self.end() && !self.log.has_sealed_unsynced() {
             return None;
@@ -400,7 +401,7 @@ impl<D: Disk> Storage<D> {
             JobDone::Synced(_) => self.syncing = false,
             JobDone::Removed(_) | JobDone::Verified(_) | JobDone::Cleaned(_) => {}
         }
-        // A sync that fails may have lost what it should have kept, whatever the reason.
+        // A failed sync may have lost data, whatever the cause.
         self.log.job_done(now, done, jobs).map_err(|error| StorageError::Fatal(error.to_string()))
     }
 
@@ -415,8 +416,8 @@ impl<D: Disk> Storage<D> {
 
     /// Prepares a snapshot of everything below `end`.
     pub fn start_snapshot(&mut self, now: Now, end: Offset) -> Result<SnapshotWriter<D>, StorageError> {
-        let begins_batch =
-            end == self.end() || whole(&self.read(end, self.end(), 1)?).any(|(header, _)| header.base_offset == end);
+        let begins_batch = end == self.end()
+            || complete_batches(&self.read(end, self.end(), 1)?).any(|(header, _)| header.base_offset == end);
         let epoch = self.log.epoch_at(end.plus(-1)).filter(|_| begins_batch);
         let Some(epoch) = epoch else {
             return Err(StorageError::Retriable(format!("offset {end} is not the end of a batch of the metadata log")));
@@ -440,24 +441,24 @@ impl<D: Disk> Storage<D> {
 
     /// As `remove_older_snapshots`, in a job.
     pub fn remove_older_snapshots_later(&mut self) {
-        for id in snapshot::list(&self.disk, FOLDER).unwrap_or_default() {
+        for id in snapshot::list(&self.disk, PARTITION_DIRECTORY).unwrap_or_default() {
             if self.snapshot.is_some_and(|newest| id < newest) {
-                self.log.remove_later(snapshot::path(FOLDER, id));
+                self.log.remove_later(snapshot::path(PARTITION_DIRECTORY, id));
             }
         }
     }
 
     pub fn remove_older_snapshots(&self) {
         if let Some(id) = self.snapshot {
-            // One that cannot be removed now is at the next snapshot.
-            drop(snapshot::remove_others(&self.disk, FOLDER, id));
+            // One that cannot be removed now is removed after the next snapshot.
+            drop(snapshot::remove_others(&self.disk, PARTITION_DIRECTORY, id));
         }
     }
 
-    /// Takes a snapshot of the leader in place of the whole log.
+    /// Replaces the whole log with the leader's snapshot.
     pub fn install(&mut self, now: Now, content: &Content, bytes: &[u8]) -> Result<(), StorageError> {
         let id = content.id;
-        self.disk.write_small(&snapshot::path(FOLDER, id), bytes, true)?;
+        self.disk.write_small(&snapshot::path(PARTITION_DIRECTORY, id), bytes, true)?;
         self.log.truncate_fully_and_start_at(now, id.end_offset)?;
         let base = content.voters.clone().unwrap_or_else(|| self.voters.below(Offset::ZERO).clone());
         self.voters = History::new(base);
@@ -473,7 +474,7 @@ impl<D: Disk> Storage<D> {
         self.log.set_start_offset(id.end_offset);
     }
 
-    /// A piece of the snapshot with its whole size; none where this is not the snapshot any more.
+    /// The snapshot's total size and one chunk of it; `None` if it is no longer the latest snapshot.
     pub fn snapshot_chunk(
         &self,
         id: SnapshotId,
@@ -483,7 +484,7 @@ impl<D: Disk> Storage<D> {
         if self.snapshot != Some(id) {
             return Ok(None);
         }
-        let file = self.disk.open(&snapshot::path(FOLDER, id), Open::Read)?;
+        let file = self.disk.open(&snapshot::path(PARTITION_DIRECTORY, id), Open::Read)?;
         let size = file.length()?;
         let count = size.saturating_sub(position).min(u64::from(max_bytes));
         let mut bytes = vec![0; usize::try_from(count).expect("it is at most a u32")];
@@ -493,8 +494,8 @@ impl<D: Disk> Storage<D> {
     }
 }
 
-/// The whole batches at the front of some bytes.
-fn whole(bytes: &[u8]) -> impl Iterator<Item = (Header, &[u8])> {
+/// The complete batches at the start of `bytes`.
+fn complete_batches(bytes: &[u8]) -> impl Iterator<Item = (Header, &[u8])> {
     Batches::new(bytes).map_while(Result::ok)
 }
 

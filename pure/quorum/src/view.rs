@@ -7,7 +7,7 @@ use crate::voters::{Voter, VoterSet};
 use log::Disk;
 use types::{LeaderEpoch, NodeId, Now, Offset, Text, Timestamp, Uuid};
 
-/// How far one replica of the metadata log is.
+/// The progress of one replica of the metadata log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaView {
     pub id: NodeId,
@@ -17,7 +17,7 @@ pub struct ReplicaView {
     pub last_caught_up: Timestamp,
 }
 
-/// The answer of DescribeQuorum.
+/// The content of a DescribeQuorum response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Description {
     pub leader: NodeId,
@@ -25,7 +25,7 @@ pub struct Description {
     pub high_watermark: Offset,
     pub voters: Vec<ReplicaView>,
     pub observers: Vec<ReplicaView>,
-    /// Where the voters are reached.
+    /// The voters' endpoints.
     pub nodes: Vec<(NodeId, Endpoint)>,
     /// The listener name of these endpoints.
     pub listener: Text,
@@ -42,7 +42,7 @@ fn replica(id: NodeId, directory: Uuid, progress: Option<&Progress>) -> ReplicaV
 }
 
 impl<D: Disk> Quorum<D> {
-    /// What the leader knows of all; another node knows only whom to ask.
+    /// Describes all replicas. Any node but the leader returns its view of the leader instead.
     pub fn describe(&self, now: Now) -> Result<Description, LeaderView> {
         let Role::Leader(leading) = &self.role else { return Err(self.view()) };
         let me = self.key();
@@ -100,7 +100,7 @@ impl<D: Disk> Quorum<D> {
         confirmed.then_some(self.epoch)
     }
 
-    /// What the node is: Kafka's name of it, in small letters.
+    /// Kafka's name of the node's state, in lower case.
     #[must_use]
     pub fn state(&self) -> &'static str {
         if self.is_voter() || matches!(self.role, Role::Leader(_)) { self.role.name() } else { "observer" }
@@ -111,7 +111,7 @@ impl<D: Disk> Quorum<D> {
         self.high_watermark
     }
 
-    /// Everything below was handed out in `Committed` or `LoadSnapshot`.
+    /// Everything below was delivered in `Committed` or `LoadSnapshot`.
     #[must_use]
     pub fn applied(&self) -> Offset {
         self.applied

@@ -15,14 +15,14 @@ use bytes::Bytes;
 use log::Disk;
 use types::{ErrorCode, Now};
 
-/// How long a change without a time of its own is waited for.
+/// The timeout of a change whose request has none.
 const CHANGE_MS: u64 = 30_000;
 
-/// Why a change does not begin.
-type Refused = (ErrorCode, String);
+/// The error code and message of a rejected change.
+type Rejection = (ErrorCode, String);
 
-/// Whether a request names a voter, and where it listens if that belongs to it.
-fn check_voter(voter: ReplicaKey, endpoint: Option<&Endpoint>) -> Result<(), Refused> {
+/// Validates the voter key of a request, and its endpoint if it has one.
+fn check_voter(voter: ReplicaKey, endpoint: Option<&Endpoint>) -> Result<(), Rejection> {
     let id = voter.id;
     let problem = if id.0 < 0 {
         format!("invalid voter id {id}: it must not be negative")
@@ -42,7 +42,7 @@ impl<D: Disk> Quorum<D> {
         self.change(now, ChangeKind::Add, voters, (token, add.timeout_ms, add.when_committed));
     }
 
-    fn check_add(&mut self, now: Now, add: &AddVoter) -> Result<VoterSet, Refused> {
+    fn check_add(&mut self, now: Now, add: &AddVoter) -> Result<VoterSet, Rejection> {
         check_voter(add.voter, Some(&add.endpoint))?;
         self.may_change()?;
         let (voters, id) = (self.storage.voters(), add.voter.id);
@@ -50,7 +50,7 @@ impl<D: Disk> Quorum<D> {
             let message = format!("node {id} is already a voter; if its disk was replaced, remove the voter first");
             return Err((ErrorCode::DUPLICATE_VOTER, message));
         }
-        // A voter that must first catch up would let commits wait for it.
+        // A voter that has to catch up first would delay commits.
         let Role::Leader(leading) = &self.role else { return Err((ErrorCode::NOT_LEADER_OR_FOLLOWER, String::new())) };
         let caught_up = leading.progress.get(&add.voter).and_then(|progress| progress.caught_up_at);
         if caught_up.is_none_or(|at| now.at.ms_since(at) > self.config.fetch_timeout_ms) {
@@ -65,7 +65,7 @@ impl<D: Disk> Quorum<D> {
         self.change(now, ChangeKind::Remove, voters, (token, CHANGE_MS, true));
     }
 
-    fn check_remove(&mut self, remove: &RemoveVoter) -> Result<VoterSet, Refused> {
+    fn check_remove(&mut self, remove: &RemoveVoter) -> Result<VoterSet, Rejection> {
         check_voter(remove.voter, None)?;
         self.may_change()?;
         let (voters, id) = (self.storage.voters(), remove.voter.id);
@@ -85,7 +85,7 @@ impl<D: Disk> Quorum<D> {
         self.change(now, ChangeKind::Update, voters, (token, CHANGE_MS, false));
     }
 
-    fn check_update(&mut self, update: &UpdateVoter) -> Result<VoterSet, Refused> {
+    fn check_update(&mut self, update: &UpdateVoter) -> Result<VoterSet, Rejection> {
         match self.check_epoch(update.current_epoch) {
             ErrorCode::NONE => {}
             error => return Err((error, String::new())),
@@ -100,8 +100,8 @@ impl<D: Disk> Quorum<D> {
         Ok(voters.with(Voter { id, directory: update.voter.directory, endpoint: update.endpoint.clone() }))
     }
 
-    /// A leader may change the voters when its own epoch is committed and no other change is under way.
-    fn may_change(&mut self) -> Result<(), Refused> {
+    /// A leader may change the voters once its epoch is committed and no other change is pending.
+    fn may_change(&mut self) -> Result<(), Rejection> {
         let Some(leading) = self.leading() else {
             return Err((ErrorCode::NOT_LEADER_OR_FOLLOWER, String::new()));
         };
@@ -122,7 +122,7 @@ impl<D: Disk> Quorum<D> {
         self.storage.voters_offset().is_some_and(|offset| offset >= self.high_watermark)
     }
 
-    fn change(&mut self, now: Now, kind: ChangeKind, voters: Result<VoterSet, Refused>, to: (u64, u64, bool)) {
+    fn change(&mut self, now: Now, kind: ChangeKind, voters: Result<VoterSet, Rejection>, to: (u64, u64, bool)) {
         let (token, timeout_ms, when_committed) = to;
         let voters = match voters {
             Ok(voters) => voters,
@@ -152,11 +152,11 @@ impl<D: Disk> Quorum<D> {
         if let Some(leading) = self.leading() {
             leading.progress.retain(|key, _| voters.contains(*key) || !before.contains(*key));
         }
-        // A set that got smaller may have a majority for more.
+        // A smaller voter set may have a majority for a higher offset.
         self.advance(now);
     }
 
-    /// What follows from the commit of a voter set.
+    /// Completes a committed voter change, and resigns if it removed this leader.
     pub(crate) fn settle_voters(&mut self, now: Now) {
         let high_watermark = self.high_watermark;
         let uncommitted = self.has_uncommitted_voters();
@@ -170,8 +170,8 @@ impl<D: Disk> Quorum<D> {
         self.learn_directories(now);
     }
 
-    /// Writes down which disks the voters keep their logs on, as soon as they are known: from then on no other disk votes
-    /// for them. Also records new addresses and the configured listener name.
+    /// Records the voters' directory ids as soon as they are known, so that no other disk can vote for them. Also
+    /// records new addresses and the configured listener name.
     pub(crate) fn learn_directories(&mut self, now: Now) {
         if self.has_uncommitted_voters() || self.is_static() {
             return;
@@ -243,8 +243,8 @@ impl<D: Disk> Quorum<D> {
         self.push(Output::Reply { token, response });
     }
 
-    /// The answer to a call that is refused whatever it says.
-    pub(crate) fn refusal(&self, call: &Call, error: ErrorCode) -> Response {
+    /// The response that rejects `call` with `error`.
+    pub(crate) fn error_response(&self, call: &Call, error: ErrorCode) -> Response {
         let leader = self.view();
         let message = match error {
             ErrorCode::INCONSISTENT_CLUSTER_ID => {

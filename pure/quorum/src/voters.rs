@@ -4,11 +4,10 @@ use crate::message::{Endpoint, ReplicaKey};
 use std::collections::BTreeMap;
 use types::{NodeId, Offset, Text, Uuid};
 
-/// The name of the controller listener where none is configured or recorded.
+/// The controller listener name if none is configured or recorded.
 pub const DEFAULT_LISTENER: Text = Text::from_static("CONTROLLER");
 
-/// One voter. A directory of zero is not known yet: any disk of the node is taken for its own, until the first leader
-/// learns which one it is.
+/// One voter. A zero directory id matches any disk of the node, until the first leader learns the real one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Voter {
     pub id: NodeId,
@@ -67,7 +66,6 @@ impl VoterSet {
         self.voters.is_empty()
     }
 
-    /// How many voters decide.
     #[must_use]
     pub fn majority(&self) -> usize {
         self.voters.len() / 2 + 1
@@ -78,13 +76,13 @@ impl VoterSet {
         self.voters.get(&id)
     }
 
-    /// Whether this node with this disk is a voter: the same node with a new disk has forgotten its votes.
+    /// Whether this node and directory id are a voter: the same node with a new disk has lost its votes.
     #[must_use]
     pub fn contains(&self, key: ReplicaKey) -> bool {
         self.get(key.id).is_some_and(|voter| voter.directory.is_zero() || voter.directory == key.directory)
     }
 
-    /// The set with this voter added, or put in the place of the one with its id.
+    /// The set with this voter added, replacing any with the same id.
     #[must_use]
     pub fn with(&self, voter: Voter) -> VoterSet {
         let mut voters = self.voters.clone();
@@ -100,10 +98,10 @@ impl VoterSet {
     }
 }
 
-/// The voter sets of the log in order. The newest one counts as soon as it is in the log, committed or not.
+/// The voter sets of the log in order. The newest takes effect as soon as it is appended, committed or not.
 #[derive(Clone, Debug)]
 pub(crate) struct History {
-    /// Of the snapshot; or, where the log never named one, of the configuration.
+    /// The snapshot's voter set, or the configured one if the log never had any.
     base: VoterSet,
     changes: Vec<(Offset, VoterSet)>,
 }
@@ -117,12 +115,12 @@ impl History {
         self.changes.last().map_or(&self.base, |(_, voters)| voters)
     }
 
-    /// Where in the log the newest set is; none where the log holds none.
+    /// The offset of the newest set, if the log has one.
     pub fn latest_offset(&self) -> Option<Offset> {
         self.changes.last().map(|(offset, _)| *offset)
     }
 
-    /// The set that counted below `end`.
+    /// The set in effect below `end`.
     pub fn below(&self, end: Offset) -> &VoterSet {
         let changes = self.changes.iter().rev();
         changes.clone().find(|(offset, _)| *offset < end).map_or(&self.base, |(_, voters)| voters)
@@ -137,12 +135,12 @@ impl History {
         self.changes.push((offset, voters));
     }
 
-    /// The log was cut back to `end`.
+    /// Drops the sets from `end` on, after a log truncation.
     pub fn truncate(&mut self, end: Offset) {
         self.changes.retain(|(offset, _)| *offset < end);
     }
 
-    /// A snapshot holds everything below `end` now.
+    /// Folds the sets below `end` into the base, after a snapshot.
     pub fn fold(&mut self, end: Offset) {
         self.base = self.below(end).clone();
         self.changes.retain(|(offset, _)| *offset >= end);

@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use types::{NodeId, Rng};
 
 pub struct Chaos {
-    /// No fault before: so long the first leader has to learn which disks the voters have.
+    /// No faults before this time, so that the first leader can learn the voters' directory ids.
     pub quiet_us: u64,
     may_wipe: bool,
     pause_us_max: u64,
-    /// Disks of voters that are lost.
+    /// The voters whose disks are lost.
     dead: BTreeSet<ReplicaKey>,
     /// The one node that moves to other ports.
     mover: Option<NodeId>,
@@ -35,7 +35,7 @@ impl Chaos {
         rng.below(self.pause_us_max)
     }
 
-    pub fn strike(&mut self, world: &mut World) {
+    pub fn inject_fault(&mut self, world: &mut World) {
         let ids = world.ids();
         let id = pick(&mut world.rng, &ids);
         let runs = world.nodes[&id].quorum.is_some();
@@ -74,7 +74,9 @@ impl Chaos {
             12 if runs => world.with(id, quorum::Quorum::resign),
             13 | 14 => self.add(world),
             15 => self.remove(world),
-            16 if self.may_wipe && (world.nodes[&id].drawer.is_some() || may_forget(world, id)) => swap(world, id),
+            16 if self.may_wipe && (world.nodes[&id].original_disk.is_some() || may_forget(world, id)) => {
+                swap(world, id)
+            }
             _ if !runs => {
                 if self.mover == Some(id) && world.rng.one_in(2) {
                     world.node(id).moves += 1;
@@ -92,8 +94,8 @@ impl Chaos {
         node.trust = Trust::PowerLost;
     }
 
-    /// Whether every voter set that any node knows has a majority whose disks are there, should this one be lost too, or
-    /// should this node vote no more.
+    /// Whether every voter set known to any node keeps a majority of intact disks if `lost` is lost too, or `removed`
+    /// is removed.
     fn survives(&self, world: &World, lost: Option<ReplicaKey>, removed: Option<NodeId>) -> bool {
         world.nodes.values().flat_map(|node| node.known_voters()).all(|known| {
             let voters = removed.map_or(known.clone(), |id| known.without(id));
@@ -126,7 +128,7 @@ impl Chaos {
         let id = pick(&mut world.rng, &ids);
         let node = &world.nodes[&id];
         let voter = ReplicaKey { id, directory: node.directory };
-        if world.nodes[&leader].voters.get(id).is_some() || node.drawer.is_some() {
+        if world.nodes[&leader].voters.get(id).is_some() || node.original_disk.is_some() {
             return;
         }
         let add = AddVoter {
@@ -135,31 +137,32 @@ impl Chaos {
             timeout_ms: 5000,
             when_committed: world.rng.one_in(2),
         };
-        world.tool(leader, Call::AddVoter(add));
+        world.admin_request(leader, Call::AddVoter(add));
     }
 
     fn remove(&self, world: &mut World) {
         let Some(leader) = leader(world) else { return };
         let voters: Vec<ReplicaKey> = world.nodes[&leader].voters.iter().map(quorum::Voter::key).collect();
-        // Those without a disk are the ones that an operator removes.
+        // An operator removes the voters that lost their disk.
         let lost = voters.iter().copied().find(|key| self.dead.contains(key));
         let voter = lost.unwrap_or_else(|| voters[small(&mut world.rng, voters.len() as u64)]);
         if self.may_wipe && !self.survives(world, None, Some(voter.id)) {
             return;
         }
-        world.tool(leader, Call::RemoveVoter(RemoveVoter { voter }));
+        world.admin_request(leader, Call::RemoveVoter(RemoveVoter { voter }));
     }
 }
 
-/// Nodes that start with an empty disk believe their configuration. Where most of those that it names do, they found another
-/// cluster, and nobody could tell.
+/// Nodes with an empty disk trust their configuration. If most configured voters do, they bootstrap another cluster,
+/// which nobody could detect.
 fn may_forget(world: &World, id: NodeId) -> bool {
     let first = &world.setting.first_voters;
-    let forgot = |other: &&NodeId| **other == id || world.nodes[other].wiped || world.nodes[other].drawer.is_some();
+    let forgot =
+        |other: &&NodeId| **other == id || world.nodes[other].wiped || world.nodes[other].original_disk.is_some();
     first.len() == 1 || first.iter().filter(forgot).count() <= (first.len() - 1) / 2
 }
 
-/// The disk of a node is exchanged, and later put back: meanwhile it is another replica.
+/// Replaces a node's disk, or puts the original back. Meanwhile it is another replica.
 pub fn swap(world: &mut World, id: NodeId) {
     world.end(id, true);
     let rng = &mut world.rng;
@@ -180,7 +183,7 @@ fn leader(world: &World) -> Option<NodeId> {
     world.nodes.values().find(leads).map(|node| node.id)
 }
 
-/// Cuts some nodes off from some others, both ways or one.
+/// Partitions the network, in one or both directions.
 fn cut(world: &mut World, ids: &[NodeId]) {
     let one_way = world.rng.one_in(2);
     let side: Vec<bool> = ids.iter().map(|_| world.rng.one_in(2)).collect();

@@ -6,15 +6,15 @@ use types::{LeaderEpoch, NodeId, Offset};
 
 #[derive(Default)]
 pub struct Checker {
-    /// Every committed record of the controller that any node was ever given.
+    /// Every committed controller record that was delivered to any node.
     committed: BTreeMap<Offset, Entry>,
-    /// Up to where some node was given all.
+    /// The highest offset delivered to any node.
     end: Offset,
-    /// Who led.
+    /// The leader of each epoch.
     leaders: BTreeMap<LeaderEpoch, NodeId>,
-    /// Whom each disk voted for.
+    /// The vote of each replica in each epoch.
     votes: BTreeMap<(ReplicaKey, LeaderEpoch), ReplicaKey>,
-    /// What was acknowledged to the owner of a leader.
+    /// The records that a leader acknowledged to its caller.
     acknowledged: BTreeMap<Offset, Entry>,
     /// The highest high watermark that each epoch's leader has sent.
     high_watermarks: BTreeMap<LeaderEpoch, Offset>,
@@ -29,7 +29,7 @@ impl Checker {
         self.leaders.len()
     }
 
-    /// A node that had everything up to `from` is given what is up to `to`: it must be what all others were given.
+    /// Checks that the records from `from` to `to` match those delivered to all other nodes.
     pub fn applied(&mut self, node: NodeId, from: Offset, to: Offset, entries: &[Entry]) {
         assert!(from < to, "node {node} was given offsets {from} to {to}");
         for entry in entries {
@@ -64,14 +64,14 @@ impl Checker {
         assert_eq!(known, node, "two nodes lead epoch {epoch}");
     }
 
-    pub fn says(&mut self, view: &LeaderView) {
+    pub fn on_leader_view(&mut self, view: &LeaderView) {
         if let Some(leader) = view.leader {
             self.leads(leader, view.epoch);
         }
     }
 
-    /// A candidate votes for itself by asking.
-    pub fn asks(&mut self, call: &Call) {
+    /// A candidate's vote request implies its vote for itself.
+    pub fn on_request(&mut self, call: &Call) {
         if let Call::Vote(vote) = call
             && !vote.pre_vote
         {
@@ -79,9 +79,9 @@ impl Checker {
         }
     }
 
-    pub fn answers(&mut self, voter: ReplicaKey, vote: &Vote, response: &Response) {
-        if let Response::Vote(answer) = response
-            && answer.granted
+    pub fn on_vote_response(&mut self, voter: ReplicaKey, vote: &Vote, response: &Response) {
+        if let Response::Vote(vote_response) = response
+            && vote_response.granted
             && !vote.pre_vote
         {
             self.votes_for(voter, vote.epoch, vote.candidate);
@@ -103,7 +103,7 @@ impl Checker {
         assert_eq!(known, candidate, "{voter:?} voted twice in epoch {epoch}");
     }
 
-    /// At the end all that was acknowledged is there, on a node that has everything.
+    /// Checks that a fully caught-up node has every acknowledged record.
     pub fn finish(&self, node: NodeId, applied: Offset, state: &[Entry]) {
         assert!(applied >= self.end, "node {node} has {applied} of {}", self.end);
         assert!(state.iter().eq(self.committed.values()), "node {node} ends with another state");

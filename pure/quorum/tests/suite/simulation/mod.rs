@@ -12,7 +12,7 @@ mod world;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::World;
 
-/// How many seeds run with every test.
+/// The number of seeds in a default test run.
 const SEEDS: u64 = 60;
 
 #[expect(clippy::disallowed_methods, reason = "which seeds run is for the one who runs the tests")]

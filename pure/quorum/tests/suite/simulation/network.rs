@@ -4,12 +4,12 @@ use quorum::{Request, Response};
 use std::collections::BTreeSet;
 use types::{NodeId, Rng};
 
-/// One run of one node.
-pub type Place = (NodeId, u64);
+/// A node id and its start count.
+pub type Incarnation = (NodeId, u64);
 
 #[derive(Clone)]
 pub enum Message {
-    /// The token is the network's own.
+    /// The token is assigned by the network.
     Request {
         token: u64,
         request: Request,
@@ -30,11 +30,11 @@ pub enum Message {
 }
 
 pub struct Network {
-    /// One of so many messages is lost; 0 loses none.
+    /// One in this many messages is lost; 0 loses none.
     pub loss: u64,
     pub repeats: u64,
     pub delay_us_max: u64,
-    /// Nothing comes from the first to the second.
+    /// Messages from the first node to the second are dropped.
     pub cut: BTreeSet<(NodeId, NodeId)>,
 }
 
@@ -43,7 +43,7 @@ impl Network {
         Network { loss: 0, repeats: 0, delay_us_max: 1000, cut: BTreeSet::new() }
     }
 
-    /// When a message arrives: never, once or twice. In microseconds from now.
+    /// The delivery delays of a message in microseconds: none, one or two.
     pub fn arrivals(&self, rng: &mut Rng, from: NodeId, to: NodeId) -> Vec<u64> {
         if self.cut.contains(&(from, to)) || self.loss > 0 && rng.one_in(self.loss) {
             return Vec::new();

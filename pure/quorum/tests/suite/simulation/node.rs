@@ -11,31 +11,31 @@ pub struct Node {
     pub id: NodeId,
     pub disk: MemoryDisk,
     pub directory: Uuid,
-    /// Set where it runs.
+    /// Set while the node runs.
     pub quorum: Option<Quorum<MemoryDisk>>,
-    /// Counts the starts: what was meant for an earlier run is dropped.
+    /// The number of starts. Messages for an earlier run are dropped.
     pub run: u64,
     /// Counts the moves to other ports.
     pub moves: u16,
     pub trust: Trust,
-    /// What it applied, in order.
+    /// The applied records, in order.
     pub state: Vec<Entry>,
-    /// Where that ends.
+    /// Their end offset.
     pub applied: Offset,
     pub high_watermark: Offset,
     /// Its voter set when it was last seen.
     pub voters: quorum::VoterSet,
     pub slow_disk: bool,
     pub wiped: bool,
-    /// Its own disk with the directory on it, while another one is in its place.
-    pub drawer: Option<(MemoryDisk, Uuid, quorum::VoterSet)>,
+    /// Its original disk, directory id and voters, while another disk replaces it.
+    pub original_disk: Option<(MemoryDisk, Uuid, quorum::VoterSet)>,
 }
 
-/// What all nodes of a run are configured with.
+/// The configuration shared by all nodes of a run.
 #[derive(Clone)]
 pub struct Setting {
     pub first_voters: Vec<NodeId>,
-    /// Whom a node asks for the leader.
+    /// The bootstrap servers.
     pub all: Vec<NodeId>,
     pub fetch_bytes_max: u32,
     pub segment_bytes: u32,
@@ -63,15 +63,15 @@ impl Node {
             voters: quorum::VoterSet::default(),
             slow_disk: false,
             wiped: false,
-            drawer: None,
+            original_disk: None,
         }
     }
 
     pub fn start(&mut self, now: Now, setting: &Setting, rng: &mut Rng) {
         let mut config = Config::new(self.id, self.directory, CLUSTER, endpoint(self.id, self.moves));
         let first = setting.first_voters.iter();
-        // A node that was the only voter and lost its disk must not be told again that it is alone.
-        let alone = setting.first_voters.len() == 1 && (self.wiped || self.drawer.is_some());
+        // The only voter must not be configured as such again after losing its disk.
+        let alone = setting.first_voters.len() == 1 && (self.wiped || self.original_disk.is_some());
         if setting.first_voters.contains(&self.id) && !alone {
             config.voters =
                 first.map(|id| Voter { id: *id, directory: Uuid::ZERO, endpoint: endpoint(*id, 0) }).collect();
@@ -89,7 +89,7 @@ impl Node {
         self.trust = Trust::Killed;
     }
 
-    /// The disk is lost, and with it who the node was.
+    /// Loses the disk, and with it the directory id.
     pub fn wipe(&mut self, rng: &mut Rng) {
         self.disk = MemoryDisk::new(rng.next_u64());
         self.directory = Uuid::random(rng);
@@ -97,22 +97,22 @@ impl Node {
         self.wiped = true;
     }
 
-    /// Another disk is put in, or the first one again.
+    /// Swaps in another disk, or the original one again.
     pub fn swap(&mut self, rng: &mut Rng) {
-        match self.drawer.take() {
+        match self.original_disk.take() {
             Some((disk, directory, voters)) => (self.disk, self.directory, self.voters) = (disk, directory, voters),
             None => {
                 let disk = std::mem::replace(&mut self.disk, MemoryDisk::new(rng.next_u64()));
-                self.drawer = Some((disk, self.directory, std::mem::take(&mut self.voters)));
+                self.original_disk = Some((disk, self.directory, std::mem::take(&mut self.voters)));
                 self.directory = Uuid::random(rng);
             }
         }
         self.trust = Trust::Killed;
     }
 
-    /// The voter sets that its disks name.
+    /// The voter sets on its disks.
     pub fn known_voters(&self) -> impl Iterator<Item = &quorum::VoterSet> {
-        [&self.voters].into_iter().chain(self.drawer.as_ref().map(|(_, _, voters)| voters))
+        [&self.voters].into_iter().chain(self.original_disk.as_ref().map(|(_, _, voters)| voters))
     }
 
     pub fn snapshot(&mut self, now: Now) {

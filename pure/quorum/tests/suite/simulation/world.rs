@@ -2,7 +2,7 @@
 
 use super::chaos::{Chaos, swap};
 use super::checker::Checker;
-use super::network::{Message, Network, Place};
+use super::network::{Incarnation, Message, Network};
 use super::node::{Node, Setting, decode};
 use crate::kafka::KafkaVoters;
 use bytes::Bytes;
@@ -14,26 +14,26 @@ use types::{Instant, LeaderEpoch, NodeId, Now, Offset, Rng, Timestamp};
 const SECOND_US: u64 = 1_000_000;
 /// When the faults stop.
 const FAULTS_US: u64 = 25 * SECOND_US;
-/// Then everything has so long to heal.
+/// The time allowed for recovery after that.
 const HEAL_US: u64 = 12 * SECOND_US;
 
 enum Event {
-    Deliver(Place, Message),
-    JobDone(Place, JobDone),
+    Deliver(Incarnation, Message),
+    JobDone(Incarnation, JobDone),
     Append,
     Chaos,
 }
 
-/// Somebody waits for the answer.
-struct Asked {
-    by: Option<(Place, u64)>,
+/// A request that awaits its response.
+struct InFlightRequest {
+    by: Option<(Incarnation, u64)>,
     to: ReplicaKey,
     call: Call,
 }
 
-/// What a leader appended and was not told of yet.
+/// An append whose commit the leader has not seen yet.
 struct Pending {
-    place: Place,
+    incarnation: Incarnation,
     epoch: LeaderEpoch,
     end: Offset,
     values: Vec<Bytes>,
@@ -80,7 +80,7 @@ pub struct World {
     chaos: Chaos,
     events: BTreeMap<(u64, u64), Event>,
     next_event: u64,
-    asked: BTreeMap<u64, Asked>,
+    in_flight: BTreeMap<u64, InFlightRequest>,
     next_token: u64,
     pending: Vec<Pending>,
     next_value: u64,
@@ -114,7 +114,7 @@ impl World {
             chaos,
             events: BTreeMap::new(),
             next_event: 0,
-            asked: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             next_token: 0,
             pending: Vec::new(),
             next_value: 0,
@@ -138,25 +138,25 @@ impl World {
         for id in self.ids() {
             let node = self.node(id);
             node.slow_disk = false;
-            if node.drawer.is_some() {
+            if node.original_disk.is_some() {
                 swap(&mut self, id);
             } else if node.quorum.is_none() {
                 self.start(id);
             }
         }
         self.until(FAULTS_US + HEAL_US);
-        self.judge();
+        self.check_recovery();
         self.totals.acknowledged = self.checker.acknowledged();
         self.totals.epochs = self.checker.epochs();
         self.totals
     }
 
-    fn judge(&mut self) {
+    fn check_recovery(&mut self) {
         let before = self.checker.acknowledged();
         let last = self.now_us;
         self.until(last + 2 * SECOND_US);
         assert!(self.checker.acknowledged() > before, "nothing is committed after everything healed");
-        // What is on its way arrives, with nothing new behind it.
+        // Deliver the messages in flight, without new appends.
         self.events.retain(|_, event| !matches!(event, Event::Append));
         self.until(last + 4 * SECOND_US);
         for node in self.nodes.values() {
@@ -189,7 +189,7 @@ impl World {
             match (event, wake) {
                 (Some(at), _) if at == next => {
                     let ((_, _), event) = self.events.pop_first().expect("the queue is not empty");
-                    self.happens(event);
+                    self.handle_event(event);
                 }
                 (_, Some((_, id))) => {
                     self.input(id, Input::Wake);
@@ -202,18 +202,18 @@ impl World {
         self.now_us = end_us;
     }
 
-    fn happens(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
-            Event::Deliver(place, message) => {
-                if self.runs(place) {
-                    self.deliver(place.0, message);
+            Event::Deliver(incarnation, message) => {
+                if self.runs(incarnation) {
+                    self.deliver(incarnation.0, message);
                 } else if let Message::Request { token, .. } = message {
                     self.refuse(token);
                 }
             }
-            Event::JobDone(place, done) => {
-                if self.runs(place) {
-                    self.input(place.0, Input::JobDone(done));
+            Event::JobDone(incarnation, done) => {
+                if self.runs(incarnation) {
+                    self.input(incarnation.0, Input::JobDone(done));
                 }
             }
             Event::Append => {
@@ -224,7 +224,7 @@ impl World {
             Event::Chaos if self.calm => {}
             Event::Chaos => {
                 let mut chaos = std::mem::replace(&mut self.chaos, Chaos::new(&mut Rng::new(0)));
-                chaos.strike(self);
+                chaos.inject_fault(self);
                 let wait = chaos.pause_us(&mut self.rng);
                 self.chaos = chaos;
                 self.after(wait, Event::Chaos);
@@ -232,9 +232,9 @@ impl World {
         }
     }
 
-    fn runs(&self, place: Place) -> bool {
-        let node = &self.nodes[&place.0];
-        node.quorum.is_some() && node.run == place.1
+    fn runs(&self, incarnation: Incarnation) -> bool {
+        let node = &self.nodes[&incarnation.0];
+        node.quorum.is_some() && node.run == incarnation.1
     }
 
     fn deliver(&mut self, to: NodeId, message: Message) {
@@ -256,11 +256,11 @@ impl World {
         self.outputs(id);
     }
 
-    /// The process ends; those that it had links with may notice.
+    /// Ends the process. With `noticed`, its peers see their connections close.
     pub fn end(&mut self, id: NodeId, noticed: bool) {
         let node = self.node(id);
         node.quorum = None;
-        self.pending.retain(|pending| pending.place.0 != id);
+        self.pending.retain(|pending| pending.incarnation.0 != id);
         if noticed {
             for other in self.ids() {
                 self.close_link(other, id);
@@ -269,9 +269,9 @@ impl World {
     }
 
     pub fn close_link(&mut self, of: NodeId, to: NodeId) {
-        let place = (of, self.nodes[&of].run);
+        let incarnation = (of, self.nodes[&of].run);
         let wait = 100 + self.rng.below(3000);
-        self.after(wait, Event::Deliver(place, Message::LinkClosed { node: to }));
+        self.after(wait, Event::Deliver(incarnation, Message::LinkClosed { node: to }));
     }
 
     fn input(&mut self, id: NodeId, input: Input) {
@@ -282,7 +282,7 @@ impl World {
         self.outputs(id);
     }
 
-    /// Does something with a running node that is no input.
+    /// Calls a method other than `handle` on a running node.
     pub fn with(&mut self, id: NodeId, act: impl FnOnce(&mut quorum::Quorum<MemoryDisk>, Now)) {
         let now = self.now();
         if let Some(quorum) = &mut self.node(id).quorum {
@@ -312,15 +312,15 @@ impl World {
     }
 
     fn output(&mut self, id: NodeId, output: Output<MemoryDisk>) {
-        let place = (id, self.nodes[&id].run);
+        let incarnation = (id, self.nodes[&id].run);
         match output {
-            Output::Send { to, request, token } => self.send(place, &to, request, token),
+            Output::Send { to, request, token } => self.send(incarnation, &to, request, token),
             Output::Reply { token, response } => self.reply(id, token, response),
             Output::Job(job) => {
                 let most = if self.nodes[&id].slow_disk { 400_000 } else { 3000 };
                 let wait = 50 + self.rng.below(most);
-                // It reaches the disk at once or after all that is written until then; both must do.
-                self.after(wait, Event::JobDone(place, job.run()));
+                // The job may take effect at once or after later writes; both must be safe.
+                self.after(wait, Event::JobDone(incarnation, job.run()));
             }
             Output::LoadSnapshot { id: snapshot, records } => {
                 let entries: Vec<Entry> = records.iter().map(decode).collect();
@@ -339,65 +339,65 @@ impl World {
                 node.applied = end_offset;
                 self.acknowledge(id);
             }
-            Output::Leader(view) => self.checker.says(&view),
+            Output::Leader(view) => self.checker.on_leader_view(&view),
             Output::BecameLeader { epoch } => {
                 self.kafka.leaders.insert(epoch, id);
                 self.checker.leads(id, epoch);
             }
             Output::Resigned { epoch } => {
-                self.pending.retain(|pending| pending.place != place || pending.epoch != epoch);
+                self.pending.retain(|pending| pending.incarnation != incarnation || pending.epoch != epoch);
             }
             Output::Note(_) => {}
             Output::Fatal { reason } => panic!("node {id}: {reason}"),
         }
     }
 
-    fn send(&mut self, from: Place, to: &Peer, request: Request, token: u64) {
-        self.checker.asks(&request.call);
+    fn send(&mut self, from: Incarnation, to: &Peer, request: Request, token: u64) {
+        self.checker.on_request(&request.call);
         let port = to.endpoint.port;
         let target = NodeId(i32::from(port % 100));
         assert!(to.node.is_none_or(|node| node == target), "sent to the address of another node");
         let node = &self.nodes[&target];
-        // The configured addresses are names that follow a node which moves; those that nodes tell each other do so only
-        // at last, for where too many moved at once nobody could find the others.
+        // Configured addresses are names that follow a moved node. Addresses that nodes exchange do so only after the
+        // faults end, because nodes could not find each other if too many moved at once.
         if node.quorum.is_none() || to.node.is_some() && port / 100 != node.moves && !self.calm {
-            // Nobody listens there.
+            // Connection refused.
             let arrivals = self.network.arrivals(&mut self.rng, from.0, target);
             for wait in arrivals {
                 self.after(wait * 2, Event::Deliver(from, Message::Failed { token }));
             }
             return;
         }
-        let place = (target, node.run);
+        let incarnation = (target, node.run);
         if self.kafka.is_unsupported(from.0, target, &request.call) {
             return self.after(100, Event::Deliver(from, Message::Unsupported { token }));
         }
         let node = &self.nodes[&target];
         let key = ReplicaKey { id: target, directory: node.directory };
         for wait in self.network.arrivals(&mut self.rng, from.0, target) {
-            let asked = Asked { by: Some((from, token)), to: key, call: request.call.clone() };
-            let message = Message::Request { token: self.ask(asked), request: request.clone() };
-            self.after(wait, Event::Deliver(place, message));
+            let sent = InFlightRequest { by: Some((from, token)), to: key, call: request.call.clone() };
+            let message = Message::Request { token: self.track_request(sent), request: request.clone() };
+            self.after(wait, Event::Deliver(incarnation, message));
         }
     }
 
-    fn ask(&mut self, asked: Asked) -> u64 {
+    fn track_request(&mut self, sent: InFlightRequest) -> u64 {
         self.next_token += 1;
-        self.asked.insert(self.next_token, asked);
+        self.in_flight.insert(self.next_token, sent);
         self.next_token
     }
 
-    /// A tool asks a node.
-    pub fn tool(&mut self, to: NodeId, call: Call) {
+    /// Sends an admin request to a node.
+    pub fn admin_request(&mut self, to: NodeId, call: Call) {
         let key = ReplicaKey { id: to, directory: self.nodes[&to].directory };
-        let token = self.ask(Asked { by: None, to: key, call: call.clone() });
+        let token = self.track_request(InFlightRequest { by: None, to: key, call: call.clone() });
         self.input(to, Input::Request { token, request: Request { cluster_id: None, call } });
     }
 
     fn reply(&mut self, by: NodeId, token: u64, mut response: Response) {
-        let asked = self.asked.remove(&token).expect("an answer comes once");
-        if let Call::Vote(vote) = &asked.call {
-            self.checker.answers(asked.to, vote, &response);
+        let sent = self.in_flight.remove(&token).expect("an answer comes once");
+        if let Call::Vote(vote) = &sent.call {
+            self.checker.on_vote_response(sent.to, vote, &response);
         }
         if let Response::AddVoter(changed) | Response::RemoveVoter(changed) = &response {
             self.totals.changes += u64::from(changed.error.is_ok());
@@ -406,21 +406,21 @@ impl World {
             self.checker.fetched(fetched);
             self.totals.truncations += u64::from(fetched.diverging.is_some());
         }
-        let Some((place, token)) = asked.by else { return };
-        self.kafka.rewrite(by, place.0, &mut response);
-        for wait in self.network.arrivals(&mut self.rng, by, place.0) {
+        let Some((incarnation, token)) = sent.by else { return };
+        self.kafka.rewrite(by, incarnation.0, &mut response);
+        for wait in self.network.arrivals(&mut self.rng, by, incarnation.0) {
             let message = Message::Response { token, response: response.clone() };
-            self.after(wait, Event::Deliver(place, message));
+            self.after(wait, Event::Deliver(incarnation, message));
         }
     }
 
-    /// The node that a request was on the way to is gone.
+    /// Fails a request whose destination has stopped.
     fn refuse(&mut self, token: u64) {
-        if let Some(asked) = self.asked.remove(&token)
-            && let Some((place, token)) = asked.by
+        if let Some(sent) = self.in_flight.remove(&token)
+            && let Some((incarnation, token)) = sent.by
         {
             let wait = 100 + self.rng.below(1000);
-            self.after(wait, Event::Deliver(place, Message::Failed { token }));
+            self.after(wait, Event::Deliver(incarnation, Message::Failed { token }));
         }
     }
 
@@ -434,19 +434,19 @@ impl World {
             let Some(epoch) = quorum.leading_epoch() else { continue };
             let appended = quorum.append(now, epoch, &values);
             let end = appended.unwrap_or_else(|error| panic!("node {id} leads and does not append: {error:?}"));
-            let place = (id, node.run);
+            let incarnation = (id, node.run);
             self.next_value += count;
-            self.pending.push(Pending { place, epoch, end, values });
+            self.pending.push(Pending { incarnation, epoch, end, values });
             self.outputs(id);
         }
     }
 
-    /// What was pending and is applied now is acknowledged.
+    /// Acknowledges the pending appends that are applied now.
     fn acknowledge(&mut self, id: NodeId) {
-        let (place, applied) = ((id, self.nodes[&id].run), self.nodes[&id].applied);
+        let (incarnation, applied) = ((id, self.nodes[&id].run), self.nodes[&id].applied);
         let mut left = Vec::new();
         for pending in std::mem::take(&mut self.pending) {
-            if pending.place != place || pending.end > applied {
+            if pending.incarnation != incarnation || pending.end > applied {
                 left.push(pending);
                 continue;
             }
