@@ -7,7 +7,7 @@ const FIRST_MS: u64 = 100;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Backoff {
     pub attempts: u32,
-    /// No attempt begins earlier.
+    /// The earliest time for the next attempt.
     pub until: Instant,
 }
 

@@ -26,7 +26,7 @@ pub trait Bucket: Send + Sync + 'static {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorKind {
     NotFound,
-    /// An object is not what was written.
+    /// An object differs from what was written.
     Corrupt,
     /// The credentials are wrong, or lack a permission.
     Denied,
@@ -62,7 +62,7 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-/// The most keys that are collected before they are deleted.
+/// The maximum number of keys in one delete call.
 const DELETED_AT_ONCE_MAX: usize = 10_000;
 
 /// Deletes the objects below `directory` whose keys `is_garbage` selects.

@@ -10,7 +10,7 @@ const DOCUMENT_BYTES_MAX: u64 = 4 << 20;
 /// A lookup needs several documents at once, however large they are.
 const DOCUMENTS_MIN: usize = 4;
 const DOCUMENT_OVERHEAD_BYTES: usize = 256;
-/// A chunk or a reader that was not used for this long is forgotten.
+/// A chunk or reader that is idle for this long is dropped.
 const IDLE_MS: u64 = 60_000;
 
 /// Least recently used entries, with a size each.

@@ -31,7 +31,7 @@ impl Backup {
         out.finish("metadata")
     }
 
-    /// The error says what is wrong.
+    /// The error describes the defect.
     pub fn decode(bytes: &[u8]) -> std::result::Result<Backup, String> {
         let mut backup = Backup::default();
         document::decode(bytes, "metadata", &mut |name, fields| {

@@ -44,12 +44,12 @@ pub(crate) struct Shared<D: Disk> {
     pub now: Now,
     pub started_at: Instant,
     pub metadata_offset: u64,
-    /// Begins the names of this shard's temporary files.
+    /// The prefix of this shard's temporary file names.
     pub file_prefix: String,
     pub documents: DocumentCache,
     pub chunks: ChunkCache,
     pub uploads: UploadSlots,
-    /// Of chunks, in flight.
+    /// The slots of the chunk downloads in flight.
     pub downloads: BTreeSet<usize>,
     pub jobs: Vec<Job<D>>,
     pub timers: Timers,
@@ -105,7 +105,7 @@ impl<D: Disk> Context<'_, D> {
         self.shared.timers.set(self.partition, at);
     }
 
-    /// If not, the partition is driven again at that time.
+    /// Whether `at` has passed. If not, the partition is driven again at that time.
     pub fn is_due(&mut self, at: Instant) -> bool {
         if self.now.at < at {
             self.wake_at(at);
@@ -156,38 +156,39 @@ impl Timers {
     }
 }
 
-/// Lets partitions upload in turn.
+/// Grants a limited number of upload slots to partitions, in FIFO order.
 #[derive(Default)]
 pub(crate) struct UploadSlots {
     /// Each upload holds a clone, so that it cannot end without releasing its slot.
     slots: Arc<()>,
     queue: VecDeque<TopicPartition>,
     queued: BTreeSet<TopicPartition>,
-    called: Option<TopicPartition>,
+    next_in_line: Option<TopicPartition>,
 }
 
 impl UploadSlots {
     pub fn acquire(&mut self, partition: TopicPartition) -> Option<Arc<()>> {
-        let is_next = self.called.take_if(|called| *called == partition).is_some() || self.queue.is_empty();
-        if is_next && self.has_room() {
+        let is_next =
+            self.next_in_line.take_if(|next_in_line| *next_in_line == partition).is_some() || self.queue.is_empty();
+        if is_next && self.has_free_slot() {
             return Some(self.slots.clone());
         }
         self.queue.extend(self.queued.insert(partition).then_some(partition));
         None
     }
 
-    fn has_room(&self) -> bool {
+    fn has_free_slot(&self) -> bool {
         Arc::strong_count(&self.slots) <= UPLOADS_MAX
     }
 
-    pub fn can_call(&self) -> bool {
-        !self.queue.is_empty() && self.has_room()
+    pub fn can_dequeue(&self) -> bool {
+        !self.queue.is_empty() && self.has_free_slot()
     }
 
-    /// The partition whose turn has come.
-    pub fn call(&mut self) -> Option<TopicPartition> {
-        self.called = if self.has_room() { self.queue.pop_front() } else { None };
-        self.queued.remove(self.called.as_ref()?);
-        self.called
+    /// Dequeues the next waiting partition, if a slot is free.
+    pub fn dequeue(&mut self) -> Option<TopicPartition> {
+        self.next_in_line = if self.has_free_slot() { self.queue.pop_front() } else { None };
+        self.queued.remove(self.next_in_line.as_ref()?);
+        self.next_in_line
     }
 }

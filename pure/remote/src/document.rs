@@ -9,7 +9,7 @@ use std::str::{FromStr, Split};
 
 const VERSION: u32 = 1;
 
-/// Why a document cannot be decoded.
+/// A decoded value, or why the document cannot be decoded.
 pub(crate) type Decoded<T> = std::result::Result<T, String>;
 
 #[derive(Default)]

@@ -80,7 +80,7 @@ impl Index {
         out.finish("index")
     }
 
-    /// The error says what is wrong.
+    /// The error describes the defect.
     pub fn decode(bytes: &[u8]) -> std::result::Result<Index, String> {
         let mut index = Index::default();
         document::decode(bytes, "index", &mut |name, fields| {

@@ -38,7 +38,7 @@ impl<D: Disk> Job<D> {
 /// The result of a job, for the `Manager` that started it.
 pub struct Done<D: Disk = log::DynDisk> {
     pub partition: TopicPartition,
-    /// Of the partition's state, which may have been replaced meanwhile.
+    /// Identifies the partition's state, which may have been replaced meanwhile.
     pub(crate) token: u64,
     pub(crate) outcome: Outcome<D>,
 }

@@ -27,7 +27,7 @@ pub struct ObjectId {
 pub type ManifestId = ObjectId;
 
 impl Term {
-    /// The term after `newest` for a leader, unless a later leader has been there.
+    /// The term after `newest` for a leader, unless a later leader has claimed the partition.
     pub(crate) fn after(newest: Option<Term>, leader_epoch: LeaderEpoch, metadata_offset: u64) -> Option<Term> {
         let generation = match newest {
             Some(newest) if newest.leader_epoch > leader_epoch => return None,

@@ -19,7 +19,7 @@ pub struct Manager<D: Disk = log::DynDisk> {
     partitions: BTreeMap<TopicPartition, Partition<D>>,
 }
 
-/// What a replica knows of its objects.
+/// A replica's view of its uploaded records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionStatus {
     /// The offset after the last uploaded record.
@@ -60,7 +60,7 @@ impl<D: Disk> Manager<D> {
         &self.shared.tuning
     }
 
-    /// Does whatever is due for a replica. Call it after any change of its log or role, and when `take_due` names it.
+    /// Does whatever is due for a replica. Call it after any change of its log or role, and when `take_due` returns it.
     pub fn drive(
         &mut self,
         now: Now,
@@ -82,7 +82,7 @@ impl<D: Disk> Manager<D> {
         state.drive(&mut context, log, role, may_recall)
     }
 
-    /// Succeeds if the log can serve a remote offset now. Otherwise its download is under way.
+    /// Succeeds if the log can serve a remote offset now. Otherwise its download is in progress.
     pub fn read(&mut self, now: Now, partition: TopicPartition, log: &Log<D>, offset: Offset) -> Result<(), Wait> {
         let (state, mut context) = self.open(now, partition);
         state.reader.read(&mut context, log, offset)
@@ -100,7 +100,7 @@ impl<D: Disk> Manager<D> {
         state.reader.offset_for_timestamp(&mut context, log, timestamp)
     }
 
-    /// Has a follower restart its log behind `remote`, the offsets that its leader has only in the bucket.
+    /// Restarts a follower's log after `remote`, the offsets that its leader has only in the bucket.
     pub fn restart_follower(
         &mut self,
         now: Now,
@@ -129,12 +129,12 @@ impl<D: Disk> Manager<D> {
         state.job_done(&mut context, log, done.outcome)
     }
 
-    /// Makes `take_due` name the partition at once.
+    /// Makes `take_due` return the partition at once.
     pub fn wake(&mut self, now: Now, partition: TopicPartition) {
         self.open(now, partition).1.wake_at(now.at);
     }
 
-    /// Forgets a replica. The results of its jobs are ignored.
+    /// Removes a replica. The results of its jobs are ignored.
     pub fn remove(&mut self, partition: TopicPartition) {
         if self.partitions.remove(&partition).is_some() {
             self.shared.timers.cancel(partition);
@@ -149,7 +149,7 @@ impl<D: Disk> Manager<D> {
     #[must_use]
     pub fn next_wake(&self, now: Instant) -> Option<Instant> {
         let Shared { uploads, timers, chunks, .. } = &self.shared;
-        [uploads.can_call().then_some(now), timers.first().map(|(at, _)| at), chunks.next_expiry()]
+        [uploads.can_dequeue().then_some(now), timers.first().map(|(at, _)| at), chunks.next_expiry()]
             .into_iter()
             .flatten()
             .min()
@@ -158,13 +158,13 @@ impl<D: Disk> Manager<D> {
     /// The next partition to drive.
     pub fn take_due(&mut self, now: Instant) -> Option<TopicPartition> {
         let Some((_, partition)) = self.shared.timers.first().filter(|(at, _)| *at <= now) else {
-            return self.shared.uploads.call();
+            return self.shared.uploads.dequeue();
         };
         self.shared.timers.cancel(partition);
         Some(partition)
     }
 
-    /// The next chunk that its log must give up, by base offset. Pass it to `release`.
+    /// The next chunk to evict from its log, by base offset. Pass it to `release`.
     pub fn take_evicted(&mut self, now: Instant) -> Option<(TopicPartition, Offset)> {
         self.shared.chunks.evict(&self.shared.storage, now, self.shared.tuning.cache_bytes)
     }

@@ -9,7 +9,7 @@ use log::Cleanup;
 use types::{LeaderEpoch, Offset, Text, Timestamp};
 
 pub(crate) const BYTES_MAX: u64 = 64 << 20;
-/// No segment has more, because it is below 4 GiB. It bounds the keys that a manifest can name.
+/// A segment is below 4 GiB, so it cannot have more parts. Bounds the keys that a manifest can name.
 const PARTS_MAX: u32 = 1 << 16;
 
 /// A remote segment, or a page of them.
@@ -87,7 +87,7 @@ impl Extent {
         }
     }
 
-    /// Adds the extent of an entry to those before it, if the entry is one.
+    /// Appends the entry to `extents`, if it is a page or segment.
     fn decode(name: &str, fields: &mut Fields<'_>, extents: &mut Vec<Extent>) -> Decoded<()> {
         if name != "page" && name != "segment" {
             return Ok(());
@@ -109,7 +109,7 @@ impl Extent {
 }
 
 impl Manifest {
-    /// The offset at which the log goes on.
+    /// The offset at which the log continues.
     #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.start.max(self.end)
@@ -189,7 +189,7 @@ impl Manifest {
         out.finish("manifest")
     }
 
-    /// The error says what is wrong.
+    /// The error describes the defect.
     pub fn decode(bytes: &[u8]) -> std::result::Result<Manifest, String> {
         let mut manifest = Manifest::default();
         document::decode(bytes, "manifest", &mut |name, fields| {

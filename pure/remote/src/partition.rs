@@ -11,7 +11,7 @@ use log::{Disk, Error, Log, Resume};
 use std::sync::Arc;
 use types::{LeaderEpoch, Offset};
 
-/// What the replica is at the moment.
+/// The replica's current role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Follower {
@@ -37,11 +37,11 @@ pub struct Needs {
     pub sync: bool,
     /// An elected replica may lead now.
     pub leadership: bool,
-    /// The log was discarded, and goes on behind the remote records.
+    /// The log was discarded, and restarts after the remote records.
     pub has_restarted: bool,
 }
 
-/// A follower's log cannot go on, because the leader has the next records only in the bucket.
+/// A follower's log cannot continue, because the leader has the next records only in the bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Restart {
     pub epoch: LeaderEpoch,
@@ -156,7 +156,7 @@ impl<D: Disk> Partition<D> {
         }
     }
 
-    /// Learns what may be deleted locally. Returns whether the log was restarted.
+    /// Updates the offset below which local segments may be deleted. Returns whether the log was restarted.
     fn follow(&mut self, context: &mut Context<'_, D>, log: &mut Log<D>, epoch: LeaderEpoch) -> Result<bool, Error> {
         self.restart.take_if(|restart| (restart.epoch, restart.position) != (epoch, log.end_offset()));
         if let Some(restart) = self.restart {
@@ -214,7 +214,7 @@ impl<D: Disk> Partition<D> {
         let view = self.reader.loader.view.clone().filter(|_| writer.is_settled() && self.caught_up != Some(epoch));
         let Some(View { manifest, .. }) = view else { return Ok(false) };
         let is_lacking = log.end_offset() < manifest.next_offset() || compare(log, &manifest)? == Agreement::Diverged;
-        // The source of a read-only cluster may have gone on with other records than this one has.
+        // The source of a read-only cluster may have continued with other records than this one has.
         let may_change = !writer.is_read_only || log.end_offset() == Offset::ZERO;
         let has_open = log.first_unstable_offset().is_some_and(|first| first < manifest.end);
         if may_change && (is_lacking || has_open) {

@@ -1,4 +1,4 @@
-//! Finds and downloads remote records. A lookup never waits: it starts the request that it lacks, and is repeated after that.
+//! Finds and downloads remote records. A lookup never blocks: it starts the missing request, and is retried afterwards.
 
 use crate::backoff::Backoff;
 use crate::cache::{Document, charge};
@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::{Offset, Timestamp};
 
-/// The most chunks that are requested ahead of a reader, and that a shard prefetches at once.
+/// The maximum number of chunks that are requested ahead of a reader, and that a shard prefetches at once.
 const PREFETCH_CHUNKS_MAX: usize = 32;
-/// The most downloads of a shard.
+/// The maximum number of concurrent downloads per shard.
 const DOWNLOADS_MAX: usize = 64;
 const DOWNLOAD_RETRY_MS: u64 = 20;
 const FAILURES_MAX: usize = 64;
@@ -34,7 +34,7 @@ pub(crate) type Lookup<T> = std::result::Result<T, Wait>;
 pub(crate) struct Request {
     id: ObjectId,
     chunk: Option<usize>,
-    /// Of a download among the shard's.
+    /// The shard's download slot that it occupies.
     pub slot: Option<usize>,
 }
 
@@ -52,7 +52,7 @@ pub(crate) struct Reader {
     pub loader: Loader,
     in_flight: BTreeSet<RequestKey>,
     failures: BTreeMap<RequestKey, Failure>,
-    /// The last read, from which prefetching goes on as indexes arrive.
+    /// The offset of the last read, from which prefetching continues as indexes arrive.
     position: Option<Offset>,
 }
 
@@ -69,7 +69,7 @@ impl Reader {
         let Some(mut offset) = self.position.take().filter(|offset| log.is_remote(*offset)) else { return };
         let (storage, now, cache_bytes) = (context.storage.clone(), context.now.at, context.tuning.cache_bytes);
         let mut budget = context.shared.chunks.prefetch_bytes(&storage, now, context.partition, cache_bytes);
-        // Only a reader that has come from the previous chunk is likely to go on for long.
+        // Only a reader that has come from the previous chunk is likely to continue for long.
         let is_sequential =
             log.cached_chunk(offset).is_ok_and(|it| log.cached_chunk(it.offsets().start.plus(-1)).is_ok());
         let (position, chunks) = (offset, if is_sequential { PREFETCH_CHUNKS_MAX } else { 2 });

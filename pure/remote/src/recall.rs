@@ -14,7 +14,7 @@ pub(crate) enum Recalling<D: Disk> {
     #[default]
     Idle,
     Copying(Box<Recall<D>>),
-    /// A job has it.
+    /// A job owns the recall.
     Busy {
         is_sealing: bool,
     },
@@ -69,7 +69,7 @@ impl<D: Disk> Recalling<D> {
         }
     }
 
-    /// The next attempt downloads everything again, so it waits for as long as it may.
+    /// The next attempt downloads everything again, so it uses the maximum backoff.
     fn fail(&mut self, context: &mut Context<'_, D>, error: &Error) {
         context.report(ProblemKind::Recall, error.to_string());
         let mut backoff = Backoff { attempts: u32::MAX, ..Backoff::default() };
@@ -106,10 +106,10 @@ fn copy<D: Disk>(
 }
 
 fn clear<D: Disk>(context: &mut Context<'_, D>, log: &Log<D>) -> Recalling<D> {
-    let (disk, folder) = (log.disk().clone(), log.recall_folder());
+    let (disk, directory) = (log.disk().clone(), log.recall_folder());
     context.start_in_directory(move || {
         // The next recall or log recovery removes what is left.
-        let _ = disk.remove_folder(&folder);
+        let _ = disk.remove_folder(&directory);
         Outcome::Cleared
     });
     Recalling::Busy { is_sealing: false }

@@ -74,7 +74,7 @@ pub(crate) struct RateLimiter {
 }
 
 impl RateLimiter {
-    /// The error says when to try again.
+    /// The error is the time at which to retry.
     pub fn admit(&self, now: Instant, bytes: u64, bytes_per_second: u64) -> Result<(), Instant> {
         let last_at = self.last_at.load(Relaxed);
         let cost_us = self.last_bytes.load(Relaxed).saturating_mul(1_000_000) / bytes_per_second.max(1);

@@ -68,7 +68,7 @@ fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap()
 }
 
-/// What holds for every kind of document.
+/// Checks the properties that every kind of document has.
 fn check<T: Debug + PartialEq>(kind: &str, value: &T, bytes: &[u8], decode: &dyn Fn(&[u8]) -> Decoded<T>) {
     let document = text(bytes);
     assert_eq!(decode(bytes).as_ref(), Ok(value), "{document}");

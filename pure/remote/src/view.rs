@@ -70,7 +70,7 @@ impl View {
         self.id.map(|id| id.term) == self.newest_term && (self.is_claimed || self.id.is_none())
     }
 
-    /// Whether the oldest records may have been uploaded anew since `older`. A new first page looks the same.
+    /// Whether the oldest records may have been uploaded again since `older`. A new first page looks the same.
     pub(crate) fn may_replace(&self, older: &View) -> bool {
         let first = self.manifest.extents.first();
         first.is_some_and(|first| Some(first.id) > older.id && first.base < older.manifest.end)

@@ -15,9 +15,9 @@ pub(super) struct Commit {
     manifest: Arc<Manifest>,
     /// In order, the manifest last. Empty once they are written.
     objects: Vec<(String, Bytes)>,
-    /// What the previous manifest refers to and this one does not.
+    /// The keys that the previous manifest refers to and this one does not.
     garbage: Vec<String>,
-    /// There is more of that than its keys are known.
+    /// There is more garbage than the known keys.
     needs_sweep: bool,
 }
 
@@ -49,7 +49,7 @@ impl<F: log::DiskFile> Writer<F> {
             && first.end > log.start_offset()
             && let Ok(segments) = reader.page(context, first)
         {
-            // Retention goes on segment by segment.
+            // Retention proceeds segment by segment.
             let mut manifest = current.clone();
             manifest.extents.splice(..1, segments.iter().copied());
             let page = context.keys.document(first);
@@ -82,8 +82,8 @@ impl<F: log::DiskFile> Writer<F> {
         mut manifest: Manifest,
         leader: Option<Leader>,
     ) -> &mut Commit {
-        let folder = &log.identity().folder;
-        manifest.topic = folder.rsplit_once('-').map_or("", |(topic, _)| topic).into();
+        let directory = &log.identity().folder;
+        manifest.topic = directory.rsplit_once('-').map_or("", |(topic, _)| topic).into();
         let mut expired = Vec::new();
         if let Some(leader) = leader {
             manifest.high_watermark = leader.high_watermark;

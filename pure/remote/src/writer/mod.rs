@@ -63,7 +63,7 @@ pub(crate) struct Writer<F> {
     pub epoch: LeaderEpoch,
     pub is_read_only: bool,
     phase: Phase,
-    /// The last id that was given out.
+    /// The last id that was assigned.
     last_id: ObjectId,
     /// A step of the claim or of a commit is running.
     is_busy: bool,
@@ -73,7 +73,7 @@ pub(crate) struct Writer<F> {
     schedule: Schedule,
     /// The copy of a compacted log that replaces the manifest once it is complete.
     rebuild: Option<Manifest>,
-    /// Compaction has been told to keep the tombstones that are not uploaded.
+    /// Compaction keeps the tombstones that are not uploaded.
     keeps_tombstones: bool,
     /// The log end offset at that time, if there was a copy. Compaction may have removed any tombstone below it: the cleaner's
     /// offset does not survive a crash, and a replica that copied a compacted log has none.
@@ -284,7 +284,7 @@ fn start<D: Disk>(
     context.start(class, move |bucket| job::Outcome::Written(token, work(bucket)));
 }
 
-/// Whether the topic wants nothing in the bucket, and needs nothing from it.
+/// Whether the topic neither uploads to the bucket nor needs anything from it.
 fn is_discarded<D: Disk>(log: &Log<D>) -> bool {
     let remote = log.config().remote;
     !remote.uploads && !remote.is_tiered && !log.has_remote_records()

@@ -11,7 +11,7 @@ use log::{ChunkSummary, Disk, DiskFile, Exported, Log, Range};
 use std::sync::Arc;
 use types::{Instant, Offset};
 
-/// The most requests of one upload at a time.
+/// The maximum number of concurrent requests per upload.
 const IN_FLIGHT_MAX: usize = 4;
 /// How long an overdue upload may take before it counts as lag, unless the upload interval is longer.
 const LAG_MIN_MS: u64 = 30_000;
@@ -30,7 +30,7 @@ struct Transfer<F> {
     exported: Exported<F>,
     index: Arc<Index>,
     segment: Extent,
-    /// The parts, and then the index.
+    /// The number of requests started: the parts, and then the index.
     started: u32,
     in_flight: usize,
 }
@@ -196,7 +196,7 @@ impl<F: DiskFile> Writer<F> {
         }
     }
 
-    /// A failed upload is given up, so that it cannot keep its slot from other partitions.
+    /// A failed upload is abandoned, so that it cannot keep its slot from other partitions.
     pub(super) fn uploaded<D: Disk<File = F>>(
         &mut self,
         context: &mut Context<'_, D>,
@@ -263,7 +263,7 @@ fn may_rebuild<D: Disk>(log: &Log<D>, current: &Manifest, stable: Offset) -> boo
 }
 
 impl<F: DiskFile> Transfer<F> {
-    /// The error says when the rate limit allows it.
+    /// The error is the time at which the rate limit allows it.
     fn start_next<D: Disk<File = F>>(
         &mut self,
         context: &mut Context<'_, D>,
@@ -319,8 +319,8 @@ fn put_part<F: DiskFile>(
     bucket.put(key, bytes.into())
 }
 
-/// glibc keeps freed blocks of up to 32 MiB in the arena of each thread that has used one, and returns larger ones to the system.
-/// The capacity beyond `length` is never touched, so it takes no memory.
+/// glibc keeps freed blocks of up to 32 MiB in the arena of each thread that has used one, and returns larger ones to
+/// the kernel. The capacity beyond `length` is never touched, so it takes no memory.
 fn part_buffer(length: usize) -> Vec<u8> {
     let mut bytes = vec![0; if length < 1 << 20 { length } else { length.max(33 << 20) }];
     bytes.truncate(length);
