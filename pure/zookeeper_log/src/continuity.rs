@@ -20,7 +20,7 @@ impl ZooKeeperLog {
         self.continuity.position = Some(position);
     }
 
-    /// What ZooKeeper has lost, while this broker is suspended for it.
+    /// Describes the lost metadata, while this broker is suspended because of it.
     #[must_use]
     pub fn data_loss(&self) -> Option<String> {
         if let Some(position) = self.position().filter(|_| self.continuity.is_rolled_back) {
@@ -58,7 +58,7 @@ impl ZooKeeperLog {
         self.continuity.is_verified = false;
         self.cancel(Purpose::needs_admission);
         self.partial = PartialRead::default();
-        self.forget_vote();
+        self.drop_candidacy();
         self.resign(None);
     }
 

@@ -8,11 +8,11 @@ use crate::znodes::{Controller, EPOCH};
 use quorum::LeaderView;
 use types::{LeaderEpoch, NodeId};
 
-/// How soon an election is tried anew that could not be held.
+/// The backoff before a failed election is retried.
 const RETRY_MS: u64 = 1_000;
 
 impl ZooKeeperLog {
-    /// `/controller` as it is; the inner `None` is no broker of ours.
+    /// Handles the current `/controller`. The inner `None` is a broker that is not Vltava.
     pub(crate) fn on_controller(&mut self, controller: Option<Option<Controller>>) {
         match controller {
             None => {
@@ -37,7 +37,8 @@ impl ZooKeeperLog {
                 }
             }
             Some(Some(controller)) => {
-                // It is from this node's last run, and nobody else may know yet that it is over.
+                // A znode with this node's id is left from its previous run, which other brokers may not know has
+                // ended.
                 let (is_own, epoch) = (controller.view.leader == Some(self.config.node), controller.view.epoch);
                 self.resign((!is_own).then_some(controller.view));
                 if is_own {
@@ -47,10 +48,10 @@ impl ZooKeeperLog {
         }
     }
 
-    /// Stands for the epoch after the last one.
+    /// Runs for the epoch after the last one.
     pub(crate) fn start_election(&mut self, last: Option<(LeaderEpoch, i32)>) {
-        // What was asked before the last election may be answered after it: who holds the office would take its own mark for
-        // somebody else's, and give it up.
+        // A request from before the last election may complete after it. The active controller would then mistake its
+        // own znode for another's, and resign.
         if self.writer.is_some() || self.election.elected.is_some() {
             return;
         }
@@ -60,7 +61,7 @@ impl ZooKeeperLog {
             )));
             return self.send_later(Purpose::Epoch, RETRY_MS);
         };
-        // A quorum may have counted on meanwhile.
+        // A KRaft quorum may have used higher epochs meanwhile.
         let epoch = epoch.max(self.last_epoch).max(self.election.epoch_floor);
         self.election.attempts += 1;
         let attempt = format!("{}-{}", self.config.run, self.election.attempts);
@@ -70,8 +71,8 @@ impl ZooKeeperLog {
         self.send(Purpose::Elect);
     }
 
-    /// A quorum had the metadata until now, with these epochs. Who was elected meanwhile by what is here, as after a start,
-    /// stands again.
+    /// Records the last epoch of the KRaft quorum that had the metadata until now. A node that was meanwhile elected
+    /// with a lower or equal epoch, as after a start, runs again.
     pub(crate) fn raise_epoch_floor(&mut self, epoch_floor: LeaderEpoch) {
         self.election.epoch_floor = epoch_floor;
         if self.election.elected.is_some_and(|(epoch, _)| epoch <= epoch_floor) {
@@ -87,13 +88,14 @@ impl ZooKeeperLog {
         }
     }
 
-    /// The election was not held, because of what is there: somebody else's, or only a mark that is there or not.
+    /// The election transaction failed: another broker won, or the assumption about whether `MARK` exists was wrong.
     pub(crate) fn not_elected(&mut self, refused_at: usize) {
         self.election.has_mark ^= refused_at == 2;
         self.send(Purpose::Controller);
     }
 
-    /// `/controller` is this node's, though it was never answered so: the epoch must be, too, or another has been elected since.
+    /// `/controller` is this node's, but the response was lost. The epoch must match too, or another node has been
+    /// elected since.
     pub(crate) fn verify(&mut self, last: Option<(LeaderEpoch, i32)>) {
         match (last, &self.election.candidacy) {
             (Some((epoch, version)), Some((controller, _))) if controller.view.epoch == epoch => {
@@ -103,17 +105,17 @@ impl ZooKeeperLog {
         }
     }
 
-    /// `version` is that of the epoch's node, where it was read.
+    /// `version` is that of the epoch znode, if it was read.
     pub(crate) fn elected(&mut self, version: Option<i32>) {
         let (controller, before) = self.election.candidacy.as_ref().expect("an elected node was a candidate");
         self.election.elected = Some((controller.view.epoch, version.unwrap_or(before + 1)));
-        // Nobody else writes any more: what is there now is all.
+        // All other writers are fenced, so the log is complete as it is now.
         self.restart_read();
         // The election may have been in flight when the quorum's last epoch became known.
         self.raise_epoch_floor(self.election.epoch_floor);
     }
 
-    /// All that was committed before the election has been handed out.
+    /// Becomes the active controller if elected, once everything committed before the election has been delivered.
     pub(crate) fn become_controller(&mut self) -> bool {
         let Some((epoch, fence)) = self.election.elected.take() else { return false };
         self.writer = Some(WriteQueue::new(epoch, fence, self.applied, self.snapshot, self.config.node_bytes));
@@ -122,8 +124,8 @@ impl ZooKeeperLog {
         true
     }
 
-    /// The session that stood for election is over. Its `/controller` may be there for a while, and is nobody's.
-    pub(crate) fn forget_vote(&mut self) {
+    /// Drops the candidacy of an ended session. Its `/controller` may exist for a while, but has no owner.
+    pub(crate) fn drop_candidacy(&mut self) {
         self.election.candidacy = None;
     }
 

@@ -8,13 +8,13 @@ use types::{LeaderEpoch, NodeId, Offset, Uuid};
 #[derive(Clone, Debug)]
 pub struct Config {
     pub node: NodeId,
-    /// The disk that would hold the log in a quorum.
+    /// The directory id that it would have as a KRaft voter.
     pub directory: Uuid,
-    /// Where the others reach this node.
+    /// This node's controller endpoint.
     pub endpoint: Endpoint,
-    /// What Kafka's tools read of this broker.
+    /// The broker registration that Kafka's tools read.
     pub registration: Bytes,
-    /// This run of the process.
+    /// The incarnation id of the process.
     pub run: Uuid,
     /// The maximum size of a znode. Larger data is split into parts.
     pub node_bytes: usize,
@@ -23,15 +23,15 @@ pub struct Config {
 /// An event for the log.
 #[derive(Debug)]
 pub enum Input {
-    /// A session with ZooKeeper begins; each has a higher number.
+    /// A ZooKeeper session has started. Session numbers increase.
     Session(u32),
     /// The session expired: pending requests, watches and ephemeral znodes are gone.
     Expired,
     /// The response to the request with this token.
     Done { token: u64, result: Result<Answer, Failure> },
-    /// What `Operation::Watch` was asked about has changed.
+    /// The znode of an `Operation::Watch` has changed.
     Changed { token: u64 },
-    /// It is `next_wake`.
+    /// The time of `next_wake` has come.
     Wake,
 }
 
@@ -56,10 +56,11 @@ pub enum Output {
     BecameLeader { epoch: LeaderEpoch },
     /// This node is no longer the controller. Its uncommitted records may be lost.
     Resigned { epoch: LeaderEpoch },
-    /// The log ends here, and goes on in a quorum with these voters. Should it come back, `LoadSnapshot` tells.
+    /// The log ends here and continues in a KRaft quorum with these voters. After a migration back, `LoadSnapshot`
+    /// follows.
     Moved { id: SnapshotId, voters: Vec<Voter> },
-    /// For the operator.
+    /// A message for the operator.
     Note(String),
-    /// Nothing more can be done with this log.
+    /// The log can no longer be used.
     Fatal { reason: String },
 }

@@ -1,5 +1,5 @@
-//! The format of a broker's local copy of the log: checksummed frames, of which the first holds a snapshot and each later one the
-//! records committed since. Knows no disk.
+//! The format of a broker's local copy of the log: checksummed frames, of which the first holds a snapshot and each
+//! later one the records committed since. Performs no I/O.
 
 use crate::position::{Position, checksum};
 use crate::znodes::after;

@@ -28,13 +28,13 @@ impl ZooKeeperLog {
                 self.in_flight.clear();
                 self.watched.clear();
                 self.delayed.clear();
-                // Half a batch is read anew.
+                // A partially read batch is read again.
                 self.partial = PartialRead::default();
-                self.forget_vote();
+                self.drop_candidacy();
                 self.resign(None);
             }
             Input::Done { token, result } => {
-                // Of a session that is over, or not wanted any more.
+                // Ignore responses from an ended session, and to cancelled requests.
                 let Some(purpose) = self.in_flight.remove(&token) else { return };
                 if matches!(purpose, Purpose::Pointer | Purpose::Controller | Purpose::Await) && result.is_ok() {
                     self.watched.insert(token, purpose.clone());
@@ -56,11 +56,11 @@ impl ZooKeeperLog {
     }
 
     fn on_response(&mut self, purpose: Purpose, result: Result<Answer, Failure>) {
-        let answer = match result {
-            Ok(answer) => Ok(answer),
+        let response = match result {
+            Ok(response) => Ok(response),
             Err(Failure::Expired) => return,
             Err(Failure::Lost) => {
-                // Who was elected says whether it was this node.
+                // Reading `/controller` shows whether this node won.
                 let next = if purpose == Purpose::Elect { Purpose::Controller } else { purpose };
                 return self.send_later(next, RETRY_MS);
             }
@@ -71,7 +71,7 @@ impl ZooKeeperLog {
             }
             Err(Failure::Refused { at }) => Err(at),
         };
-        match (purpose, answer) {
+        match (purpose, response) {
             (Purpose::Register, Err(_)) => self.send(Purpose::Registrant),
             (Purpose::Register, Ok(_)) => self.registered(),
             (Purpose::Registrant, Ok(Answer::Node(node))) => self.on_registrant(node.as_ref()),
@@ -102,12 +102,12 @@ impl ZooKeeperLog {
             (Purpose::BatchPart(_), Ok(Answer::Node(part))) => self.take_batch_part(part.map(|node| node.data)),
             (Purpose::SnapshotPart(_), Ok(Answer::Node(part))) => self.take_snapshot_part(part.map(|node| node.data)),
             (Purpose::Candidate(id), Ok(Answer::Node(node))) => self.on_candidate(id, node.as_ref()),
-            (purpose, answer) => self.on_write_response(purpose, answer),
+            (purpose, response) => self.on_write_response(purpose, response),
         }
     }
 }
 
-/// The epoch that `/controller_epoch` has, and its version.
+/// The epoch in `/controller_epoch`, and the znode's version.
 fn epoch_of(node: &Node) -> Option<(LeaderEpoch, i32)> {
     let epoch = std::str::from_utf8(&node.data).ok()?.trim().parse().ok()?;
     Some((LeaderEpoch(epoch), node.version))

@@ -10,24 +10,24 @@ use crate::znodes::voter;
 use quorum::SnapshotId;
 use types::{LeaderEpoch, NodeId};
 
-/// As many vote at first, where there are so many brokers. Two would need each other, and one would do.
+/// The initial number of voters, if there are enough brokers. Otherwise there is one: two would depend on each other.
 const VOTERS: usize = 3;
 
-/// How soon brokers are looked for again that do not all have a session.
-const AGAIN_MS: u64 = 500;
+/// The backoff before the voters are looked up again, if too few brokers have a session.
+const RETRY_MS: u64 = 500;
 
 impl ZooKeeperLog {
-    /// As the controller, ends the log and picks the first voters from `living`. Call it repeatedly until
+    /// As the controller, ends the log and picks the first voters from `live_brokers`. Call it repeatedly until
     /// `Output::Moved`: appends continue while it waits for those brokers to register.
-    pub fn end(&mut self, living: &[NodeId]) {
+    pub fn end(&mut self, live_brokers: &[NodeId]) {
         let (own, now) = (self.as_voter(), self.now.at);
         let Some(writer) = &mut self.writer else { return };
-        if matches!(&writer.migration, Some(Migration::Again { at }) if *at <= now) {
+        if matches!(&writer.migration, Some(Migration::Retry { at }) if *at <= now) {
             writer.migration = None;
         }
         if writer.migration.is_none() {
-            // The last one is taken first.
-            let candidates: Vec<NodeId> = living.iter().copied().filter(|id| *id != own.id).rev().collect();
+            // Reversed, because candidates are taken from the end.
+            let candidates: Vec<NodeId> = live_brokers.iter().copied().filter(|id| *id != own.id).rev().collect();
             let wanted = if candidates.len() + 1 < VOTERS { 1 } else { VOTERS };
             writer.migration = Some(Migration::Gathering { candidates, wanted, voters: vec![own] });
             self.gather();
@@ -35,7 +35,7 @@ impl ZooKeeperLog {
     }
 
     fn gather(&mut self) {
-        let again_at = self.now.at.plus_ms(AGAIN_MS);
+        let retry_at = self.now.at.plus_ms(RETRY_MS);
         let Some(writer) = &mut self.writer else { return };
         let Some(Migration::Gathering { candidates, wanted, voters }) = &mut writer.migration else { return };
         if voters.len() == *wanted {
@@ -44,11 +44,11 @@ impl ZooKeeperLog {
         }
         match candidates.last().copied() {
             Some(next) => self.send(Purpose::Candidate(next)),
-            None => writer.migration = Some(Migration::Again { at: again_at }),
+            None => writer.migration = Some(Migration::Retry { at: retry_at }),
         }
     }
 
-    /// A broker that may vote, as it is registered.
+    /// Handles the registration of a candidate voter.
     pub(crate) fn on_candidate(&mut self, id: NodeId, registered: Option<&Node>) {
         let Some(writer) = &mut self.writer else { return };
         if let Some(Migration::Gathering { candidates, voters, .. }) = &mut writer.migration {
@@ -66,14 +66,14 @@ impl ZooKeeperLog {
         }
     }
 
-    /// Whether the log has gone on elsewhere and could come back, for this node has a session.
+    /// Whether the metadata has moved to KRaft and can be migrated back, which requires this node's session.
     #[must_use]
     pub fn may_come_back(&self) -> bool {
         self.has_ended && self.is_admitted()
     }
 
-    /// The log comes back, and this node has all of it up to here, which nobody can read here before there is a snapshot. The next
-    /// office has an epoch that was not `epoch_floor` before.
+    /// Resumes the log after a migration back. This node has all records up to `id`, which others cannot read here
+    /// until a snapshot is written. The next controller epoch will be above `epoch_floor`.
     pub fn resume(&mut self, id: SnapshotId, epoch_floor: LeaderEpoch) {
         (self.applied, self.last_epoch) = (id.end_offset, id.epoch);
         (self.has_ended, self.resumed) = (false, id.end_offset);

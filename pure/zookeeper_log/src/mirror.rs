@@ -7,19 +7,19 @@ use crate::operation::Answer;
 use crate::purpose::Purpose;
 use crate::state::ZooKeeperLog;
 
-/// What waits at most; beyond it, others see an older state.
+/// The maximum number of queued updates. Beyond it, external tools see an older state.
 const WAITING_MAX: usize = 1_000_000;
 
 impl ZooKeeperLog {
     /// Queues updates of Kafka's znodes, if this node is the controller.
-    pub fn show(&mut self, shown: Vec<Shown>) {
+    pub fn show(&mut self, updates: Vec<Shown>) {
         let Some(writer) = &mut self.writer else { return };
-        if writer.mirror.waiting.len() + shown.len() > WAITING_MAX {
+        if writer.mirror.waiting.len() + updates.len() > WAITING_MAX {
             let text = "too many updates are waiting for ZooKeeper; the znodes that Kafka tools read are out of date";
             return self.outputs.push(Output::Note(text.to_owned()));
         }
         let is_busy = !writer.mirror.is_done();
-        writer.mirror.waiting.extend(shown);
+        writer.mirror.waiting.extend(updates);
         if !is_busy {
             self.mirror_next();
         }
@@ -34,7 +34,7 @@ impl ZooKeeperLog {
         reads.into_iter().for_each(|purpose| self.send(purpose));
     }
 
-    /// Whether all that this node has decided is written, and shown to others.
+    /// Whether all of this node's changes are written and mirrored.
     #[must_use]
     pub fn is_settled(&self) -> bool {
         self.writer.as_ref().is_none_or(|writer| writer.is_idle() && writer.mirror.is_done())
@@ -53,14 +53,14 @@ impl ZooKeeperLog {
         }
     }
 
-    /// The error is the number of the change that was refused, behind the one that checks the epoch.
-    pub(crate) fn mirrored(&mut self, purpose: &Purpose, answer: Result<Answer, usize>) {
+    /// Handles a mirroring response. The error is the index of the rejected change; the epoch check has index 0.
+    pub(crate) fn mirrored(&mut self, purpose: &Purpose, response: Result<Answer, usize>) {
         let Some(writer) = &mut self.writer else { return };
         let mirror = &mut writer.mirror;
-        match (purpose, answer) {
+        match (purpose, response) {
             (Purpose::MirrorRead(path), Ok(Answer::Node(node))) => mirror.compare(path, node.as_ref()),
             (Purpose::MirrorList(path), Ok(Answer::Names(names))) => mirror.sweep(path, names),
-            (_, answer) => mirror.complete_changes(answer.err().map(|at| at - 1)),
+            (_, response) => mirror.complete_changes(response.err().map(|at| at - 1)),
         }
         if mirror.reading.is_empty() {
             self.mirror_next();

@@ -6,8 +6,8 @@ use crate::znodes::{NODE_BYTES_MAX, ZNODE_BYTES_MAX};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Nodes that are looked at, or changed, at once; what they are to hold must fit one request.
-const AT_ONCE: usize = 200;
+/// The maximum number of znodes that are read or changed at once. Their data must also fit one request.
+const ZNODES_PER_ROUND_MAX: usize = 200;
 /// Skipped znodes that are remembered for the operator.
 const SKIPPED_MAX: usize = 1_000;
 
@@ -17,11 +17,11 @@ pub enum Shown {
         path: String,
         data: Bytes,
     },
-    /// With all below.
+    /// Removes a znode recursively.
     Remove {
         path: String,
     },
-    /// Removes what is right below a folder, but these names.
+    /// Removes all children of `folder` except `names`.
     Keep {
         folder: String,
         names: BTreeSet<String>,
@@ -44,7 +44,7 @@ impl Shown {
         self.path().len() + if let Shown::Put { data, .. } = self { data.len() } else { 0 }
     }
 
-    /// What ZooKeeper is asked first.
+    /// The read that precedes the update.
     fn read_request(&self) -> Purpose {
         match self {
             Shown::Put { path, .. } => Purpose::MirrorRead(path.clone()),
@@ -57,9 +57,9 @@ impl Shown {
 #[derive(Default)]
 pub(crate) struct MirrorQueue {
     pub waiting: VecDeque<Shown>,
-    /// What is looked at now, by path: all of it is put, or none.
+    /// The updates being read, by path. Either all are puts, or none.
     pub reading: BTreeMap<String, Shown>,
-    /// What that leads to, by path: some are made or set, or some are removed.
+    /// The resulting changes, by path: either creates and sets, or deletes.
     pub changes: BTreeMap<String, Change>,
     /// ZooKeeper has denied one of `changes`: they are written one by one to find it.
     is_isolating: bool,
@@ -68,26 +68,28 @@ pub(crate) struct MirrorQueue {
 }
 
 impl MirrorQueue {
-    /// Whether others see all that this node was given to show.
+    /// Whether all queued updates are written.
     pub fn is_done(&self) -> bool {
         self.waiting.is_empty() && self.reading.is_empty() && self.changes.is_empty()
     }
 
-    /// Whether the changes remove nodes.
+    /// Whether the changes are deletes.
     fn removes(&self) -> bool {
         matches!(self.changes.values().next(), Some(Change::Delete { .. }))
     }
 
-    /// Takes what is next in line, of a path only what was said last. Nothing, where changes have to be written first.
+    /// Starts the next reads, keeping only the last update of each path. Empty if changes must be written first.
     pub fn next_reads(&mut self) -> Vec<Purpose> {
         let mut bytes = 0;
         while let Some(next) = self.waiting.front() {
             bytes += next.bytes();
             let fits = match self.reading.values().next() {
-                // What goes is listed to its end first.
+                // A subtree is listed completely before it is deleted.
                 None => self.changes.is_empty() || self.removes() && !next.is_put(),
                 Some(other) => {
-                    other.is_put() == next.is_put() && self.reading.len() < AT_ONCE && bytes <= NODE_BYTES_MAX
+                    other.is_put() == next.is_put()
+                        && self.reading.len() < ZNODES_PER_ROUND_MAX
+                        && bytes <= NODE_BYTES_MAX
                 }
             };
             if !fits {
@@ -99,7 +101,7 @@ impl MirrorQueue {
         self.reading.values().map(Shown::read_request).collect()
     }
 
-    /// A node as others see it.
+    /// Compares a znode's current data with its update.
     pub fn compare(&mut self, path: &str, node: Option<&Node>) {
         let Some(Shown::Put { path, data }) = self.reading.remove(path) else { return };
         let change = match node {
@@ -132,7 +134,7 @@ impl MirrorQueue {
         }
     }
 
-    /// What is below a node that goes, or of which only some is kept.
+    /// Handles the children of a znode that is removed, or that keeps only some of them.
     pub fn sweep(&mut self, path: &str, mut names: Vec<String>) {
         match self.reading.remove(path) {
             Some(Shown::Remove { path }) => drop(self.changes.insert(path.clone(), Change::Delete { path })),
@@ -142,9 +144,9 @@ impl MirrorQueue {
         names.iter().for_each(|name| self.waiting.push_front(Shown::Remove { path: format!("{path}/{name}") }));
     }
 
-    /// What is written next, as one: a node is made before what is below it, and goes after that.
+    /// The next transaction. A znode is created before its children and deleted after them.
     pub fn next_changes(&self) -> Vec<Change> {
-        let count = if self.is_isolating { 1 } else { AT_ONCE };
+        let count = if self.is_isolating { 1 } else { ZNODES_PER_ROUND_MAX };
         let mut bytes = 0;
         let fits = |change: &&Change| {
             let is_first = bytes == 0;
@@ -157,8 +159,8 @@ impl MirrorQueue {
         }
     }
 
-    /// The next changes were made. Where one was refused, only that is done with: it is so already, or the next controller puts it
-    /// right.
+    /// Completes the next changes. If one was rejected, only that one is dropped: it is either applied already, or the
+    /// next controller corrects it.
     pub fn complete_changes(&mut self, refused: Option<usize>) {
         let done = self.next_changes();
         let done = refused.map_or(&done[..], |at| done.get(at..=at).unwrap_or_default());

@@ -11,17 +11,17 @@ use std::collections::BTreeMap;
 use types::codec::DecodeError;
 use types::{LeaderEpoch, Offset};
 
-/// Nodes with their data, by their paths below the cluster's own.
+/// Znode data by path, relative to the cluster's chroot.
 pub type Tree = BTreeMap<String, Vec<u8>>;
 
-/// What is right below a folder, by the names there.
+/// The direct children of a znode, by name.
 pub(crate) fn below<'a>(
     tree: &'a Tree,
-    folder: &str,
+    parent: &str,
 ) -> impl DoubleEndedIterator<Item = (&'a str, &'a [u8])> + use<'a> {
-    let (lead, end) = (format!("{folder}/"), format!("{folder}0"));
-    let within = tree.range(lead.clone()..end);
-    let named = within.map(move |(path, data)| (&path[lead.len()..], data.as_slice()));
+    let (prefix, end) = (format!("{parent}/"), format!("{parent}0"));
+    let within = tree.range(prefix.clone()..end);
+    let named = within.map(move |(path, data)| (&path[prefix.len()..], data.as_slice()));
     named.filter(|(name, _)| !name.contains('/'))
 }
 
@@ -29,22 +29,23 @@ fn epoch(tree: &Tree, path: &str) -> Option<i32> {
     std::str::from_utf8(tree.get(path)?).ok()?.trim().parse().ok()
 }
 
-/// Of the last controller, Kafka's or ours.
+/// The epoch of the last controller, whether Kafka or Vltava.
 #[must_use]
 pub fn last_epoch(tree: &Tree) -> LeaderEpoch {
     LeaderEpoch(epoch(tree, EPOCH).unwrap_or(0))
 }
 
-/// Whether Kafka has gone on with the cluster since brokers of ours had it: its controller was elected last.
+/// Whether Kafka has run the cluster since Vltava did: the last elected controller was Kafka's.
 #[must_use]
 pub fn is_overtaken(tree: &Tree) -> bool {
-    // Those of an older program leave no mark. While they run beside newer ones, their batches tell of them.
+    // Brokers of an older release do not write `MARK`. While they run beside newer ones, their batches show their
+    // epochs.
     let written = below(tree, LOG).rfind(|(name, _)| is_batch(name)).and_then(|(_, data)| epoch_of_batch(data));
     let ours = epoch(tree, MARK).map(|marked| marked.max(written.map_or(0, |epoch| epoch.0)));
     epoch(tree, EPOCH).zip(ours).is_some_and(|(last, ours)| ours < last)
 }
 
-/// All records that lead to the last state; none where the log has gone on elsewhere, or never began.
+/// All records of the latest state; empty if the log has moved to KRaft or never began.
 pub fn read_at_rest(tree: &Tree) -> Result<Vec<Bytes>, DecodeError> {
     let node = |path: String| Bytes::from(tree.get(&path).cloned().unwrap_or_default());
     let (mut offset, mut records) = (Offset::ZERO, Vec::new());
@@ -69,9 +70,9 @@ pub fn read_at_rest(tree: &Tree) -> Result<Vec<Bytes>, DecodeError> {
     Ok(records)
 }
 
-/// What has to be changed so that others see this, in order.
+/// The changes, in order, that apply `updates` to `tree`.
 #[must_use]
-pub fn differences(shown: Vec<Shown>, tree: &Tree) -> Vec<Change> {
+pub fn differences(updates: Vec<Shown>, tree: &Tree) -> Vec<Change> {
     let mut changes = Vec::new();
     let mut remove = |path: &str| {
         let within = tree.range(format!("{path}/")..format!("{path}0"));
@@ -79,17 +80,17 @@ pub fn differences(shown: Vec<Shown>, tree: &Tree) -> Vec<Change> {
         changes.extend(tree.get(path).map(|_| Change::Delete { path: path.to_owned() }));
     };
     let mut puts = Vec::new();
-    for shown in shown {
-        match shown {
+    for update in updates {
+        match update {
             Shown::Put { path, data } => match tree.get(&path) {
-                Some(there) if *there == data => {}
+                Some(current) if *current == data => {}
                 Some(_) => puts.push(Change::Set { path, data, version: None }),
                 None => puts.push(Change::Create { path, data, is_ephemeral: false }),
             },
             Shown::Remove { path } => remove(&path),
             Shown::Keep { folder, names } => {
-                let gone = below(tree, &folder).filter(|(name, _)| !names.contains(*name));
-                gone.for_each(|(name, _)| remove(&format!("{folder}/{name}")));
+                let obsolete = below(tree, &folder).filter(|(name, _)| !names.contains(*name));
+                obsolete.for_each(|(name, _)| remove(&format!("{folder}/{name}")));
             }
         }
     }
@@ -126,7 +127,7 @@ mod tests {
         let mut tree: Tree = begin_with(&first).into_iter().map(|(path, data)| (path, data.to_vec())).collect();
         batch(&mut tree, 2, 4, &["c", "d"], NODE_BYTES_MAX);
         batch(&mut tree, 4, 5, &["eeeeee"], 3);
-        // What is behind a gap was never committed.
+        // Records after a gap were never committed.
         batch(&mut tree, 9, 5, &["z"], NODE_BYTES_MAX);
         assert_eq!(read_at_rest(&tree).map(|all| all.concat()), Ok(b"abcdeeeeee".to_vec()));
         let endpoint = Endpoint { host: Text::from_static("localhost"), port: 1 };
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_of_kafkas_is_noticed() {
+    fn an_election_by_kafka_is_detected() {
         let check = |epoch: &str, mark: &str, written: i32| {
             let mut tree = tree(&[(EPOCH, epoch), (MARK, mark)]);
             batch(&mut tree, 7, written, &["a"], NODE_BYTES_MAX);
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_is_changed_from_the_leaves_up_and_from_the_root_down() {
+    fn znodes_are_deleted_bottom_up_and_created_top_down() {
         let tree = tree(&[("/t", ""), ("/t/a", "1"), ("/t/a/b", ""), ("/t/a-b", ""), ("/t/c", "3"), ("/u", "")]);
         let put = |path: &str, data: &'static str| Shown::Put { path: path.to_owned(), data: Bytes::from(data) };
         let kept = Shown::Keep { folder: "/t".to_owned(), names: ["c".to_owned()].into() };

@@ -4,30 +4,30 @@ use bytes::Bytes;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Answered by `Answer::Node`.
+    /// Returns `Answer::Node`.
     Read { path: String },
-    /// As `Read`; `Input::Changed` follows once, when the node is made, changed or removed after that.
+    /// Like `Read`, and `Input::Changed` follows once when the znode is next created, changed or deleted.
     Watch { path: String },
-    /// Answered by `Answer::Names`; there are none below a node that is not there.
+    /// Returns `Answer::Names`, which is empty if the znode does not exist.
     List { path: String },
-    /// All of it happens, or nothing. Answered by `Answer::Written`.
+    /// An atomic transaction. Returns `Answer::Written`.
     Write(Vec<Change>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Change {
-    /// Changes nothing: fails where the node has another version.
+    /// Changes nothing, but fails if the znode has another version.
     Check {
         path: String,
         version: i32,
     },
-    /// An ephemeral node goes with the session.
+    /// An ephemeral znode is deleted when the session ends.
     Create {
         path: String,
         data: Bytes,
         is_ephemeral: bool,
     },
-    /// Raises the version by one. Without one, any is right.
+    /// Increments the version. `None` matches any version.
     Set {
         path: String,
         data: Bytes,
@@ -39,7 +39,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// What the node is to hold.
+    /// The size of the data to write.
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {
@@ -61,7 +61,7 @@ impl Change {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// None where there is no such node.
+    /// `None` if the znode does not exist.
     Node(Option<Node>),
     Names(Vec<String>),
     Written,
@@ -75,12 +75,12 @@ pub struct Node {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// The connection broke: a change may have been made or not.
+    /// The connection was lost, so a write may or may not have been applied.
     Lost,
-    /// The session is over; `Input::Expired` comes, too.
+    /// The session has expired; `Input::Expired` is also delivered.
     Expired,
-    /// The change of this number could not be made, because of what is there. Nothing was changed.
+    /// The change at this index conflicts with the current state. Nothing was changed.
     Refused { at: usize },
-    /// Asking again does not help: no right to do so, too large.
+    /// A permanent error, such as missing authorization or an oversized request.
     Denied(String),
 }

@@ -6,7 +6,7 @@ use types::{LeaderEpoch, NodeId};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Purpose {
     Register,
-    /// Who has this broker's id.
+    /// Reads the registration that holds this broker's id.
     Registrant,
     /// The last znode that was applied.
     Position,
@@ -21,19 +21,19 @@ pub(crate) enum Purpose {
     Pointer,
     /// Reads and watches `/controller`.
     Controller,
-    /// The last epoch, to stand for the next one.
+    /// Reads the last epoch, to run for the next one.
     Epoch,
     Elect,
-    /// Whether a vote without an answer was won.
+    /// Checks whether an election whose response was lost was won.
     Verify,
     /// Releases the stale `/controller` of this epoch. The epoch is read first, so that a later controller is not
     /// removed.
     Clear(LeaderEpoch),
-    /// By the version of the epoch.
+    /// Deletes `/controller` if the epoch znode still has this version.
     ClearNow(i32),
-    /// The next batch, if it is there.
+    /// Reads the next batch, if it exists.
     Next,
-    /// The same, to be told when it is.
+    /// Like `Next`, with a watch.
     Await,
     BatchPart(usize),
     SnapshotPart(usize),
@@ -41,12 +41,12 @@ pub(crate) enum Purpose {
     WriteBatch,
     WriteSnapshotPart(usize),
     WritePointer,
-    /// A broker that may vote in a quorum.
+    /// Reads the registration of a candidate voter.
     Candidate(NodeId),
     WriteEnd,
     ListBatches,
     ListSnapshots,
-    /// What nobody needs any more.
+    /// Deletes obsolete znodes.
     Sweep(Vec<String>),
     /// Mirroring: read a znode, list its children, write changes.
     MirrorRead(String),

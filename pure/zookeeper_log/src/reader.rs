@@ -11,7 +11,7 @@ use types::Offset;
 use types::codec::DecodeError;
 
 impl ZooKeeperLog {
-    /// There may be a newer snapshot, or a next batch.
+    /// Checks for a newer snapshot or the next batch.
     pub(crate) fn poll_log(&mut self) {
         let is_busy = self.partial.batch.is_some() || self.partial.snapshot.is_some();
         if self.writer.is_none() && !is_busy {
@@ -19,7 +19,7 @@ impl ZooKeeperLog {
         }
     }
 
-    /// What was asked before does not count any more.
+    /// Cancels the pending reads and starts again.
     pub(crate) fn restart_read(&mut self) {
         self.cancel(Purpose::is_reading);
         self.partial = PartialRead::default();
@@ -28,14 +28,14 @@ impl ZooKeeperLog {
 
     /// There is no next batch.
     pub(crate) fn on_log_end(&mut self) {
-        // Where the snapshot is not known, its pointer is asked for, and the log is read on after that.
+        // If the snapshot is not known, its pointer is being read, and reading the log resumes after that.
         if self.knows_snapshot() && !self.skip_to_snapshot() {
             let checks = self.election.elected.is_some() || self.continuity.gap.is_some();
             self.send(if checks { Purpose::Gap } else { Purpose::Await });
         }
     }
 
-    /// Goes on from the snapshot, where that has more than was read.
+    /// Continues from the snapshot, if it is ahead of the applied offset.
     fn skip_to_snapshot(&mut self) -> bool {
         let newer = self.snapshot.filter(|snapshot| snapshot.id.end_offset > self.applied);
         if let Some(newer) = newer {
@@ -69,7 +69,7 @@ impl ZooKeeperLog {
 
     pub(crate) fn take_batch_part(&mut self, part: Option<Bytes>) {
         let (Some((mut batch, mut parts)), Some(part)) = (self.partial.batch.take(), part) else {
-            // Removed while it was read: the snapshot has it.
+            // It was deleted during the read, so a snapshot covers it.
             return self.send(Purpose::Pointer);
         };
         parts.push(part);
@@ -89,7 +89,7 @@ impl ZooKeeperLog {
 
     pub(crate) fn take_snapshot_part(&mut self, part: Option<Bytes>) {
         let (Some((pointer, mut parts)), Some(part)) = (self.partial.snapshot.take(), part) else {
-            // There is a newer one by now.
+            // A newer snapshot has replaced it.
             return self.send(Purpose::Pointer);
         };
         parts.push(part);
@@ -143,7 +143,7 @@ impl ZooKeeperLog {
         }
     }
 
-    /// Nothing is written here any more, unless it comes back.
+    /// The log has moved to KRaft, and is not written again unless it is migrated back.
     fn on_end_marker(&mut self, end: End) {
         self.election.elected = None;
         self.continuity.gap = None;

@@ -12,7 +12,7 @@ const RETRY_MS: u64 = 500;
 const CONFLICT_MAX_MS: u64 = 60_000;
 
 impl ZooKeeperLog {
-    /// Who has this broker's id, while it waits for that session to expire.
+    /// Describes the other owner of this broker's id, while waiting for its session to expire.
     #[must_use]
     pub fn id_conflict(&self) -> Option<&str> {
         self.registration.conflict.as_ref().map(|(_, text)| text.as_str())
@@ -25,7 +25,7 @@ impl ZooKeeperLog {
         }
     }
 
-    /// The registration could not be created; `node` is what stands in its place.
+    /// The registration could not be created; `node` is the existing one.
     pub(crate) fn on_registrant(&mut self, node: Option<&Node>) {
         self.send_later(Purpose::Register, RETRY_MS);
         let Some(node) = node else { return };

@@ -1,4 +1,4 @@
-//! Inspects a log that may have lost records, and replaces it with a snapshot. Works on a tree that was read at one time.
+//! Inspects a log that may have lost records, and replaces it with a snapshot. Works on a dump of the znodes.
 
 use crate::offline::{Tree, below, last_epoch};
 use crate::operation::Change;
@@ -16,7 +16,7 @@ use types::{LeaderEpoch, NodeId, Offset};
 const OFFSET_MARGIN: usize = 1_000_000;
 const EPOCH_MARGIN: i32 = 100;
 
-/// What a ZooKeeper has of the log.
+/// The state of the log in ZooKeeper.
 #[derive(Clone, Debug)]
 pub struct LogState {
     /// The end of the last batch, including those behind a gap.

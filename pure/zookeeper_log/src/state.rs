@@ -19,14 +19,14 @@ pub struct ZooKeeperLog {
     pub(crate) in_flight: BTreeMap<u64, Purpose>,
     pub(crate) watched: BTreeMap<u64, Purpose>,
     pub(crate) delayed: Vec<(Instant, Purpose)>,
-    /// Everything below was handed out.
+    /// Everything below was delivered.
     pub(crate) applied: Offset,
     pub(crate) last_epoch: LeaderEpoch,
     pub(crate) snapshot: Option<Pointer>,
     pub(crate) partial: PartialRead,
-    /// The log has gone on elsewhere.
+    /// The log has moved to KRaft.
     pub(crate) has_ended: bool,
-    /// Where it came back: snapshots of before are not enough.
+    /// The offset at which the log was migrated back. Earlier snapshots are incomplete.
     pub(crate) resumed: Offset,
     pub(crate) continuity: Continuity,
     pub(crate) registration: Registration,
@@ -66,8 +66,8 @@ impl ZooKeeperLog {
         self.has_session && self.registration.owns_id && self.continuity.is_verified
     }
 
-    /// Whether the newest snapshot is known as it is now. Before that, a batch that is not there may have been removed, because the
-    /// snapshot has it.
+    /// Whether the snapshot pointer is current. Until it is, a missing batch may have been deleted because a snapshot
+    /// covers it.
     pub(crate) fn knows_snapshot(&self) -> bool {
         self.watched.values().any(|purpose| *purpose == Purpose::Pointer)
     }
@@ -88,7 +88,7 @@ impl ZooKeeperLog {
         self.writer.as_ref().map_or(self.last_epoch, |writer| writer.epoch)
     }
 
-    /// Where the next record goes.
+    /// The offset of the next record.
     #[must_use]
     pub fn log_end_offset(&self) -> Offset {
         self.writer.as_ref().map_or(self.applied, |writer| writer.end)
@@ -100,13 +100,13 @@ impl ZooKeeperLog {
         self.continuity.position.as_ref()
     }
 
-    /// This node, as it would vote in a quorum.
+    /// This node as a KRaft voter.
     pub(crate) fn as_voter(&self) -> Voter {
         let config = &self.config;
         Voter { id: config.node, directory: config.directory, endpoint: config.endpoint.clone() }
     }
 
-    /// Whether all of the log can be read here, after `resume`.
+    /// Whether the whole log can be read from ZooKeeper, after `resume`.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         self.snapshot.map_or(Offset::ZERO, |snapshot| snapshot.id.end_offset) >= self.resumed
@@ -115,7 +115,7 @@ impl ZooKeeperLog {
 
 #[derive(Default)]
 pub(crate) struct PartialRead {
-    /// A batch whose records are in nodes of their own, and those that were read.
+    /// A batch that is stored in parts, and the parts read so far.
     pub batch: Option<(Batch, Vec<Bytes>)>,
     pub snapshot: Option<(Pointer, Vec<Bytes>)>,
 }
@@ -123,7 +123,7 @@ pub(crate) struct PartialRead {
 #[derive(Default)]
 pub(crate) struct Continuity {
     pub position: Option<Position>,
-    /// What the verification in flight is about; `position` may advance meanwhile.
+    /// The position being verified; `position` may advance meanwhile.
     pub verifying: Option<Position>,
     /// In this session.
     pub is_verified: bool,
@@ -143,18 +143,18 @@ pub(crate) struct Registration {
 
 #[derive(Default)]
 pub(crate) struct Election {
-    /// How often this run has stood for election.
+    /// The number of election attempts in this run.
     pub attempts: u64,
     /// The last candidacy, and the version of the epoch znode before it.
     pub candidacy: Option<(Controller, i32)>,
-    /// Elected, and not yet at the end of the log: the epoch, and its node's version.
+    /// Elected, but not yet at the end of the log: the epoch and the version of its znode.
     pub elected: Option<(LeaderEpoch, i32)>,
     /// The other controller that was last reported.
     pub reported: Option<LeaderView>,
     /// The last epoch whose failed controller this node deposed.
     pub deposed: Option<LeaderEpoch>,
-    /// The latest epoch of a quorum that had the metadata before: not every one of them has written something.
+    /// The latest epoch of the KRaft quorum that had the metadata before. Not every epoch has a record in the log.
     pub epoch_floor: LeaderEpoch,
-    /// `MARK` is there: brokers of an older program did not make it.
+    /// Whether `MARK` exists. Brokers of an older release did not create it.
     pub has_mark: bool,
 }

@@ -10,7 +10,7 @@ use quorum::Endpoint;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{NodeId, Now, Text, Uuid};
 
-/// Answers all questions from these nodes, one after the other, until there are none.
+/// Serves all requests from these znodes, in order, until none is left.
 fn settle(log: &mut ZooKeeperLog, nodes: &mut BTreeMap<String, Node>) {
     let mut in_flight = VecDeque::new();
     loop {
@@ -20,11 +20,11 @@ fn settle(log: &mut ZooKeeperLog, nodes: &mut BTreeMap<String, Node>) {
             _ => None,
         }));
         let Some((token, operation)) = in_flight.pop_front() else { return };
-        let answer = match operation {
+        let response = match operation {
             Operation::Read { path } | Operation::Watch { path } => Answer::Node(nodes.get(&path).cloned()),
             Operation::List { path } => {
-                let lead = format!("{path}/");
-                let below = nodes.keys().filter_map(|known| known.strip_prefix(&lead));
+                let prefix = format!("{path}/");
+                let below = nodes.keys().filter_map(|known| known.strip_prefix(&prefix));
                 Answer::Names(below.filter(|name| !name.contains('/')).map(str::to_owned).collect())
             }
             Operation::Write(changes) => {
@@ -45,7 +45,7 @@ fn settle(log: &mut ZooKeeperLog, nodes: &mut BTreeMap<String, Node>) {
                 Answer::Written
             }
         };
-        log.handle(Now::default(), Input::Done { token, result: Ok(answer) });
+        log.handle(Now::default(), Input::Done { token, result: Ok(response) });
     }
 }
 
@@ -79,19 +79,19 @@ fn a_reported_gap_prevents_an_election_even_after_the_reporter_stops() {
     assert!(log.data_loss().is_some() && log.writer.is_none() && !nodes.contains_key("/controller"));
 }
 
-/// Far more than is looked at, or written, at once.
+/// Far more znodes than are read or written at once.
 #[test]
-fn a_large_topic_is_shown_whole_and_goes_whole() {
+fn a_large_topic_is_mirrored_and_deleted_completely() {
     let (mut log, mut nodes) = start();
     settle(&mut log, &mut nodes);
     let before = nodes.len();
     let put = |path: String| Shown::Put { path, data: Bytes::from_static(b"x") };
-    let mut shown = vec![put("/brokers/topics/t".to_owned()), put("/brokers/topics/t/partitions".to_owned())];
+    let mut updates = vec![put("/brokers/topics/t".to_owned()), put("/brokers/topics/t/partitions".to_owned())];
     for index in 0..300 {
         let path = format!("/brokers/topics/t/partitions/{index}");
-        shown.extend([put(path.clone()), put(format!("{path}/state"))]);
+        updates.extend([put(path.clone()), put(format!("{path}/state"))]);
     }
-    log.show(shown);
+    log.show(updates);
     settle(&mut log, &mut nodes);
     assert_eq!((nodes.len(), log.is_settled()), (before + 602, true));
     log.show(vec![Shown::Keep { folder: "/brokers/topics".to_owned(), names: BTreeSet::new() }]);

@@ -13,23 +13,23 @@ use quorum::{AppendError, Voter};
 use std::collections::VecDeque;
 use types::{Instant, LeaderEpoch, NodeId, Offset};
 
-/// What waits for ZooKeeper at most; more is refused.
+/// The maximum size of the queue. Further appends are rejected.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
 
 pub(crate) struct WriteQueue {
     pub epoch: LeaderEpoch,
-    /// The version of the epoch's node: another one has been elected where it is not the same.
+    /// The version of the epoch znode, which changes when another controller is elected.
     fence: i32,
-    /// Where the next record goes.
+    /// The offset of the next record.
     pub end: Offset,
-    /// What is not under way yet; each entry counts as a whole.
+    /// The appends that are not in flight yet. Each is atomic.
     queue: VecDeque<Vec<Bytes>>,
     pub queued_bytes: usize,
-    /// Under way.
+    /// The batch in flight.
     pub batch: Option<(Offset, Batch, Vec<Bytes>)>,
     pub snapshot: Option<(Pointer, Vec<Bytes>)>,
     pub newest: Option<Pointer>,
-    /// Since the last snapshot.
+    /// The number of batches since the last snapshot.
     pub batches: usize,
     pub node_bytes: usize,
     pub migration: Option<Migration>,
@@ -38,16 +38,16 @@ pub(crate) struct WriteQueue {
 
 /// The progress of a migration to KRaft.
 pub(crate) enum Migration {
-    /// Who may vote is looked up.
+    /// Looking up the candidate voters.
     Gathering {
         candidates: Vec<NodeId>,
         wanted: usize,
         voters: Vec<Voter>,
     },
-    Again {
+    Retry {
         at: Instant,
     },
-    /// Nothing is appended any more.
+    /// No more appends are accepted.
     Closed(Vec<Voter>),
 }
 
@@ -88,7 +88,7 @@ impl WriteQueue {
         self.batch.is_none() && self.queue.is_empty()
     }
 
-    /// Takes as much of the queue as one node holds.
+    /// Takes as much of the queue as fits one znode.
     pub fn next_batch(&mut self, base: Offset) -> Option<usize> {
         if self.batch.is_some() {
             return None;
@@ -154,7 +154,7 @@ impl WriteQueue {
         matches!(self.migration, Some(Migration::Closed(_)))
     }
 
-    /// The node that ends the log, once it is known who votes.
+    /// The end marker, once the voters are known.
     fn end_node(&self) -> Option<End> {
         let Some(Migration::Closed(voters)) = &self.migration else { return None };
         Some(End { epoch: self.epoch, voters: voters.clone() })

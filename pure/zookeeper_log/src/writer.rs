@@ -9,12 +9,12 @@ use bytes::Bytes;
 use quorum::{AppendError, SnapshotId};
 use types::{LeaderEpoch, Offset};
 
-/// After so many batches a snapshot is due, whatever they hold: a list of all nodes must fit one answer.
+/// A snapshot is due after this many batches of any size, because the list of all znodes must fit one response.
 const BATCHES_MAX: usize = 5_000;
 const SWEPT_AT_ONCE: usize = 200;
 
 impl ZooKeeperLog {
-    /// Appends records that count together or not at all; they are committed when `Output::Committed` has them.
+    /// Appends records atomically. They are committed when `Output::Committed` delivers them.
     pub fn append(&mut self, epoch: LeaderEpoch, records: &[Bytes]) -> Result<(), AppendError> {
         let writer = self.writer.as_mut().filter(|writer| writer.epoch == epoch).ok_or(AppendError::NotLeader)?;
         writer.queue(records)?;
@@ -22,7 +22,7 @@ impl ZooKeeperLog {
         Ok(())
     }
 
-    /// Has the next batch written, where none is under way.
+    /// Starts writing the next batch, unless one is in flight.
     pub(crate) fn write_next(&mut self) {
         let base = self.applied;
         match self.writer.as_mut().and_then(|writer| writer.next_batch(base)) {
@@ -32,7 +32,7 @@ impl ZooKeeperLog {
         }
     }
 
-    /// All that was appended is written: the end may be, too.
+    /// Writes the end marker of a closed log, once all appends are written.
     fn write_end(&mut self) {
         if self.writer.as_ref().is_some_and(|writer| writer.is_idle() && writer.is_closed()) {
             self.send(Purpose::WriteEnd);
@@ -46,8 +46,8 @@ impl ZooKeeperLog {
         writer.is_some_and(|writer| writer.batches >= BATCHES_MAX || !self.is_whole())
     }
 
-    /// Has the state written down that all that was handed out leads to. None where that is another node's to do, or under
-    /// way.
+    /// Starts writing a snapshot of the delivered state. `None` if this node is not the controller, a snapshot is in
+    /// flight, or there is nothing new.
     pub fn snapshot(&mut self, records: impl IntoIterator<Item = Bytes>) -> Option<SnapshotId> {
         let id = SnapshotId { end_offset: self.applied, epoch: self.last_epoch };
         let writer = self.writer.as_mut().filter(|writer| writer.snapshot.is_none())?;
@@ -62,21 +62,22 @@ impl ZooKeeperLog {
         Some(id)
     }
 
-    /// What became of a write; the error is the number of the change that was refused.
-    pub(crate) fn on_write_response(&mut self, purpose: Purpose, answer: Result<Answer, usize>) {
-        if answer == Err(0) {
-            // Another has been elected.
+    /// Handles the result of a write. The error is the index of the rejected change.
+    pub(crate) fn on_write_response(&mut self, purpose: Purpose, response: Result<Answer, usize>) {
+        if response == Err(0) {
+            // Another controller has been elected.
             self.resign(None);
             return self.send(Purpose::Controller);
         }
         // The epoch check and the write itself come before the prerequisites.
-        if matches!((&purpose, &answer), (Purpose::WriteBatch | Purpose::WritePointer | Purpose::WriteEnd, Err(2..))) {
+        if matches!((&purpose, &response), (Purpose::WriteBatch | Purpose::WritePointer | Purpose::WriteEnd, Err(2..)))
+        {
             self.suspend();
             return self.send(Purpose::Position);
         }
         let Some(writer) = &mut self.writer else { return };
-        // What exists already was written by a try that got no answer: nobody else writes under this epoch.
-        match (purpose, answer) {
+        // An existing znode was written by an attempt whose response was lost: nobody else writes in this epoch.
+        match (purpose, response) {
             (Purpose::WriteBatchPart(part), _) => {
                 let is_last = writer.batch.as_ref().is_none_or(|(_, _, parts)| part + 1 == parts.len());
                 self.send(if is_last { Purpose::WriteBatch } else { Purpose::WriteBatchPart(part + 1) });
@@ -88,7 +89,7 @@ impl ZooKeeperLog {
                 self.commit(&batch);
                 self.write_next();
             }
-            // It is read like all others.
+            // This node reads the end marker like every other broker.
             (Purpose::WriteEnd, _) => self.resign(None),
             (Purpose::WriteSnapshotPart(part), _) => {
                 let is_last = writer.snapshot.as_ref().is_none_or(|(_, parts)| part + 1 == parts.len());
@@ -102,21 +103,21 @@ impl ZooKeeperLog {
             }
             (purpose @ (Purpose::ListBatches | Purpose::ListSnapshots), Ok(Answer::Names(names))) => {
                 let kept = writer.newest.map_or(Offset::ZERO, |newest| newest.before);
-                let folder = if purpose == Purpose::ListBatches { LOG } else { SNAPSHOTS };
+                let parent = if purpose == Purpose::ListBatches { LOG } else { SNAPSHOTS };
                 let old = names.iter().filter(|name| offset_of(name).is_some_and(|offset| offset < kept));
-                let old: Vec<String> = old.map(|name| format!("{folder}/{name}")).collect();
+                let old: Vec<String> = old.map(|name| format!("{parent}/{name}")).collect();
                 for paths in old.chunks(SWEPT_AT_ONCE) {
                     self.send(Purpose::Sweep(paths.to_vec()));
                 }
             }
-            (purpose @ (Purpose::MirrorRead(_) | Purpose::MirrorList(_) | Purpose::MirrorWrite), answer) => {
-                self.mirrored(&purpose, answer);
+            (purpose @ (Purpose::MirrorRead(_) | Purpose::MirrorList(_) | Purpose::MirrorWrite), response) => {
+                self.mirrored(&purpose, response);
             }
             // What could not be removed is found again after the next snapshot.
             (Purpose::Sweep(_), _) => {}
-            (purpose, answer) => {
+            (purpose, response) => {
                 self.outputs
-                    .push(Output::Note(format!("unexpected response from ZooKeeper to {purpose:?}: {answer:?}")));
+                    .push(Output::Note(format!("unexpected response from ZooKeeper to {purpose:?}: {response:?}")));
             }
         }
     }

@@ -11,10 +11,10 @@ pub const SNAPSHOTS: &str = "/vltava/snapshots";
 pub(crate) const POINTER: &str = "/vltava/snapshot";
 pub(crate) const CONTROLLER: &str = "/controller";
 pub const EPOCH: &str = "/controller_epoch";
-/// The epoch of the last controller that was one of ours: where it is not the last of all, Kafka has gone on since.
+/// The epoch of the last Vltava controller. If it is below `EPOCH`, Kafka has run since.
 pub const MARK: &str = "/vltava/epoch";
 pub(crate) const BROKERS: &str = "/brokers/ids";
-/// What must be there before a broker starts, with what it holds at first.
+/// The znodes that must exist before a broker starts, with their initial data.
 pub const FOLDERS: [(&str, &str); 18] = [
     ("/brokers", ""),
     (BROKERS, ""),
@@ -37,9 +37,9 @@ pub const FOLDERS: [(&str, &str); 18] = [
 ];
 
 const FORMAT: i8 = 0;
-/// Of the node that ends the log.
+/// The format of the end marker.
 const END_FORMAT: i8 = 1;
-/// Bytes that a node holds at most: ZooKeeper drops the connection of who sends more than a megabyte.
+/// The maximum data size of a znode. ZooKeeper closes the connection of a client that sends more than a megabyte.
 pub const NODE_BYTES_MAX: usize = 400 << 10;
 /// The path and data of a znode in Kafka's layout, which cannot be split: the default `jute.maxbuffer` less the rest of a request.
 pub const ZNODE_BYTES_MAX: usize = (1 << 20) - 2048;
@@ -47,12 +47,12 @@ const OFFSETS_PER_TAKEOVER: i64 = 1_000_000_000;
 /// The bytes before the records.
 const HEAD_BYTES: usize = 9;
 
-/// The node of the batch that begins at an offset.
+/// The znode of the batch that starts at `base`.
 pub(crate) fn batch_path(base: Offset) -> String {
     format!("{LOG}/{:020}", base.0)
 }
 
-/// A part of a batch that is too large for one node.
+/// A part of a batch that is too large for one znode.
 pub(crate) fn batch_part_path(base: Offset, epoch: LeaderEpoch, part: usize) -> String {
     format!("{LOG}/{:020}-{epoch}-{part}", base.0)
 }
@@ -65,26 +65,26 @@ pub(crate) fn broker_path(node: NodeId) -> String {
     format!("{BROKERS}/{node}")
 }
 
-/// The node of a batch, out of the names below the log; its parts are none.
+/// Whether a child of `LOG` is a batch, rather than a part of one.
 pub(crate) fn is_batch(name: &str) -> bool {
     name.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// The epoch that a batch, or the end of the log, was written under.
+/// The epoch of a batch or end marker.
 pub(crate) fn epoch_of_batch(data: &[u8]) -> Option<LeaderEpoch> {
     Some(LeaderEpoch(i32::from_be_bytes(*data.get(1..)?.first_chunk()?)))
 }
 
-/// The offset that a node's name in one of these folders begins with.
+/// The offset at the start of the name of a child of `LOG` or `SNAPSHOTS`.
 pub(crate) fn offset_of(name: &str) -> Option<Offset> {
     name.split('-').next()?.parse().ok().map(Offset)
 }
 
-/// A batch as its node has it.
+/// A batch as stored in its znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Batch {
     pub epoch: LeaderEpoch,
-    /// In how many further nodes its records are; none where they are here.
+    /// The number of further znodes that hold its records; 0 if they are inline.
     pub parts: usize,
     pub records: Vec<Bytes>,
 }
@@ -123,7 +123,7 @@ fn expect_format(reader: &mut Reader, expected: i8) -> Result<(), DecodeError> {
     }
 }
 
-/// What stands where the next batch would be, once the log goes on in a quorum of the brokers' own: who votes there first.
+/// The end marker, which takes the place of the next batch after a migration to KRaft and lists the initial voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct End {
     pub epoch: LeaderEpoch,
@@ -145,7 +145,7 @@ impl End {
         writer.buffer.freeze()
     }
 
-    /// None where it is a batch.
+    /// `None` if the znode is a batch.
     pub fn decode(data: &Bytes) -> Option<Result<End, DecodeError>> {
         (data.first() == Some(&END_FORMAT.to_be_bytes()[0])).then(|| {
             let mut reader = Reader::new(data.clone());
@@ -160,7 +160,7 @@ impl End {
     }
 }
 
-/// A broker's registration, with what it would be in a quorum beside what Kafka's tools read.
+/// Adds a broker's KRaft voter identity to the registration that Kafka's tools read.
 pub(crate) fn register(registration: &[u8], as_voter: &Voter) -> Bytes {
     let Voter { directory, endpoint, .. } = as_voter;
     let mut value: Value = serde_json::from_slice(registration).unwrap_or_else(|_| json!({}));
@@ -169,7 +169,7 @@ pub(crate) fn register(registration: &[u8], as_voter: &Voter) -> Bytes {
     Bytes::from(value.to_string())
 }
 
-/// What a broker would be in a quorum; none where it does not say.
+/// The KRaft voter identity in a broker's registration, if it has one.
 pub(crate) fn voter(id: NodeId, registration: &[u8]) -> Option<Voter> {
     let value: Value = serde_json::from_slice(registration).ok()?;
     let known = value.get("voter")?;
@@ -195,7 +195,7 @@ fn length(reader: &mut Reader) -> Result<usize, DecodeError> {
     usize::try_from(length).map_err(|_| DecodeError::BadLength { at, length: length.into() })
 }
 
-/// All records in a row, as parts are cut from.
+/// Encodes the records and splits the bytes into parts.
 pub(crate) fn in_parts(records: &[Bytes], part_bytes: usize) -> Vec<Bytes> {
     let mut writer = Writer::default();
     write_records(&mut writer, records);
@@ -216,12 +216,12 @@ pub(crate) fn from_parts(parts: &[Bytes]) -> Result<Vec<Bytes>, DecodeError> {
     Ok(records)
 }
 
-/// What a batch of these records takes in its node.
+/// The encoded size of a batch of these records.
 pub(crate) fn encoded_bytes(records: &[Bytes]) -> usize {
     HEAD_BYTES + records.iter().map(|record| 4 + record.len()).sum::<usize>()
 }
 
-/// The newest snapshot, and the one before it, whose log is still there.
+/// The newest snapshot, and the end offset of the previous one, from which the log is still retained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Pointer {
     pub id: SnapshotId,
@@ -235,7 +235,7 @@ impl Pointer {
         Bytes::from(format!("{} {} {parts} {before}", id.end_offset, id.epoch))
     }
 
-    /// None where there is no snapshot yet.
+    /// `None` if there is no snapshot yet.
     pub fn decode(data: &[u8]) -> Option<Pointer> {
         let mut words = std::str::from_utf8(data).ok()?.split(' ');
         let id = SnapshotId {
@@ -246,7 +246,8 @@ impl Pointer {
     }
 }
 
-/// A log that begins with this state, as nodes with their data; the last one, which is there already, makes it count.
+/// The znodes of a log that starts with this state. The last one, the pointer, exists already, and setting it commits
+/// the log.
 #[must_use]
 pub fn begin_with(records: &[Bytes]) -> Vec<(String, Bytes)> {
     begin_after(0, records)
@@ -275,7 +276,7 @@ pub(crate) fn snapshot_nodes(id: SnapshotId, before: Offset, records: &[Bytes]) 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Controller {
     pub view: LeaderView,
-    /// Tells this election from all others.
+    /// A unique id of this election.
     pub attempt: String,
 }
 
@@ -295,7 +296,7 @@ impl Controller {
         Bytes::from(value.to_string())
     }
 
-    /// None where it is no broker of ours.
+    /// `None` if the controller is not a Vltava broker.
     pub fn decode(data: &[u8]) -> Option<Controller> {
         let value: Value = serde_json::from_slice(data).ok()?;
         let number = |name: &str| value.get(name)?.as_i64().and_then(|number| i32::try_from(number).ok());
@@ -307,7 +308,7 @@ impl Controller {
     }
 }
 
-/// The offset behind so many records.
+/// The offset after this many records.
 pub(crate) fn after(from: Offset, records: usize) -> Offset {
     Offset(from.0.saturating_add(i64::try_from(records).unwrap_or(i64::MAX)))
 }
