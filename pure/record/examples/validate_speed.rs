@@ -88,7 +88,7 @@ fn batch(batch_bytes: usize, value_bytes: usize, codec: Codec) -> Bytes {
     builder.finish()
 }
 
-/// The records of an uncompressed batch as zstd of a size that its frame does not tell.
+/// Compresses an uncompressed batch with zstd, without a content size in the frame.
 fn streamed(plain: &Bytes) -> Bytes {
     let mut batch = plain[..HEADER_BYTES].to_vec();
     zstd::stream::copy_encode(&plain[HEADER_BYTES..], &mut batch, 3).expect("it is memory");
@@ -100,7 +100,7 @@ fn streamed(plain: &Bytes) -> Bytes {
     Bytes::from(batch)
 }
 
-/// Nanoseconds that the processor worked for one run: other work on the machine does not count.
+/// The CPU time of one run in nanoseconds, unaffected by other load on the machine.
 fn time(batch: &Bytes, mut run: impl FnMut() -> u64) -> f64 {
     let rounds = (64 << 20) / batch.len().max(1000) + 1;
     let before = cpu_ns();
@@ -110,7 +110,7 @@ fn time(batch: &Bytes, mut run: impl FnMut() -> u64) -> f64 {
     (cpu_ns() - before) / rounds as f64
 }
 
-/// What this thread has used of the processor, as Linux counts it.
+/// This thread's CPU time, from Linux's scheduler statistics.
 fn cpu_ns() -> f64 {
     std::thread::yield_now();
     let counted = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux counts it");

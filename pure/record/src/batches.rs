@@ -2,9 +2,9 @@
 
 use crate::{Header, Invalid};
 
-/// Walks the batches of a slice: each header with all bytes of its batch. Ends after the last whole batch, or with an
-/// error at the first bytes that are not a batch ([`Invalid::Truncated`] where they are the beginning of one). The
-/// checksum is not looked at.
+/// Iterates over the batches of a slice, yielding each header with the batch's bytes. Ends after the last complete
+/// batch, or with an error at the first invalid one ([`Invalid::Truncated`] for a partial batch). Checksums are not
+/// verified.
 #[derive(Clone, Debug)]
 pub struct Batches<'a> {
     bytes: &'a [u8],
@@ -18,7 +18,7 @@ impl<'a> Batches<'a> {
         Batches { bytes, position: 0, failed: false }
     }
 
-    /// Where the next batch begins; after an error, where the bytes begin that are no batch.
+    /// The position of the next batch or, after an error, of the invalid bytes.
     #[must_use]
     pub fn position(&self) -> usize {
         self.position

@@ -8,7 +8,7 @@ use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, with_defaults};
 
 with_defaults! {
-    /// What a batch says besides its records.
+    /// The header fields of a batch to build.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Template {
         pub base_offset: Offset = Offset::ZERO,
@@ -16,9 +16,9 @@ with_defaults! {
         pub codec: Codec = Codec::None,
         /// The codec's own scale; see `Codec::default_level`.
         pub level: i32 = 0,
-        /// Set where the broker dates the records: one time for all of them.
+        /// Set for `LogAppendTime`: one timestamp for all records.
         pub append_time: Option<Timestamp> = None,
-        /// From when on the batch's tombstones may be removed; set by compaction.
+        /// The time from which the batch's tombstones may be removed; set by compaction.
         pub delete_horizon: Option<Timestamp> = None,
         pub producer_id: ProducerId = ProducerId::NONE,
         pub producer_epoch: ProducerEpoch = ProducerEpoch::NONE,
@@ -29,7 +29,7 @@ with_defaults! {
 }
 
 impl Template {
-    /// The template of a batch that stands: what is built from it differs in its records alone.
+    /// The template of an existing batch. A batch built from it differs only in its records.
     #[must_use]
     pub fn of(header: &Header, codec: Codec) -> Template {
         let append_time = match header.attributes.timestamp_type() {
@@ -80,8 +80,8 @@ pub fn with_producer(
     Ok(Bytes::from(whole))
 }
 
-/// The records of a batch in two, in their order and with their sequences, as a broker takes them that takes no more at
-/// once. It must hold at least two.
+/// Splits a batch in two, preserving order and sequences, for a broker that rejects it as too large. It must hold at
+/// least two records.
 pub fn halve(batch: &[u8], level: i32) -> Result<[Bytes; 2], Invalid> {
     let header = Header::parse(batch)?;
     let first = header.record_count / 2;
@@ -100,15 +100,14 @@ pub fn halve(batch: &[u8], level: i32) -> Result<[Bytes; 2], Invalid> {
     }))
 }
 
-/// Most bytes of the plain records of one batch: half of what its length field can say, so that a codec that makes
-/// the batch longer does no harm.
+/// The maximum uncompressed size of a batch: half the range of its length field, in case a codec expands the data.
 const PLAIN_BYTES_MAX: usize = 1 << 30;
 
 /// Builds one batch.
 #[derive(Clone, Debug)]
 pub struct Builder {
     template: Template,
-    /// Room for the header, then the records.
+    /// Space for the header, then the records.
     buffer: Vec<u8>,
     base_timestamp: Timestamp,
     max_timestamp: Timestamp,
@@ -140,13 +139,13 @@ impl Builder {
         self.count
     }
 
-    /// Bytes of the batch as it is now, before compression.
+    /// The current size of the batch, before compression.
     #[must_use]
     pub fn size_bytes(&self) -> usize {
         self.buffer.len()
     }
 
-    /// Names the producer and the sequence of the first record, which a producer knows only when it sends.
+    /// Sets the producer and the base sequence, which a producer knows only when it sends the batch.
     pub fn set_producer(&mut self, id: ProducerId, epoch: ProducerEpoch, base_sequence: Sequence) {
         self.template.producer_id = id;
         self.template.producer_epoch = epoch;
@@ -170,7 +169,7 @@ impl Builder {
         self.push(self.last_offset_delta + 1, timestamp, key, value, (count, &encoded));
     }
 
-    /// Appends a record as it is, at its own offset, which must lie behind all others of the batch.
+    /// Appends a record unchanged at its own offset, which must be above all others in the batch.
     pub fn append_record(&mut self, record: &Record<'_>) {
         let delta = record.offset.minus(self.template.base_offset);
         let delta = i32::try_from(delta).expect("a batch spans less than 2^31 offsets");
@@ -210,14 +209,14 @@ impl Builder {
         self.count += 1;
     }
 
-    /// The whole batch. It must hold a record: a batch without records is `clean`'s to make.
+    /// The finished batch, which must hold a record. Only `clean` creates empty batches.
     #[must_use]
     pub fn finish(self) -> Bytes {
         let last = self.last_offset_delta;
         self.finish_at(last)
     }
 
-    /// The whole batch, which ends at the given offset whether or not a record is there.
+    /// The finished batch with the given last offset delta, whether or not a record has that offset.
     pub(crate) fn finish_at(self, last_offset_delta: i32) -> Bytes {
         assert!(self.count > 0, "a batch holds at least one record");
         let mut header = self.header(last_offset_delta);
@@ -251,7 +250,7 @@ impl Builder {
     }
 }
 
-/// Bytes of a field behind its length.
+/// The size of a length-prefixed field.
 fn nullable_size(value: Option<&[u8]>) -> usize {
     value.map_or(1, |bytes| size::varlong(length(bytes.len())) + bytes.len())
 }

@@ -7,41 +7,41 @@ use crate::{Builder, Codec, HEADER_BYTES, Header, Invalid, Record, Template, rec
 use bytes::Bytes;
 use types::Timestamp;
 
-/// What one pass of the cleaner makes of a batch.
+/// The result of cleaning a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cleaned {
-    /// It stays byte for byte.
+    /// The batch is unchanged.
     Kept,
-    /// It stays with fewer records, or with a delete horizon that it did not have.
+    /// The batch has fewer records, or a new delete horizon.
     Rewritten(Bytes),
-    /// Only its header stays, for the sake of its producer's state or of the offsets.
+    /// Only the header is retained, to preserve producer state or offsets.
     Emptied(Bytes),
-    /// Nothing stays.
+    /// The batch is removed.
     Dropped,
 }
 
-/// How the cleaner sees a batch.
+/// The parameters for cleaning one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cleaning {
     pub now: Timestamp,
-    /// `delete.retention.ms`: how long tombstones and markers stay after the pass that first meets them.
+    /// `delete.retention.ms`: how long tombstones and markers are retained after the pass that first sees them.
     pub delete_retention_ms: i64,
-    /// The batch's transaction was aborted; or for a marker: no record of its transaction is left.
+    /// The batch's transaction was aborted or, for a marker, no record of its transaction remains.
     pub discard: bool,
-    /// Tombstones stay beyond their horizon: a batch before this one may hold what they delete, and could not be cleaned.
+    /// Retain tombstones beyond their horizon: an earlier batch could not be cleaned, and may hold their keys.
     pub keep_tombstones: bool,
-    /// The header must stay even without records: it is the last batch of an active producer or of this pass.
+    /// Retain the header even without records: it is the last batch of an active producer or of this pass.
     pub retain_empty: bool,
-    /// The most bytes that the batch may decompress to.
+    /// The maximum decompressed size of the batch.
     pub limit_bytes: usize,
 }
 
-/// Cleans one whole batch, whose checksum was checked. `is_latest` is asked once for each data record, in order: whether
-/// no later record has its key.
+/// Cleans one complete batch whose checksum was verified. `is_latest` is called once for each data record, in order,
+/// and returns whether no later record has its key.
 ///
-/// A tombstone (a null value) stays until the batch's delete horizon, which the first pass sets to `delete_retention_ms`
-/// from now (KIP-534), so that every consumer has the time to see it; likewise the marker of a transaction whose
-/// records are all gone.
+/// A tombstone (a null value) is retained until the batch's delete horizon, which the first pass sets to
+/// `delete_retention_ms` from now (KIP-534), so that every consumer has time to see it. So is the marker of a
+/// transaction whose records are all removed.
 pub fn clean(
     batch: &[u8],
     cleaning: &Cleaning,
@@ -53,65 +53,65 @@ pub fn clean(
     if header.record_count == 0 || cleaning.discard && (!control || past_horizon) {
         return Ok(without_records(&header, cleaning));
     }
-    let choice = match control {
-        true => Choice { stays: Vec::new(), removed: false, tombstones: false },
-        false => Choice::of(batch, cleaning, past_horizon && !cleaning.keep_tombstones, is_latest)?,
+    let selection = match control {
+        true => Selection { retained: Vec::new(), removed: false, tombstones: false },
+        false => Selection::of(batch, cleaning, past_horizon && !cleaning.keep_tombstones, is_latest)?,
     };
-    if !control && !choice.stays.contains(&true) {
+    if !control && !selection.retained.contains(&true) {
         return Ok(without_records(&header, cleaning));
     }
-    let sets_horizon = header.delete_horizon().is_none() && (choice.tombstones || control && cleaning.discard);
-    if !choice.removed && !sets_horizon {
+    let sets_horizon = header.delete_horizon().is_none() && (selection.tombstones || control && cleaning.discard);
+    if !selection.removed && !sets_horizon {
         return Ok(Cleaned::Kept);
     }
     let mut template = Template::of(&header, header.attributes.codec()?);
     if sets_horizon {
         template.delete_horizon = Some(Timestamp(cleaning.now.0.saturating_add(cleaning.delete_retention_ms)));
     }
-    rebuild(batch, &header, template, &choice.stays, cleaning.limit_bytes)
+    rebuild(batch, &header, template, &selection.retained, cleaning.limit_bytes)
 }
 
-/// Which records of a batch stay, in order.
-struct Choice {
-    stays: Vec<bool>,
+/// Which records of a batch are retained, in order.
+struct Selection {
+    retained: Vec<bool>,
     removed: bool,
-    /// Whether a record that stays is a tombstone.
+    /// Whether a retained record is a tombstone.
     tombstones: bool,
 }
 
-impl Choice {
+impl Selection {
     fn of(
         batch: &[u8],
         cleaning: &Cleaning,
         past_horizon: bool,
         mut is_latest: impl FnMut(&Record<'_>) -> bool,
-    ) -> Result<Choice, Invalid> {
-        let mut choice = Choice { stays: Vec::new(), removed: false, tombstones: false };
+    ) -> Result<Selection, Invalid> {
+        let mut selection = Selection { retained: Vec::new(), removed: false, tombstones: false };
         let mut reader = records(batch, cleaning.limit_bytes)?;
         while let Some(record) = reader.next_record()? {
             let tombstone = record.value.is_none();
-            let stays = is_latest(&record) && !(tombstone && past_horizon);
-            choice.removed |= !stays;
-            choice.tombstones |= stays && tombstone;
-            choice.stays.push(stays);
+            let retained = is_latest(&record) && !(tombstone && past_horizon);
+            selection.removed |= !retained;
+            selection.tombstones |= retained && tombstone;
+            selection.retained.push(retained);
         }
-        Ok(choice)
+        Ok(selection)
     }
 }
 
-/// Builds the batch from the records that stay; records beyond the end of `stays` do.
+/// Rebuilds the batch from the retained records. Records beyond the end of `stays` are retained.
 fn rebuild(
     batch: &[u8],
     header: &Header,
     template: Template,
-    stays: &[bool],
+    retained: &[bool],
     limit_bytes: usize,
 ) -> Result<Cleaned, Invalid> {
     let mut builder = Builder::new(template);
     let mut reader = records(batch, limit_bytes)?;
     let mut index = 0;
     while let Some(record) = reader.next_record()? {
-        if stays.get(index).copied().unwrap_or(true) {
+        if retained.get(index).copied().unwrap_or(true) {
             builder.append_record(&record);
         }
         index += 1;
@@ -127,7 +127,7 @@ fn without_records(header: &Header, cleaning: &Cleaning) -> Cleaned {
     }
 }
 
-/// The batch of this header with all its records gone: its offsets and its producer's last sequence remain.
+/// An empty batch with this header, which preserves its offsets and its producer's last sequence.
 #[must_use]
 pub fn empty_batch(header: &Header) -> Bytes {
     let attributes = header.attributes.with_codec(Codec::None).with_delete_horizon(false);

@@ -34,19 +34,18 @@ impl Codec {
 
 pub(crate) const MEMORY: &str = "writing to memory does not fail";
 
-/// Compresses what it is given bit by bit.
+/// A streaming compressor.
 pub(crate) enum Encoder {
     None(Vec<u8>),
     Gzip(gzip::Writer),
-    /// With the plain bytes that do not fill a block yet.
+    /// With the uncompressed bytes that do not fill a block yet.
     Snappy(Box<snap::raw::Encoder>, Vec<u8>, Vec<u8>),
     Lz4(lz4::Writer),
     Zstd(zstd::Writer),
 }
 
 impl Encoder {
-    /// Appends to `out`. A level outside of the codec's range is taken as the nearest one. `plain_bytes` is how much will
-    /// come, where that is known.
+    /// Appends to `out`. `level` is clamped to the codec's range. `plain_bytes` is the uncompressed size, if known.
     pub fn new(codec: Codec, level: i32, plain_bytes: Option<u64>, mut out: Vec<u8>) -> Encoder {
         match codec {
             Codec::None => Encoder::None(out),
@@ -70,7 +69,7 @@ impl Encoder {
         }
     }
 
-    /// Bytes that are written for certain; a codec may hold some back.
+    /// The size of the output so far. A codec may still buffer more.
     pub fn written_bytes(&self) -> usize {
         match self {
             Encoder::None(out) | Encoder::Snappy(_, _, out) => out.len(),
@@ -165,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_the_dialects_of_other_writers() {
+    fn reads_the_framing_variants_of_other_producers() {
         let plain = text(200_000);
         check(Codec::Snappy, &snap::raw::Encoder::new().compress_vec(&plain).unwrap(), &plain);
 
@@ -184,13 +183,13 @@ mod tests {
         compress(Codec::Gzip, 9, &plain[100..], &mut two_members);
         check(Codec::Gzip, &two_members, &plain);
 
-        // Of unknown size and at the highest level: the widest window that a producer can ask for.
+        // Unknown size at the highest level: the largest window that a producer can request.
         ::zstd::stream::copy_encode(&plain[..], &mut whole_window, 22).unwrap();
         check(Codec::Zstd, &whole_window, &plain);
     }
 
     #[test]
-    fn a_higher_level_of_lz4_makes_less_of_it() {
+    fn a_higher_lz4_level_compresses_better() {
         let mut rng = types::Rng::new(5);
         let words = ["river ", "bridge ", "castle ", "letter ", "trial ", "door ", "clerk ", "law "];
         let plain: Vec<u8> = (0..20_000).flat_map(|_| words[usize::try_from(rng.below(8)).unwrap()].bytes()).collect();
@@ -204,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn garbage_is_no_compression() {
+    fn garbage_fails_to_decompress() {
         for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
             assert!(decompress(codec, &[0x80; 40], 1 << 20).is_err(), "{codec}");
         }

@@ -4,7 +4,7 @@ use crate::{Builder, Codec, Record, Template};
 use bytes::Bytes;
 use types::{Sequence, Timestamp};
 
-/// What a control record says, by the type in its key.
+/// The type of a control record, from its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ControlType {
     Abort,
@@ -14,12 +14,12 @@ pub enum ControlType {
     SnapshotFooter,
     KRaftVersion,
     KRaftVoters,
-    /// A type that this version does not know; readers pass over it.
+    /// A type that this version does not know. Readers skip it.
     Unknown(i16),
 }
 
 impl ControlType {
-    /// The type of a record of a control batch, where its key is one of a control record.
+    /// The type of a record in a control batch; `None` if its key is invalid.
     #[must_use]
     pub fn of(record: &Record<'_>) -> Option<ControlType> {
         let (version, rest) = record.key?.split_first_chunk::<2>()?;
@@ -59,16 +59,16 @@ impl ControlType {
     }
 }
 
-/// The end of a transaction, as its marker says it.
+/// A transaction marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndTransaction {
     pub commit: bool,
-    /// The epoch of the transaction coordinator that decided.
+    /// The epoch of the transaction coordinator that wrote it.
     pub coordinator_epoch: i32,
 }
 
 impl EndTransaction {
-    /// Reads a marker of a control batch; `None` where the record is another one.
+    /// Parses a record of a control batch; `None` if it is not a transaction marker.
     #[must_use]
     pub fn of(record: &Record<'_>) -> Option<EndTransaction> {
         let commit = match ControlType::of(record)? {
@@ -86,7 +86,7 @@ impl EndTransaction {
         Some(EndTransaction { commit, coordinator_epoch })
     }
 
-    /// The batch that ends the transaction of the template's producer: one record, never compressed or numbered.
+    /// The marker batch for the template's producer: one record, uncompressed and without a sequence.
     #[must_use]
     pub fn batch(self, template: Template, timestamp: Timestamp) -> Bytes {
         let kind = if self.commit { ControlType::Commit } else { ControlType::Abort };

@@ -8,7 +8,7 @@ use types::limits::PLAIN_BATCH_BYTES_MAX;
 
 /// The next chunk of decompressed data.
 pub(crate) enum Chunk<'a> {
-    /// Bytes that lie in the batch as they are.
+    /// Bytes that the batch stores uncompressed.
     Given(&'a [u8]),
     /// This many bytes at the start of the scratch buffer.
     Written(usize),
@@ -24,7 +24,7 @@ pub(crate) struct Scratch {
 }
 
 impl Scratch {
-    /// At least `bytes` bytes to write to; what was there before is left to be overwritten.
+    /// A buffer of `bytes` bytes to write to. Its previous content is not cleared.
     pub fn plain(&mut self, bytes: usize) -> &mut [u8] {
         if self.plain.len() < bytes {
             self.plain.resize(bytes, 0);
@@ -37,7 +37,7 @@ impl Scratch {
     }
 }
 
-/// Most bytes that a thread keeps for its next batch.
+/// The maximum size of the scratch state that a thread caches.
 const SPARE_BYTES_MAX: usize = 8 << 20;
 
 thread_local! {
@@ -65,7 +65,7 @@ pub(crate) struct Decompressor<'a> {
 }
 
 impl<'a> Decompressor<'a> {
-    /// Opens the records of a batch. No piece is longer than `limit_bytes`, for a codec that must write it whole.
+    /// Starts decompressing a batch's records. `limit_bytes` bounds a block that its codec must decompress at once.
     pub fn new(codec: Codec, body: &'a [u8], limit_bytes: usize) -> Result<Decompressor<'a>, Invalid> {
         if !codec.is_built() {
             return Err(Invalid::MissingCodec { codec });
@@ -85,7 +85,7 @@ impl<'a> Decompressor<'a> {
         Ok(Decompressor { codec, stream, scratch, given: None, start: 0, end: 0, read_bytes: 0 })
     }
 
-    /// What is left of the current piece.
+    /// The unread part of the current chunk.
     #[inline(always)]
     pub fn held(&self) -> &[u8] {
         match (self.given, &self.scratch) {
@@ -95,7 +95,7 @@ impl<'a> Decompressor<'a> {
         }
     }
 
-    /// Passes over bytes of the current piece, which must be there.
+    /// Skips `count` bytes, which the current chunk must hold.
     #[inline(always)]
     pub fn consume(&mut self, count: usize) {
         match &mut self.given {
@@ -104,12 +104,12 @@ impl<'a> Decompressor<'a> {
         }
     }
 
-    /// Plain bytes of all pieces so far.
+    /// The number of bytes decompressed so far.
     pub fn read_bytes(&self) -> u64 {
         self.read_bytes
     }
 
-    /// Takes the next piece in place of the current one; false at the end.
+    /// Replaces the current chunk with the next. Returns false at the end.
     pub fn refill(&mut self) -> Result<bool, Invalid> {
         (self.given, self.start, self.end) = (None, 0, 0);
         loop {
@@ -149,7 +149,7 @@ impl<'a> Decompressor<'a> {
 impl Drop for Decompressor<'_> {
     fn drop(&mut self) {
         if let Some(scratch) = self.scratch.take().filter(|scratch| scratch.size_bytes() <= SPARE_BYTES_MAX) {
-            // A thread that ends has no use for it.
+            // Fails only if the thread is exiting, and then it is not needed.
             let _ = SPARE.try_with(|spare| spare.set(Some(scratch)));
         }
     }
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_opens_without_end_is_left_at_the_limit() {
+    fn decompression_stops_at_the_size_limit() {
         let zeros = std::io::Read::take(std::io::repeat(0), PLAIN_BATCH_BYTES_MAX + (1 << 20));
         let body = ::zstd::stream::encode_all(zeros, 1).expect("memory takes it");
         assert!(body.len() < 1 << 20, "an ordinary producer may send as much");

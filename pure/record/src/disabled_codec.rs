@@ -4,7 +4,7 @@ use crate::decompress::{Chunk, Scratch};
 use std::convert::Infallible;
 use std::marker::PhantomData;
 
-/// What a codec keeps for the next batch.
+/// The codec state that is reused between batches.
 pub(crate) type State = ();
 
 pub(crate) fn state_bytes((): &State) -> usize {

@@ -7,7 +7,7 @@ use types::ErrorCode;
 /// A malformed record batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Invalid {
-    /// The bytes end within a batch: `needed` bytes would be the least.
+    /// The bytes end within a batch, which needs at least `needed` bytes.
     Truncated { needed: usize, found: usize },
     /// A batch length that no batch of this magic can have.
     BadLength { length: i32 },
@@ -19,13 +19,13 @@ pub enum Invalid {
     BadCrc { stored: u32, computed: u32 },
     /// A codec id that Kafka does not define.
     UnknownCodec { id: i16 },
-    /// A codec that this program was built without.
+    /// A codec that is disabled in this build.
     MissingCodec { codec: Codec },
     /// The compressed bytes do not decompress.
     BadCompression { codec: Codec },
-    /// More bytes than the limit come out of the compressed ones.
+    /// The decompressed size exceeds the limit.
     TooLarge { limit_bytes: usize },
-    /// A record that does not have the format of a record; counted from 0.
+    /// A malformed record, by its zero-based index.
     BadRecord { index: i32 },
     /// Bytes that are left over after the last record.
     Trailing,
@@ -68,7 +68,7 @@ impl fmt::Display for Invalid {
 impl std::error::Error for Invalid {}
 
 impl Invalid {
-    /// What Kafka answers to a producer whose batch is invalid in this way.
+    /// The error code that Kafka returns to the producer of such a batch.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
@@ -76,7 +76,7 @@ impl Invalid {
             | Invalid::Truncated { .. }
             | Invalid::BadOffsets { .. }
             | Invalid::BadRecord { .. }
-            // The checksum was right, so the producer itself compressed it so: sending it again would not help.
+            // The checksum matched, so the producer compressed it this way and a retry would not help.
             | Invalid::BadCompression { .. }
             | Invalid::Trailing => ErrorCode::INVALID_RECORD,
             Invalid::BadMagic { .. } | Invalid::BadLength { .. } | Invalid::BadCrc { .. } => ErrorCode::CORRUPT_MESSAGE,
@@ -91,7 +91,7 @@ impl Invalid {
 pub struct Rejected {
     pub code: ErrorCode,
     pub message: String,
-    /// Which records are at fault, by their index in the batch, where single records are.
+    /// The index and error of each invalid record, if individual records are at fault.
     pub record_errors: Vec<(i32, String)>,
 }
 

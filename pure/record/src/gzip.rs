@@ -9,12 +9,12 @@ use std::io::Write;
 
 const PIECE_BYTES: usize = 64 << 10;
 
-/// What is kept for the next batch.
+/// The codec state that is reused between batches.
 pub(crate) type State = Option<Decompress>;
 
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
-    /// The member that is read: the checksum of its plain bytes and their count.
+    /// The checksum and size of the current member's decompressed bytes.
     member: Option<(Digest, u32)>,
     is_first: bool,
 }
@@ -24,7 +24,7 @@ impl<'a> Reader<'a> {
         Some(Reader { rest: body, member: None, is_first: true })
     }
 
-    /// `None` where the bytes are malformed.
+    /// `None` if the bytes are malformed.
     pub fn next(&mut self, scratch: &mut Scratch) -> Option<Chunk<'a>> {
         scratch.plain(PIECE_BYTES);
         let inflate = scratch.gzip.get_or_insert_with(|| Decompress::new(false));
@@ -82,7 +82,7 @@ impl Writer {
     }
 }
 
-/// What follows a member's header.
+/// The bytes after a member's header.
 fn skip_header(bytes: &[u8]) -> Option<&[u8]> {
     const DEFLATE: u8 = 8;
     const HEADER_CRC: u8 = 1 << 1;

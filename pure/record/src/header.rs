@@ -8,9 +8,9 @@ use types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp}
 pub const HEADER_BYTES: usize = 61;
 /// Bytes before the part that `batch_length` counts.
 const LENGTH_PREFIX_BYTES: usize = 12;
-/// Where the bytes begin that the checksum covers: the attributes.
+/// The start of the checksummed range: the attributes.
 pub(crate) const CRC_FROM: usize = 21;
-/// Least length of a message of the two older formats: less is no message at all.
+/// The minimum length of a message in formats 0 and 1. Anything shorter is invalid in every format.
 const LEGACY_LENGTH_MIN: i32 = 14;
 
 pub(crate) mod at {
@@ -109,7 +109,7 @@ impl Attributes {
         self.with(Attributes::LOG_APPEND_TIME, kind == TimestampType::LogAppendTime)
     }
 
-    /// Those that say something of the records, without bits that nobody has defined.
+    /// Only the codec, timestamp type and transactional bits; undefined bits are cleared.
     #[must_use]
     pub fn of_records(self) -> Attributes {
         Attributes(self.0 & (Attributes::CODEC_MASK | Attributes::LOG_APPEND_TIME | Attributes::TRANSACTIONAL))
@@ -139,9 +139,9 @@ macro_rules! flags {
 
 flags! {
     is_transactional, with_transactional = TRANSACTIONAL;
-    /// Whether the batch holds markers for Kafka itself, which no consumer is shown.
+    /// Whether the batch holds control records, which consumers do not deliver.
     is_control, with_control = CONTROL;
-    /// Whether the base timestamp says from when on the batch's tombstones may be removed (KIP-534).
+    /// Whether the base timestamp is the time from which the batch's tombstones may be removed (KIP-534).
     has_delete_horizon, with_delete_horizon = DELETE_HORIZON;
 }
 
@@ -165,15 +165,15 @@ pub struct Header {
 }
 
 impl Header {
-    /// Reads the header at the front of `bytes`, of which 61 must be there; the records need not be. What it returns
-    /// has a sound length and sound offsets, so that [`Header::last_offset`] cannot overflow.
+    /// Parses the header from the first 61 bytes; the records need not follow. Validates the length and offsets, so
+    /// that [`Header::last_offset`] cannot overflow.
     pub fn parse(bytes: &[u8]) -> Result<Header, Invalid> {
         let header = Header::glance(bytes)?;
         header.check_offsets()?;
         Ok(header)
     }
 
-    /// The same for who does not look at the offsets, which may be anything.
+    /// Like `parse`, without validating the offsets.
     pub fn glance(bytes: &[u8]) -> Result<Header, Invalid> {
         let Some(head) = bytes.first_chunk::<HEADER_BYTES>() else {
             return Err(short_header(bytes));
@@ -203,8 +203,8 @@ impl Header {
 
     fn check_offsets(&self) -> Result<(), Invalid> {
         let last = self.base_offset.0.checked_add(i64::from(self.last_offset_delta));
-        let sound = self.base_offset.0 >= 0 && self.last_offset_delta >= 0 && self.record_count >= 0;
-        if !sound || last.is_none() {
+        let is_valid = self.base_offset.0 >= 0 && self.last_offset_delta >= 0 && self.record_count >= 0;
+        if !is_valid || last.is_none() {
             return Err(Invalid::BadOffsets {
                 base_offset: self.base_offset.0,
                 last_offset_delta: self.last_offset_delta,
@@ -261,7 +261,7 @@ impl Header {
         self.last_offset().next()
     }
 
-    /// The sequence of the last record, or none where the producer counts none.
+    /// The sequence of the last record, or `Sequence::NONE` if the batch has no sequences.
     #[must_use]
     pub fn last_sequence(&self) -> Sequence {
         if self.base_sequence < Sequence(0) { Sequence::NONE } else { self.base_sequence.plus(self.last_offset_delta) }
@@ -272,14 +272,14 @@ impl Header {
         self.producer_id > ProducerId::NONE
     }
 
-    /// From when on the batch's tombstones may be removed, where that is decided.
+    /// The time from which the batch's tombstones may be removed, if it is set.
     #[must_use]
     pub fn delete_horizon(&self) -> Option<Timestamp> {
         self.attributes.has_delete_horizon().then_some(self.base_timestamp)
     }
 }
 
-/// What is wrong with fewer bytes than a header has: often another format, or just too few bytes.
+/// The error for input that is shorter than a header: often another format, otherwise a truncated batch.
 fn short_header(bytes: &[u8]) -> Invalid {
     if let (Some(length), Some(magic)) =
         (bytes.get(at::BATCH_LENGTH..).and_then(<[u8]>::first_chunk), bytes.get(at::MAGIC))
@@ -366,7 +366,7 @@ pub(crate) fn crc32c_of_two(first: &[u8], second: &[u8]) -> u32 {
     crc.finish()
 }
 
-/// Whether the checksum of one whole batch is right. Anything shorter than a header is not a batch.
+/// Whether the checksum of one complete batch is correct. False for input that is shorter than a header.
 #[must_use]
 pub fn crc_matches(batch: &[u8]) -> bool {
     check_crc(batch).is_ok()

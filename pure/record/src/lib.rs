@@ -2,7 +2,7 @@
 //!
 //! Independent of files, partitions and API versions. Used by the log, replicas, coordinators, metadata log and client.
 
-// What the codecs share is not all needed where some of them are left out.
+// Some of the shared codec code is unused if a codec is disabled.
 #![cfg_attr(not(all(feature = "gzip", feature = "lz4", feature = "zstd")), allow(dead_code))]
 
 mod batches;

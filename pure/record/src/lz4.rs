@@ -10,9 +10,9 @@ use std::io::Write;
 use twox_hash::XxHash32;
 
 const MAGIC: [u8; 4] = 0x184d_2204_u32.to_le_bytes();
-/// How far back a block reaches.
+/// The maximum match distance.
 const WINDOW_BYTES: usize = 64 << 10;
-/// The highest that the library has; Kafka's, up to 17, ask a library of their own for more of the same.
+/// The library's highest level. Kafka's levels, up to 17, only make its own library search longer.
 const LEVEL_MAX: u32 = 12;
 
 const VERSION: u8 = 0b01 << 6;
@@ -21,25 +21,25 @@ const INDEPENDENT: u8 = 1 << 5;
 const BLOCK_CHECKSUMS: u8 = 1 << 4;
 const CONTENT_SIZE: u8 = 1 << 3;
 const CONTENT_CHECKSUM: u8 = 1 << 2;
-/// A bit that means nothing yet, and that of a dictionary, which no batch brings.
+/// The reserved bit and the dictionary bit, which no batch uses.
 const UNKNOWN: u8 = 0b11;
 
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
     flags: u8,
     block_bytes_max: usize,
-    /// The plain bytes before the next block, where that needs them.
+    /// The preceding decompressed bytes, if the blocks are linked.
     window: Vec<u8>,
     ended: bool,
 }
 
-/// Whether the frame's blocks can only be read in their order.
+/// Whether each block of the frame depends on the previous ones.
 pub(crate) fn has_linked_blocks(body: &[u8]) -> bool {
     body.get(4).is_some_and(|flags| flags & INDEPENDENT == 0)
 }
 
 impl<'a> Reader<'a> {
-    /// `None` where no frame begins so.
+    /// `None` if the frame header is invalid.
     pub fn new(body: &'a [u8], _: &mut Scratch) -> Option<Reader<'a>> {
         let frame = body.strip_prefix(&MAGIC)?;
         let [flags, sizes, ..] = *frame else { return None };
@@ -57,16 +57,16 @@ impl<'a> Reader<'a> {
         (*checksum == computed).then_some(Reader { rest, flags, block_bytes_max, window: Vec::new(), ended: false })
     }
 
-    /// `None` where the bytes are malformed.
-    pub fn next(&mut self, room: &mut Scratch) -> Option<Chunk<'a>> {
-        const AS_IT_IS: u32 = 1 << 31;
+    /// `None` if the bytes are malformed.
+    pub fn next(&mut self, scratch: &mut Scratch) -> Option<Chunk<'a>> {
+        const UNCOMPRESSED: u32 = 1 << 31;
         if self.ended {
             return Some(Chunk::End);
         }
         let size = self.number()?;
-        let bytes = usize::try_from(size & !AS_IT_IS).ok()?;
+        let bytes = usize::try_from(size & !UNCOMPRESSED).ok()?;
         if bytes == 0 {
-            // Kafka does not compare the checksum of the whole: that of the batch covers it.
+            // Kafka does not verify the content checksum: the batch's checksum covers it.
             if self.flags & CONTENT_CHECKSUM != 0 {
                 self.number()?;
             }
@@ -82,21 +82,21 @@ impl<'a> Reader<'a> {
             return None;
         }
         let linked = self.flags & INDEPENDENT == 0;
-        if size & AS_IT_IS != 0 {
+        if size & UNCOMPRESSED != 0 {
             if linked {
-                self.remember(block);
+                self.extend_window(block);
             }
             return Some(Chunk::Given(block));
         }
-        let plain = room.plain(self.block_bytes_max);
+        let plain = scratch.plain(self.block_bytes_max);
         let written = match linked {
             false => {
-                let room = i32::try_from(plain.len()).ok()?;
-                lz4::block::decompress_to_buffer(block, Some(room), plain).ok()?
+                let capacity = i32::try_from(plain.len()).ok()?;
+                lz4::block::decompress_to_buffer(block, Some(capacity), plain).ok()?
             }
             true => {
                 let written = decompress_into_with_dict(block, plain, &self.window).ok()?;
-                self.remember(&plain[..written]);
+                self.extend_window(&plain[..written]);
                 written
             }
         };
@@ -109,7 +109,7 @@ impl<'a> Reader<'a> {
         Some(u32::from_le_bytes(*number))
     }
 
-    fn remember(&mut self, plain: &[u8]) {
+    fn extend_window(&mut self, plain: &[u8]) {
         let new = &plain[plain.len().saturating_sub(WINDOW_BYTES)..];
         let stale = (self.window.len() + new.len()).saturating_sub(WINDOW_BYTES);
         self.window.drain(..stale);
@@ -120,7 +120,7 @@ impl<'a> Reader<'a> {
 pub(crate) struct Writer(lz4::Encoder<Vec<u8>>);
 
 impl Writer {
-    /// Kafka's own reader knows independent blocks only.
+    /// Kafka reads only independent blocks.
     pub fn new(level: i32, _: Option<u64>, out: Vec<u8>) -> Writer {
         let encoder = EncoderBuilder::new()
             .level(u32::try_from(level).unwrap_or(0).min(LEVEL_MAX))

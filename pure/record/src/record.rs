@@ -3,11 +3,11 @@
 use crate::varint::Cursor;
 use types::{Offset, Timestamp};
 
-/// A record, its fields borrowed from the batch or from what was decompressed of it.
+/// A record, whose fields borrow from the batch or from its decompressed bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
     pub offset: Offset,
-    /// When the producer made it, or when the broker appended it where the batch says so.
+    /// The create time, or the log append time if the batch has that timestamp type.
     pub timestamp: Timestamp,
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
@@ -27,13 +27,13 @@ impl<'a> Headers<'a> {
         self.count == 0
     }
 
-    /// How many headers are still to come.
+    /// The number of remaining headers.
     #[must_use]
     pub fn count(&self) -> i32 {
         self.count
     }
 
-    /// The count and all headers as the record has them.
+    /// The count and the encoded headers.
     pub(crate) fn encoded(&self) -> (i32, &'a [u8]) {
         (self.count, self.encoded)
     }
@@ -60,19 +60,19 @@ fn read_header<'a>(cursor: &mut Cursor<'a>) -> Option<(&'a [u8], Option<&'a [u8]
     Some((key, cursor.nullable_bytes()?))
 }
 
-/// Where the record at the front of some bytes ends.
+/// The extent of the record at the start of some bytes.
 pub(crate) enum Frame {
     /// The record's fields lie in this range.
     Whole { start: usize, end: usize },
-    /// The bytes end within the record, which as far as is known needs `needed` bytes.
+    /// The bytes end within the record, which needs at least `needed` bytes.
     Short { needed: usize },
-    /// No record begins so.
+    /// The length prefix is invalid.
     Bad,
 }
 
 /// Longest encoding of a 32-bit length.
 const LENGTH_BYTES_MAX: usize = 5;
-/// Least bytes of a record's fields: attributes, two deltas, two lengths and the header count.
+/// The minimum size of a record's fields: attributes, two deltas, two lengths and the header count.
 const FIELDS_BYTES_MIN: usize = 6;
 
 #[inline(always)]
@@ -92,7 +92,7 @@ pub(crate) fn frame(bytes: &[u8]) -> Frame {
     }
 }
 
-/// The fields of a record as the batch has them, relative to its header.
+/// The fields of a record as stored, relative to the batch header.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Fields<'a> {
     pub timestamp_delta: i64,
@@ -102,7 +102,7 @@ pub(crate) struct Fields<'a> {
     pub headers: Headers<'a>,
 }
 
-/// Reads the fields of one record, which must fill `bytes` to the last one.
+/// Parses the fields of one record, which must fill `bytes` exactly.
 #[inline(always)]
 pub(crate) fn fields(bytes: &[u8]) -> Option<Fields<'_>> {
     let mut cursor = Cursor { rest: bytes };
@@ -119,7 +119,7 @@ pub(crate) fn fields(bytes: &[u8]) -> Option<Fields<'_>> {
     cursor.rest.is_empty().then_some(Fields { timestamp_delta, offset_delta, key, value, headers })
 }
 
-/// A hostile count ends at the first header that the bytes do not hold, so the loop is bounded by them.
+/// The input bounds the loop: a hostile count fails at the first missing header.
 fn skip_headers(cursor: &mut Cursor<'_>, count: i32) -> Option<()> {
     if count < 0 {
         return None;

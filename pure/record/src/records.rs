@@ -6,8 +6,7 @@ use crate::{Codec, HEADER_BYTES, Header, Invalid, Record, TimestampType, codec};
 use bytes::Bytes;
 use types::{Offset, Timestamp};
 
-/// Opens the records of one whole batch. What is compressed is decompressed as it is read, and never more than
-/// `limit_bytes` of it.
+/// Returns a reader for the records of one complete batch. It decompresses on demand, and at most `limit_bytes`.
 pub fn records(batch: &[u8], limit_bytes: usize) -> Result<Records<'_>, Invalid> {
     let header = Header::parse(batch)?;
     let needed = header.size_bytes();
@@ -15,8 +14,8 @@ pub fn records(batch: &[u8], limit_bytes: usize) -> Result<Records<'_>, Invalid>
     Records::new(&header, body, limit_bytes)
 }
 
-/// As [`records`], for reading on later: gives the bytes too of which keys and values are slices, decompressed where the
-/// batch is compressed.
+/// Like [`records`], but the reader owns its data. Also returns the buffer, decompressed if necessary, that keys and
+/// values are slices of.
 pub fn shared_records(batch: &Bytes, limit_bytes: usize) -> Result<(Bytes, Records<'static>), Invalid> {
     let header = Header::parse(batch)?;
     let needed = header.size_bytes();
@@ -29,16 +28,16 @@ pub fn shared_records(batch: &Bytes, limit_bytes: usize) -> Result<(Bytes, Recor
     Ok((body.clone(), Records::from(&header, Source::Shared { body, position: 0 })))
 }
 
-/// Reads the records of one batch in order. A record borrows from the reader, for compressed records pass through a
-/// window of bounded size.
+/// Reads the records of one batch in order. A record borrows from the reader, because compressed records pass through a
+/// bounded window.
 pub struct Records<'a> {
     source: Source<'a>,
     base_offset: Offset,
     last_offset_delta: i32,
-    /// The least delta that the next record may have: offsets only go up.
+    /// The minimum offset delta of the next record: offsets must increase.
     next_delta: i32,
     base_timestamp: Timestamp,
-    /// The time of all records, where the broker dated them.
+    /// The timestamp of all records, with `LogAppendTime`.
     append_time: Option<Timestamp>,
     index: i32,
     count: i32,
@@ -70,13 +69,13 @@ impl<'a> Records<'a> {
         }
     }
 
-    /// How many records the header still promises.
+    /// The number of unread records, according to the header.
     #[must_use]
     pub fn remaining(&self) -> i32 {
         self.count - self.index
     }
 
-    /// The next record; `None` after the last one, when nothing is left over. An error is final.
+    /// The next record; `None` after the last one, unless bytes are left over. An error is final.
     #[inline]
     pub fn next_record(&mut self) -> Result<Option<Record<'_>>, Invalid> {
         let index = self.index;
@@ -140,14 +139,14 @@ impl Source<'_> {
     }
 }
 
-/// First size of the window through which decompressed bytes pass; it doubles only where one record fills it.
+/// The initial size of the decompression window. It doubles only when one record fills it.
 const WINDOW_BYTES: usize = 16 << 10;
 
 /// Decompressed bytes that pass through a window.
 struct Stream<'a> {
     pieces: Decompressor<'a>,
     limit_bytes: usize,
-    /// How much more the pieces may hold.
+    /// The number of bytes that may still be decompressed.
     left: usize,
     window: Vec<u8>,
     start: usize,
@@ -183,7 +182,8 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// Reads on; false at the end. The window grows only when data has filled it, never on the word of a length.
+    /// Decompresses more; returns false at the end. The window grows only when data has filled it, never because of a
+    /// declared length.
     fn fill(&mut self) -> Result<bool, Invalid> {
         self.window.copy_within(self.start..self.end, 0);
         self.end -= self.start;

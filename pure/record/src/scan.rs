@@ -8,7 +8,7 @@ use crate::{HEADER_BYTES, Header, Invalid, TimestampType};
 use std::ops::ControlFlow;
 use types::{Offset, Timestamp};
 
-/// What is seen of a record.
+/// The fields of a record that a scan reports.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RecordSummary {
     pub offset_delta: i32,
@@ -16,14 +16,13 @@ pub(crate) struct RecordSummary {
     pub has_key: bool,
 }
 
-/// Shows all records of a batch in order, or as many as `see` wants, and tells how many plain bytes were read. At the end it
-/// is known that there are as many as the
-/// header says, that each has its format, that their offsets go up and that nothing follows them.
+/// Visits the records of a batch in order until `visit` breaks, and returns the number of uncompressed bytes read. A
+/// complete scan verifies the record count, the format of each record, increasing offsets, and that no bytes follow.
 #[inline]
 pub(crate) fn scan(
     header: &Header,
     body: &[u8],
-    mut see: impl FnMut(RecordSummary) -> ControlFlow<()>,
+    mut visit: impl FnMut(RecordSummary) -> ControlFlow<()>,
 ) -> Result<u64, Invalid> {
     let mut pieces = Decompressor::new(header.attributes.codec()?, body, usize::MAX)?;
     let mut order = Order::of(header);
@@ -33,13 +32,13 @@ pub(crate) fn scan(
         }
         let held = pieces.held();
         let mut rest = held;
-        // Most records lie within one piece.
+        // Most records lie within one chunk.
         while order.index < header.record_count
             && let Frame::Whole { start, end } = frame(rest)
         {
             let fields = fields(&rest[start..end]).ok_or(order.bad())?;
-            let seen = order.next(fields.offset_delta, fields.timestamp_delta, fields.key.is_some())?;
-            if see(seen).is_break() {
+            let summary = order.next(fields.offset_delta, fields.timestamp_delta, fields.key.is_some())?;
+            if visit(summary).is_break() {
                 return Ok(pieces.read_bytes());
             }
             rest = &rest[end..];
@@ -49,7 +48,7 @@ pub(crate) fn scan(
         if order.index < header.record_count && !pieces.held().is_empty() {
             let mut crossing = Crossing { pieces: &mut pieces, left: usize::MAX, bad: order.bad() };
             let (offset_delta, timestamp_delta, has_key) = crossing.record()?;
-            if see(order.next(offset_delta, timestamp_delta, has_key)?).is_break() {
+            if visit(order.next(offset_delta, timestamp_delta, has_key)?).is_break() {
                 return Ok(pieces.read_bytes());
             }
         }
@@ -60,10 +59,10 @@ pub(crate) fn scan(
     }
 }
 
-/// Turns what a record says into what it means, and holds it to its place.
+/// Resolves each record's timestamp delta, and checks that the offsets increase within the batch's range.
 struct Order {
     index: i32,
-    /// The least delta that the next record may have: offsets only go up.
+    /// The minimum offset delta of the next record: offsets must increase.
     next_delta: i32,
     last_delta: i32,
     base_timestamp: Timestamp,
@@ -89,15 +88,15 @@ impl Order {
         }
         self.next_delta = offset_delta.saturating_add(1);
         self.index += 1;
-        let dated = Timestamp(self.base_timestamp.0.wrapping_add(timestamp_delta));
-        Ok(RecordSummary { offset_delta, timestamp: self.append_time.unwrap_or(dated), has_key })
+        let create_time = Timestamp(self.base_timestamp.0.wrapping_add(timestamp_delta));
+        Ok(RecordSummary { offset_delta, timestamp: self.append_time.unwrap_or(create_time), has_key })
     }
 }
 
-/// Reads a record that goes on in the next piece, or through many.
+/// Reads a record that spans several chunks.
 struct Crossing<'p, 'a> {
     pieces: &'p mut Decompressor<'a>,
-    /// Bytes that the record may still have.
+    /// The unread bytes of the record.
     left: usize,
     bad: Invalid,
 }
@@ -115,7 +114,7 @@ impl Crossing<'_, '_> {
         if headers < 0 {
             return Err(self.bad);
         }
-        // A hostile count ends with the bytes of the record.
+        // The record's length bounds a hostile count.
         for _ in 0..headers {
             if !self.field()? {
                 return Err(self.bad);
@@ -125,7 +124,7 @@ impl Crossing<'_, '_> {
         if self.left == 0 { Ok((offset_delta, timestamp_delta, has_key)) } else { Err(self.bad) }
     }
 
-    /// Passes over a field behind its length; false where it is null.
+    /// Skips a length-prefixed field. Returns false if it is null.
     fn field(&mut self) -> Result<bool, Invalid> {
         match self.varint()? {
             -1 => Ok(false),
@@ -143,7 +142,7 @@ impl Crossing<'_, '_> {
         Ok(())
     }
 
-    /// What is left of the current piece, or the next one.
+    /// The unread part of the current chunk, or the next chunk.
     fn held(&mut self) -> Result<&[u8], Invalid> {
         if self.pieces.held().is_empty() && !self.pieces.refill()? {
             return Err(self.bad);
@@ -183,7 +182,7 @@ pub fn first_at(batch: &[u8], timestamp: Timestamp, start: Offset) -> Result<Opt
     Ok(found)
 }
 
-/// Reads every record of one whole batch; returns how many plain bytes they have.
+/// Scans every record of one complete batch, and returns their uncompressed size.
 pub fn plain_bytes(batch: &[u8]) -> Result<u64, Invalid> {
     let (header, body) = split(batch)?;
     scan(&header, body, |_| ControlFlow::Continue(()))

@@ -3,19 +3,19 @@
 use crate::Invalid;
 use crate::decompress::{Chunk, Scratch};
 
-/// What xerial's framing begins with: its magic, then two version numbers.
+/// The start of xerial's framing: its magic, then two version numbers.
 const MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const HEADER: [u8; 16] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1];
-/// Plain bytes of one framed block, as Kafka's own clients choose it.
+/// The uncompressed size of one framed block, as in Kafka's clients.
 pub(crate) const BLOCK_BYTES: usize = 32 << 10;
-/// No snappy element makes more of its bytes than a copy does: 64 bytes out of 3.
+/// The maximum expansion of snappy: a copy element yields 64 bytes from 3.
 const RATIO_MAX: usize = 22;
 
 pub(crate) fn write_header(out: &mut Vec<u8>) {
     out.extend_from_slice(&HEADER);
 }
 
-/// Writes at most `BLOCK_BYTES` plain bytes.
+/// Compresses one block of at most `BLOCK_BYTES`.
 pub(crate) fn write_block(encoder: &mut snap::raw::Encoder, plain: &[u8], out: &mut Vec<u8>) {
     let block = encoder.compress_vec(plain).expect("a block of 32 KiB is below snappy's bound");
     let length = u32::try_from(block.len()).expect("a block of 32 KiB stays small");
@@ -35,7 +35,7 @@ impl<'a> Snappy<'a> {
         Snappy { rest: body, framed, limit_bytes }
     }
 
-    /// `None` where the bytes are malformed.
+    /// `None` if the bytes are malformed.
     pub fn next(&mut self, scratch: &mut Scratch) -> Result<Option<Chunk<'a>>, Invalid> {
         // Framed streams may follow each other.
         while self.framed && self.rest.starts_with(&MAGIC) {
@@ -47,7 +47,7 @@ impl<'a> Snappy<'a> {
         }
         let Some(block) = self.next_block() else { return Ok(None) };
         let Ok(length) = snap::raw::decompress_len(block) else { return Ok(None) };
-        // A block needs all of its output at once: a length that its input cannot fill is refused unallocated.
+        // A block's output is allocated at once, so first reject a length that its input cannot produce.
         if length > block.len().saturating_mul(RATIO_MAX) {
             return Ok(None);
         }
@@ -58,7 +58,7 @@ impl<'a> Snappy<'a> {
         Ok(written.ok().map(Chunk::Written))
     }
 
-    /// Cuts off the next compressed block.
+    /// Splits off the next compressed block.
     fn next_block(&mut self) -> Option<&'a [u8]> {
         if !self.framed {
             return Some(std::mem::take(&mut self.rest));
@@ -77,7 +77,7 @@ mod tests {
     use crate::codec::decompress;
 
     #[test]
-    fn hostile_lengths_are_refused_before_memory_is_taken() {
+    fn hostile_lengths_are_rejected_before_allocating() {
         let bad = Err(Invalid::BadCompression { codec: Codec::Snappy });
         let claims_four_gib = [0xff, 0xff, 0xff, 0xff, 0x0f, 0];
         assert_eq!(decompress(Codec::Snappy, &claims_four_gib, usize::MAX >> 1), bad);

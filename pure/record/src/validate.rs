@@ -11,7 +11,7 @@ use bytes::Bytes;
 use std::ops::ControlFlow;
 use types::{ErrorCode, LeaderEpoch, Offset, Timestamp, with_defaults};
 
-/// A batch that may be appended: its header as it is to be written, and its records.
+/// A validated batch: its final header and its records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     pub header: Header,
@@ -28,7 +28,7 @@ impl Batch {
         Batch { header, head, body: bytes.slice(HEADER_BYTES..) }
     }
 
-    /// Gives the batch its place in the log. The checksum covers neither field.
+    /// Assigns the base offset and leader epoch. The checksum covers neither.
     pub fn place(&mut self, base_offset: Offset, leader_epoch: LeaderEpoch) {
         self.header.base_offset = base_offset;
         self.header.leader_epoch = leader_epoch;
@@ -49,7 +49,7 @@ with_defaults! {
     pub struct Rules {
         /// Whether a producer sent it, rather than a coordinator or the controller.
         pub client: bool = false,
-        /// `max.message.bytes`: the most bytes of one batch.
+        /// `max.message.bytes`: the maximum size of a batch.
         pub max_message_bytes: usize = usize::MAX,
         /// `message.timestamp.type`.
         pub timestamp_type: TimestampType = TimestampType::CreateTime,
@@ -59,7 +59,7 @@ with_defaults! {
         pub after_max_ms: i64 = i64::MAX,
         /// Whether the topic is compacted, so that every record needs a key.
         pub compacted: bool = false,
-        /// `compression.type` with its level; none where the producer's codec stays.
+        /// `compression.type` with its level; `None` keeps the producer's codec.
         pub target_codec: Option<(Codec, i32)> = None,
         pub now: Timestamp = Timestamp::NONE,
     }
@@ -86,8 +86,8 @@ impl Rules {
     }
 }
 
-/// Checks the records that one request brings for one partition, and returns their batches ready to be placed. A
-/// producer may bring exactly one batch.
+/// Validates a request's records for one partition, and returns the batches ready for offset assignment. A producer
+/// must send exactly one batch.
 pub fn validate(records: Bytes, rules: &Rules) -> Result<Vec<Batch>, Rejected> {
     let mut rest = records;
     let mut batches = Vec::with_capacity(1);
@@ -129,14 +129,15 @@ fn validate_batch(header: Header, bytes: &Bytes, rules: &Rules) -> Result<Batch,
         check_sender(&header)?;
     }
     let codec = header.attributes.codec()?;
-    // Control batches stay as their writer made them.
+    // Control batches are never recompressed.
     let target = rules.target_codec.filter(|(target, _)| *target != codec && !header.attributes.is_control());
     match target {
-        Some((target, level)) => recode(&mut batch, codec, (target, level), rules)?,
+        Some((target, level)) => recompress(&mut batch, codec, (target, level), rules)?,
         None => check_body(&mut batch, codec, rules)?,
     }
     if rules.client {
-        // Only now: the mark says what the records' times are, also where a producer had no business to set it.
+        // Reset it only after validation: the timestamp type determines the records' timestamps, even if a producer set
+        // it wrongly.
         batch.header.attributes = batch.header.attributes.with_timestamp_type(TimestampType::CreateTime);
     }
     if rules.timestamp_type == TimestampType::LogAppendTime {
@@ -150,7 +151,7 @@ fn validate_batch(header: Header, bytes: &Bytes, rules: &Rules) -> Result<Batch,
     Ok(batch)
 }
 
-/// What only the broker itself may write.
+/// Rejects what only the broker may write.
 fn check_sender(header: &Header) -> Result<(), Rejected> {
     if header.attributes.is_control() {
         return Err(invalid("producers may not write control records"));
@@ -162,27 +163,28 @@ fn check_sender(header: &Header) -> Result<(), Rejected> {
     Ok(())
 }
 
-/// Checks the records of a batch that keeps its codec, and what its header says of them.
+/// Validates the records of a batch that keeps its codec, and corrects its maximum timestamp.
 fn check_body(batch: &mut Batch, codec: Codec, rules: &Rules) -> Result<(), Rejected> {
     if codec == Codec::Lz4 && lz4::has_linked_blocks(&batch.body) {
         return Err(invalid("Kafka clients cannot read linked lz4 blocks; compress with independent blocks"));
     }
-    let survey = BatchSummary::of(&batch.header, &batch.body, rules)?;
-    batch.header.max_timestamp = survey.max_timestamp;
+    let summary = BatchSummary::of(&batch.header, &batch.body, rules)?;
+    batch.header.max_timestamp = summary.max_timestamp;
     Ok(())
 }
 
-/// Checks the records and compresses them anew.
-fn recode(batch: &mut Batch, from: Codec, (to, level): (Codec, i32), rules: &Rules) -> Result<(), Rejected> {
-    let survey = BatchSummary::of(&batch.header, &batch.body, rules)?;
-    batch.header.max_timestamp = survey.max_timestamp;
-    // Bits that nobody has defined do not outlive the batch that had them.
+/// Validates the records and recompresses them.
+fn recompress(batch: &mut Batch, from: Codec, (to, level): (Codec, i32), rules: &Rules) -> Result<(), Rejected> {
+    let summary = BatchSummary::of(&batch.header, &batch.body, rules)?;
+    batch.header.max_timestamp = summary.max_timestamp;
+    // Undefined attribute bits are not carried over.
     batch.header.attributes = batch.header.attributes.of_records().with_codec(to);
-    let room = usize::try_from(survey.plain_bytes / if to == Codec::None { 1 } else { 2 }).unwrap_or(usize::MAX);
-    let out = Vec::with_capacity(room.min(rules.max_message_bytes));
-    let mut encoder = Encoder::new(to, level, Some(survey.plain_bytes), out);
+    let estimated_bytes =
+        usize::try_from(summary.plain_bytes / if to == Codec::None { 1 } else { 2 }).unwrap_or(usize::MAX);
+    let out = Vec::with_capacity(estimated_bytes.min(rules.max_message_bytes));
+    let mut encoder = Encoder::new(to, level, Some(summary.plain_bytes), out);
     let mut pieces = Decompressor::new(from, &batch.body, usize::MAX)?;
-    // However much it opens to, no more is held of it than may be appended.
+    // However large the decompressed data is, no more output is held than may be appended.
     while pieces.refill()? {
         encoder.write(pieces.held());
         rules.check_size(HEADER_BYTES + encoder.written_bytes())?;
@@ -192,9 +194,9 @@ fn recode(batch: &mut Batch, from: Codec, (to, level): (Codec, i32), rules: &Rul
     Ok(())
 }
 
-/// What one pass over the records of a batch tells; made without an allocation.
+/// The result of one allocation-free pass over a batch's records.
 struct BatchSummary {
-    /// Of those records that have a timestamp.
+    /// Ignores records without a timestamp.
     min_timestamp: Timestamp,
     max_timestamp: Timestamp,
     keyless: bool,
@@ -202,8 +204,8 @@ struct BatchSummary {
 }
 
 impl BatchSummary {
-    /// Reads all records, and refuses them where the topic does not take one. Their offsets are without gaps: they only go
-    /// up, and there are as many as fit the batch.
+    /// Scans all records, and rejects the batch if one violates the topic's rules. The offsets have no gaps, because
+    /// they increase and their count matches the batch's range.
     #[inline]
     fn of(header: &Header, body: &[u8], rules: &Rules) -> Result<BatchSummary, Rejected> {
         let (mut min_timestamp, mut max_timestamp) = (Timestamp(i64::MAX), Timestamp::NONE);
@@ -216,46 +218,46 @@ impl BatchSummary {
             keyless |= !record.has_key;
             ControlFlow::Continue(())
         })?;
-        let survey = BatchSummary { min_timestamp, max_timestamp, keyless, plain_bytes };
-        if survey.needs_judgement(rules) || is_dated_by_nobody(header, rules) {
+        let summary = BatchSummary { min_timestamp, max_timestamp, keyless, plain_bytes };
+        if summary.may_have_invalid_records(rules) || has_invalid_timestamp_type(header, rules) {
             reject_invalid_records(header, body, rules)?;
         }
-        Ok(survey)
+        Ok(summary)
     }
 
-    fn needs_judgement(&self, rules: &Rules) -> bool {
+    fn may_have_invalid_records(&self, rules: &Rules) -> bool {
         rules.compacted && self.keyless
             || rules.is_out_of_range(self.min_timestamp)
             || rules.is_out_of_range(self.max_timestamp)
     }
 }
 
-/// Most records that one refusal names.
+/// The maximum number of record errors in one response.
 const RECORD_ERRORS_MAX: usize = 1000;
 
-/// Whether a producer claims that the broker dated its records, and does not say when. Where producers date the records,
-/// Kafka passes over a wrong mark and takes the header's time for all.
-fn is_dated_by_nobody(header: &Header, rules: &Rules) -> bool {
-    let dated = rules.timestamp_type == TimestampType::CreateTime && header.max_timestamp != Timestamp::NONE;
-    rules.client && header.attributes.timestamp_type() == TimestampType::LogAppendTime && !dated
+/// Whether a producer set `LogAppendTime` in a way that must be rejected. On a `CreateTime` topic, Kafka tolerates it
+/// if the header has a timestamp, and uses that for all records.
+fn has_invalid_timestamp_type(header: &Header, rules: &Rules) -> bool {
+    let is_tolerated = rules.timestamp_type == TimestampType::CreateTime && header.max_timestamp != Timestamp::NONE;
+    rules.client && header.attributes.timestamp_type() == TimestampType::LogAppendTime && !is_tolerated
 }
 
-/// Names the records that the topic does not take, if there are any after all (a record may lack a timestamp).
+/// Lists the records that violate the topic's rules. There may be none, because a record may lack a timestamp.
 fn reject_invalid_records(header: &Header, body: &[u8], rules: &Rules) -> Result<(), Rejected> {
     let mut rejected = Rejected::new(ErrorCode::INVALID_RECORD, "");
     let mut index = 0;
     let mut faults: usize = 0;
-    let is_undated = is_dated_by_nobody(header, rules);
+    let is_type_invalid = has_invalid_timestamp_type(header, rules);
     scan(header, body, |record| {
         let keyless = rules.compacted && !record.has_key;
-        if keyless || is_undated || rules.is_out_of_range(record.timestamp) {
+        if keyless || is_type_invalid || rules.is_out_of_range(record.timestamp) {
             faults += 1;
-            // One wrong timestamp makes the whole refusal one of timestamps, as in Kafka.
+            // As in Kafka, one invalid timestamp makes the batch's error INVALID_TIMESTAMP.
             if !keyless {
                 rejected.code = ErrorCode::INVALID_TIMESTAMP;
             }
             if rejected.record_errors.len() < RECORD_ERRORS_MAX {
-                let why = match is_undated && !keyless {
+                let why = match is_type_invalid && !keyless {
                     true => "producers may not set the timestamp type to LogAppendTime".to_owned(),
                     false => fault(record.timestamp, keyless, rules),
                 };

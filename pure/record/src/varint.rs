@@ -1,6 +1,6 @@
 //! Varints in byte slices, with a fast path for one and two bytes.
 
-/// Reads forward through a slice; `None` means that the bytes are not what was asked for.
+/// Reads forward through a slice. `None` means that the input is malformed or truncated.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cursor<'a> {
     pub rest: &'a [u8],
@@ -61,7 +61,7 @@ impl<'a> Cursor<'a> {
         Some(taken)
     }
 
-    /// A byte field behind its length, where -1 stands for null. The outer `None` is the malformed field.
+    /// A length-prefixed byte field, where length -1 is null. The outer `None` means malformed.
     #[inline(always)]
     #[expect(clippy::option_option, reason = "malformed and null are two different things")]
     pub fn nullable_bytes(&mut self) -> Option<Option<&'a [u8]>> {
@@ -82,7 +82,7 @@ pub(crate) fn write(out: &mut Vec<u8>, value: i64) {
     out.push(u8::try_from(raw).expect("the loop leaves seven bits"));
 }
 
-/// Appends a byte field behind its length, where -1 stands for null.
+/// Appends a length-prefixed byte field, where length -1 is null.
 pub(crate) fn write_nullable(out: &mut Vec<u8>, value: Option<&[u8]>) {
     match value {
         None => write(out, -1),

@@ -6,14 +6,14 @@ use std::io::Write;
 use zstd::stream::write::Encoder;
 use zstd::zstd_safe::{DCtx, InBuffer, OutBuffer, ResetDirective, get_frame_content_size};
 
-/// Plain bytes of a piece: zstd's own block size.
+/// The size of a decompressed chunk: zstd's block size.
 const PIECE_BYTES: usize = 128 << 10;
-/// What opens to no more is opened at one go, which spares a copy.
+/// Data that decompresses to at most this size is decompressed in one call, which saves a copy.
 const WHOLE_BYTES_MAX: usize = 2 << 20;
-/// Up to this size that is tried where a frame does not say how long it is.
+/// The maximum compressed size for which that is attempted if the frame has no content size.
 const TRIED_BYTES_MAX: usize = 512 << 10;
 
-/// What is kept for the next batch.
+/// The codec state that is reused between batches.
 pub(crate) type State = Option<DCtx<'static>>;
 
 pub(crate) fn state_bytes(state: &State) -> usize {
@@ -24,7 +24,7 @@ pub(crate) struct Reader<'a> {
     rest: &'a [u8],
     /// Whether the end of a frame is still to come.
     is_open: bool,
-    /// Whether it is still to be tried at one go. That is tried once, however many frames there are.
+    /// Whether single-call decompression is still to be attempted. It is attempted once, however many frames there are.
     at_once: bool,
 }
 
@@ -40,7 +40,7 @@ impl<'a> Reader<'a> {
         Some(Reader { rest: body, is_open: false, at_once })
     }
 
-    /// `None` where the bytes are malformed.
+    /// `None` if the bytes are malformed.
     pub fn next(&mut self, scratch: &mut Scratch) -> Option<Chunk<'a>> {
         if self.rest.is_empty() && !self.is_open {
             return Some(Chunk::End);

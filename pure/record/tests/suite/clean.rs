@@ -42,7 +42,7 @@ fn batch(codec: Codec, keys: &str) -> Bytes {
     builder.finish()
 }
 
-/// One line for what came out: offset, key and timestamp of each record.
+/// Formats the offset, key and timestamp of each record on one line.
 fn show(batch: &[u8]) -> String {
     assert!(crc_matches(batch));
     let mut shown = String::new();
@@ -91,7 +91,7 @@ fn removed_records_leave_the_rest_in_place() {
 }
 
 #[test]
-fn tombstones_go_after_their_horizon() {
+fn tombstones_are_removed_after_their_horizon() {
     let before = batch(Codec::Zstd, "aBc");
     let first = rewritten(run(&before, CLEANING, "aBc"));
     assert_eq!(show(&first), "100a@7000 101B@6999 102c@6998 horizon=Some(10500)");
@@ -105,7 +105,7 @@ fn tombstones_go_after_their_horizon() {
 }
 
 #[test]
-fn an_empty_batch_stays_for_its_producer() {
+fn an_empty_batch_is_retained_for_its_producer() {
     let before = batch(Codec::Lz4, "ab");
     assert_eq!(run(&before, CLEANING, ""), Cleaned::Dropped);
     let retain = Cleaning { retain_empty: true, ..CLEANING };
@@ -121,7 +121,7 @@ fn an_empty_batch_stays_for_its_producer() {
 }
 
 #[test]
-fn a_marker_goes_after_its_records_and_its_horizon() {
+fn a_marker_is_removed_after_its_records_and_its_horizon() {
     let marker = EndTransaction { commit: false, coordinator_epoch: 2 }.batch(template(Codec::Gzip), Timestamp(5));
     assert_eq!(run(&marker, CLEANING, ""), Cleaned::Kept, "its transaction still has records");
     let discard = Cleaning { discard: true, ..CLEANING };

@@ -158,15 +158,15 @@ proptest! {
         let _ = Batches::new(&batch).count();
     }
 
-    /// With a checksum that is right again, so that the checks behind it are reached.
+    /// The checksum is recomputed, so that the later checks are reached.
     #[test]
-    fn what_is_accepted_can_be_read(codec in codec(), all in prop::collection::vec(owned(), 1..20),
+    fn accepted_batches_are_readable(codec in codec(), all in prop::collection::vec(owned(), 1..20),
             flips in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..4),
             compacted in any::<bool>(), target in prop::option::of(codec()), client in any::<bool>()) {
         let template = Template { codec, level: 1, ..Template::default() };
         let mut batch = build(template, &all).to_vec();
         for (index, byte) in flips {
-            // Not the length, which would only cut the batch off.
+            // Not the length, which would only truncate the batch.
             let at = 12 + index.index(batch.len() - 12);
             batch[at] = byte;
         }
@@ -193,7 +193,7 @@ proptest! {
         let batch = build(Template { codec, level: 1, ..Template::default() }, &all);
         let cut = cut.index(batch.len());
         prop_assert!(read_all(&batch[..cut], 1 << 20).is_err());
-        // A whole batch by its header, whose compressed bytes end too early.
+        // The header matches the length, but the compressed data ends early.
         if cut > HEADER_BYTES {
             let mut short = batch[..cut].to_vec();
             short[8..12].copy_from_slice(&u32::try_from(cut - 12).unwrap().to_be_bytes());

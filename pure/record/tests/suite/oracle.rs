@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use record::{Builder, Codec, Rules, Template, records, validate};
 use types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
-/// What a record says that both sides can say.
+/// The record fields that both implementations support.
 type Plain = (i64, Option<Vec<u8>>, Option<Vec<u8>>, Vec<(String, Option<Vec<u8>>)>);
 
 fn plain() -> impl Strategy<Value = Plain> {

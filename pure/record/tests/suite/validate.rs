@@ -32,25 +32,25 @@ fn compressed(codec: Codec) -> Vec<u8> {
     batch_of(template, &[999_000, 1_000_000, 999_500])
 }
 
-fn seal(batch: &mut [u8]) {
+fn update_crc(batch: &mut [u8]) {
     let crc = crc32c(&batch[21..]);
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
 }
 
-fn refusal(batch: &[u8], rules: &Rules) -> Rejected {
+fn rejection(batch: &[u8], rules: &Rules) -> Rejected {
     validate(Bytes::copy_from_slice(batch), rules).expect_err("must be refused")
 }
 
-/// The code with which a batch is refused that was changed at one position and sealed again.
+/// The error code for a batch that is modified at one position, with its checksum recomputed.
 fn changed(at: usize, bytes: &[u8]) -> ErrorCode {
     let mut batch = batch();
     batch[at..at + bytes.len()].copy_from_slice(bytes);
-    seal(&mut batch);
-    refusal(&batch, &rules()).code
+    update_crc(&mut batch);
+    rejection(&batch, &rules()).code
 }
 
 #[test]
-fn takes_a_sound_batch_as_it_is() {
+fn accepts_a_valid_batch_unchanged() {
     for codec in Codec::ALL {
         let bytes = Bytes::from(compressed(codec));
         let mut batches = validate(bytes.clone(), &rules()).unwrap();
@@ -67,7 +67,7 @@ fn takes_a_sound_batch_as_it_is() {
 }
 
 #[test]
-fn refuses_what_kafka_refuses() {
+fn rejects_what_kafka_rejects() {
     let invalid = ErrorCode::INVALID_RECORD;
     assert_eq!(changed(16, &[1]), invalid, "the old format");
     assert_eq!(changed(16, &[3]), ErrorCode::CORRUPT_MESSAGE, "an unknown format");
@@ -84,19 +84,19 @@ fn refuses_what_kafka_refuses() {
     assert_eq!(changed(HEADER_BYTES, &[0xfe, 0xff, 0xff, 0xff]), invalid, "a record too long");
     assert_eq!(changed(HEADER_BYTES + 3, &[2]), invalid, "an offset delta out of order");
 
-    assert_eq!(refusal(&[], &rules()).code, invalid);
+    assert_eq!(rejection(&[], &rules()).code, invalid);
     let batch = batch();
-    assert_eq!(refusal(&batch[..batch.len() - 1], &rules()).code, invalid, "cut off");
-    assert_eq!(refusal(&batch[..30], &rules()).code, invalid, "cut off in the header");
-    assert_eq!(refusal(&[batch.clone(), batch.clone()].concat(), &rules()).code, invalid, "two batches");
+    assert_eq!(rejection(&batch[..batch.len() - 1], &rules()).code, invalid, "cut off");
+    assert_eq!(rejection(&batch[..30], &rules()).code, invalid, "cut off in the header");
+    assert_eq!(rejection(&[batch.clone(), batch.clone()].concat(), &rules()).code, invalid, "two batches");
     let mut flipped = batch.clone();
     flipped[HEADER_BYTES + 10] ^= 1;
-    assert_eq!(refusal(&flipped, &rules()).code, ErrorCode::CORRUPT_MESSAGE, "a wrong checksum");
+    assert_eq!(rejection(&flipped, &rules()).code, ErrorCode::CORRUPT_MESSAGE, "a wrong checksum");
     let small = Rules { max_message_bytes: batch.len() - 1, ..rules() };
-    assert_eq!(refusal(&batch, &small).code, ErrorCode::MESSAGE_TOO_LARGE);
+    assert_eq!(rejection(&batch, &small).code, ErrorCode::MESSAGE_TOO_LARGE);
     let mut placed = batch.clone();
     placed[..8].copy_from_slice(&7_i64.to_be_bytes());
-    assert_eq!(refusal(&placed, &small).code, invalid, "where it stands comes before its size");
+    assert_eq!(rejection(&placed, &small).code, invalid, "where it stands comes before its size");
     assert!(validate(batch.into(), &Rules { max_message_bytes: small.max_message_bytes + 1, ..small }).is_ok());
 }
 
@@ -107,9 +107,13 @@ fn fewer_or_more_records_than_the_count_are_refused() {
             let mut batch = compressed(codec);
             batch[60] = count;
             batch[26] = count - 1;
-            seal(&mut batch);
-            let refused = refusal(&batch, &rules());
-            assert_eq!((refused.code, refused.record_errors.len()), (ErrorCode::INVALID_RECORD, 0), "{codec} {count}");
+            update_crc(&mut batch);
+            let rejected = rejection(&batch, &rules());
+            assert_eq!(
+                (rejected.code, rejected.record_errors.len()),
+                (ErrorCode::INVALID_RECORD, 0),
+                "{codec} {count}"
+            );
         }
     }
 }
@@ -118,7 +122,7 @@ fn fewer_or_more_records_than_the_count_are_refused() {
 fn the_broker_may_write_what_producers_may_not() {
     let template = Template { producer_id: ProducerId(8), ..Template::default() };
     let marker = EndTransaction { commit: true, coordinator_epoch: 3 }.batch(template, NOW);
-    assert_eq!(refusal(&marker, &rules()).code, ErrorCode::INVALID_RECORD);
+    assert_eq!(rejection(&marker, &rules()).code, ErrorCode::INVALID_RECORD);
     let two = Bytes::from([&marker[..], &batch()].concat());
     let own = Rules { client: false, target_codec: Some((Codec::Lz4, 1)), ..rules() };
     let batches = validate(two, &own).unwrap();
@@ -136,32 +140,32 @@ fn timestamps_out_of_range_are_named() {
     for codec in Codec::ALL {
         let template = Template { codec, level: codec.default_level(), ..Template::default() };
         let late = batch_of(template, &[1_000_000, 1_001_001, 1_001_000, 2_000_000]);
-        let refused = refusal(&late, &rules());
-        assert_eq!(refused.code, ErrorCode::INVALID_TIMESTAMP, "{codec}");
-        assert_eq!(refused.record_errors.iter().map(|one| one.0).collect::<Vec<_>>(), [1, 3]);
-        assert!(refused.message.contains("message.timestamp.after.max.ms"), "{}", refused.message);
+        let rejected = rejection(&late, &rules());
+        assert_eq!(rejected.code, ErrorCode::INVALID_TIMESTAMP, "{codec}");
+        assert_eq!(rejected.record_errors.iter().map(|one| one.0).collect::<Vec<_>>(), [1, 3]);
+        assert!(rejected.message.contains("message.timestamp.after.max.ms"), "{}", rejected.message);
         let early = batch_of(template, &[500, -1, 999_999]);
         let rules = Rules { before_max_ms: 1000, ..rules() };
-        assert_eq!(refusal(&early, &rules).record_errors.len(), 1, "a record without a timestamp is fine");
+        assert_eq!(rejection(&early, &rules).record_errors.len(), 1, "a record without a timestamp is fine");
         let untimed = batch_of(template, &[-1, -1]);
         assert!(validate(untimed.into(), &rules).is_ok());
-        let dated_by_us = Rules { timestamp_type: TimestampType::LogAppendTime, ..rules };
-        assert!(validate(late.into(), &dated_by_us).is_ok());
+        let log_append_time = Rules { timestamp_type: TimestampType::LogAppendTime, ..rules };
+        assert!(validate(late.into(), &log_append_time).is_ok());
     }
 }
 
 #[test]
 fn a_compacted_topic_needs_keys() {
     for codec in Codec::ALL {
-        let refused = refusal(&compressed(codec), &Rules { compacted: true, ..rules() });
-        assert_eq!(refused.code, ErrorCode::INVALID_RECORD);
-        assert_eq!(refused.record_errors.len(), 1);
-        assert_eq!(refused.record_errors[0].0, 1, "{codec}");
+        let rejected = rejection(&compressed(codec), &Rules { compacted: true, ..rules() });
+        assert_eq!(rejected.code, ErrorCode::INVALID_RECORD);
+        assert_eq!(rejected.record_errors.len(), 1);
+        assert_eq!(rejected.record_errors[0].0, 1, "{codec}");
     }
-    // One wrong timestamp makes it a refusal of timestamps.
+    // One invalid timestamp makes the error INVALID_TIMESTAMP.
     let both = batch_of(Template::default(), &[1_000_000, 1_000_000, 2_000_000]);
-    let refused = refusal(&both, &Rules { compacted: true, ..rules() });
-    assert_eq!((refused.code, refused.record_errors.len()), (ErrorCode::INVALID_TIMESTAMP, 2));
+    let rejected = rejection(&both, &Rules { compacted: true, ..rules() });
+    assert_eq!((rejected.code, rejected.record_errors.len()), (ErrorCode::INVALID_TIMESTAMP, 2));
 }
 
 #[test]
@@ -181,12 +185,12 @@ fn append_time_and_max_timestamp_are_patched_without_a_copy() {
 }
 
 #[test]
-fn the_records_say_which_timestamp_is_the_largest() {
+fn the_max_timestamp_is_recomputed_from_the_records() {
     for codec in Codec::ALL {
         for claimed in [-1, 0, 5, i64::MAX] {
             let mut wrong = compressed(codec);
             wrong[35..43].copy_from_slice(&claimed.to_be_bytes());
-            seal(&mut wrong);
+            update_crc(&mut wrong);
             let fixed = validate(wrong.into(), &rules()).unwrap().remove(0);
             assert_eq!(fixed.header.max_timestamp, NOW, "{codec}");
             assert!(crc_matches(&[&fixed.head[..], &fixed.body].concat()));
@@ -195,25 +199,25 @@ fn the_records_say_which_timestamp_is_the_largest() {
 }
 
 #[test]
-fn a_producer_does_not_say_who_dates_the_records() {
+fn a_producer_cannot_choose_the_timestamp_type() {
     let mut flagged = batch();
     flagged[22] |= 1 << 3;
-    seal(&mut flagged);
+    update_crc(&mut flagged);
     let taken = validate(flagged.clone().into(), &rules()).unwrap().remove(0);
     assert_eq!(taken.header.attributes.timestamp_type(), TimestampType::CreateTime);
     assert_eq!(taken.header.max_timestamp, NOW);
-    let dated_by_us = Rules { timestamp_type: TimestampType::LogAppendTime, ..rules() };
-    assert_eq!(refusal(&flagged, &dated_by_us).code, ErrorCode::INVALID_TIMESTAMP);
-    // The mark makes the header's time that of every record.
+    let log_append_time = Rules { timestamp_type: TimestampType::LogAppendTime, ..rules() };
+    assert_eq!(rejection(&flagged, &log_append_time).code, ErrorCode::INVALID_TIMESTAMP);
+    // With the flag set, every record has the header's timestamp.
     flagged[35..43].copy_from_slice(&(NOW.0 - 5).to_be_bytes());
-    seal(&mut flagged);
+    update_crc(&mut flagged);
     assert_eq!(validate(flagged.clone().into(), &rules()).unwrap()[0].header.max_timestamp, Timestamp(NOW.0 - 5));
     flagged[35..43].fill(0xff);
-    seal(&mut flagged);
-    let refused = refusal(&flagged, &rules());
-    assert_eq!((refused.code, refused.record_errors.len()), (ErrorCode::INVALID_TIMESTAMP, 3));
-    // In a compacted topic those without a key are refused for that.
-    let keyless = refusal(&flagged, &Rules { compacted: true, ..rules() });
+    update_crc(&mut flagged);
+    let rejected = rejection(&flagged, &rules());
+    assert_eq!((rejected.code, rejected.record_errors.len()), (ErrorCode::INVALID_TIMESTAMP, 3));
+    // In a compacted topic, a record without a key is rejected for the missing key.
+    let keyless = rejection(&flagged, &Rules { compacted: true, ..rules() });
     assert_eq!((keyless.code, keyless.record_errors.len()), (ErrorCode::INVALID_TIMESTAMP, 3));
 }
 
@@ -235,27 +239,27 @@ fn the_topic_chooses_the_codec() {
             assert_eq!(after.next_record(), Ok(None));
             let tight = Rules { max_message_bytes: bytes.len(), ..own };
             if to == Codec::None && batch.size_bytes() > bytes.len() {
-                assert_eq!(refusal(&bytes, &tight).code, ErrorCode::MESSAGE_TOO_LARGE);
+                assert_eq!(rejection(&bytes, &tight).code, ErrorCode::MESSAGE_TOO_LARGE);
             }
         }
     }
 }
 
-/// Opening them anew at each would take minutes.
+/// Restarting the decompression at each frame would take minutes.
 #[test]
-fn a_zstd_batch_of_many_frames_is_opened_once() {
+fn a_zstd_batch_of_many_frames_is_decompressed_once() {
     // Magic, a window of 1 KiB, and an empty last block.
     const EMPTY: [u8; 9] = [0x28, 0xb5, 0x2f, 0xfd, 0, 0, 1, 0, 0];
     let template = Template { codec: Codec::Zstd, level: 3, ..Template::default() };
-    let sound = batch_of(template, &[NOW.0]);
+    let valid = batch_of(template, &[NOW.0]);
     let with = |body: &[u8]| {
-        let mut batch = [&sound[..HEADER_BYTES], body].concat();
+        let mut batch = [&valid[..HEADER_BYTES], body].concat();
         let length = i32::try_from(batch.len() - 12).unwrap();
         batch[8..12].copy_from_slice(&length.to_be_bytes());
-        seal(&mut batch);
+        update_crc(&mut batch);
         batch
     };
     let frames = EMPTY.repeat(50_000);
-    assert!(validate(with(&[&frames, &sound[HEADER_BYTES..]].concat()).into(), &rules()).is_ok());
-    refusal(&with(&[&frames[..], b"no frame"].concat()), &rules());
+    assert!(validate(with(&[&frames, &valid[HEADER_BYTES..]].concat()).into(), &rules()).is_ok());
+    rejection(&with(&[&frames[..], b"no frame"].concat()), &rules());
 }
