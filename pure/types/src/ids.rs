@@ -40,7 +40,7 @@ numbers! {
     ProducerId(i64) none = -1;
     /// The epoch of a producer id, which fences older instances; -1 if absent.
     ProducerEpoch(i16) none = -1;
-    /// A producer's sequence number in one partition; wraps from `i32::MAX` to 0; -1 where there is none.
+    /// A producer's sequence number in one partition, which wraps from `i32::MAX` to 0; -1 if absent.
     Sequence(i32) none = -1;
     /// One of the broker's shards, counted from 0. Shard 0 also hosts the controller.
     ShardId(u16);

@@ -25,7 +25,7 @@ pub use time::{Instant, Now, Timestamp};
 #[allow(clippy::disallowed_types)]
 pub type HashMap<K, V> = std::collections::HashMap<K, V, std::hash::BuildHasherDefault<FixedHasher>>;
 
-/// A structure each field of which stands beside its default.
+/// Defines a struct with a default value beside each field.
 #[macro_export]
 macro_rules! with_defaults {
     ($(#[$about:meta])* pub struct $name:ident { $($(#[$what:meta])* pub $field:ident: $type:ty = $default:expr,)* }) => {

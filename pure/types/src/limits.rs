@@ -2,63 +2,65 @@
 
 /// Longest topic name (Kafka's own bound).
 pub const TOPIC_NAME_BYTES_MAX: usize = 249;
-/// Most requests that one connection may have waiting for their answers; the shell stops reading at that point.
+/// The maximum number of pending requests per connection. The shell stops reading at this limit.
 pub const REQUESTS_PER_CONNECTION_MAX: usize = 64;
-/// Most bytes of answers that may wait for a slow reader before nothing more is read from its connection.
+/// The maximum size of a connection's unsent responses. Beyond it, nothing more is read from the connection.
 pub const UNSENT_BYTES_PER_CONNECTION_MAX: usize = 1 << 20;
-/// Most bytes of requests that may wait to leave on a link to another node when one more is added; beyond it the link
-/// ends. The longest request fits with all that may wait behind it.
+/// The maximum size of the unsent requests on a connection to another node when one more is added. Beyond it, the
+/// connection is closed. The largest request fits, with all that may queue behind it.
 pub const UNSENT_BYTES_PER_LINK_MAX: usize = 128 << 20;
-/// What a response on a link may be longer than the longest request.
+/// How much a response from another node may exceed the maximum request size.
 pub const LINK_RESPONSE_EXTRA_BYTES: usize = 16 << 20;
-/// Most plain bytes of one compressed batch that are held at once, by compaction and by readers that keep whole batches. A
-/// batch may open to more: it is checked, stored and looked up piece by piece.
+/// The maximum decompressed size of a batch that compaction and readers of whole batches hold in memory. A larger batch
+/// is still validated, stored and searched in chunks.
 pub const DECOMPRESSED_BATCH_BYTES_MAX: usize = 256 << 20;
-/// Most plain bytes that a compressed batch may open to. A megabyte of zstd can say more than this in no time, and reading
-/// it would hold up all else on its thread for as long as it takes.
+/// The maximum decompressed size of any batch. A megabyte of zstd can expand beyond it, and decompressing that would
+/// block everything else on its thread.
 pub const PLAIN_BATCH_BYTES_MAX: u64 = 2 << 30;
-/// Most partitions of one topic.
+/// The maximum number of partitions per topic.
 pub const PARTITIONS_PER_TOPIC_MAX: i32 = 100_000;
-/// Most topics that one CreateTopics, DeleteTopics or CreatePartitions request may name.
+/// The maximum number of topics in a CreateTopics, DeleteTopics or CreatePartitions request.
 pub const TOPICS_PER_REQUEST_MAX: usize = 10_000;
-/// Most rules of access that one request adds or removes: they are one batch of the metadata log.
+/// The maximum number of ACLs that one request adds or removes, because they form one batch of the metadata log.
 pub const ACLS_PER_REQUEST_MAX: usize = 10_000;
-/// Most answers about who may do what that a shard remembers.
+/// The maximum number of authorization results that a shard caches.
 pub const VERDICTS_MAX: usize = 100_000;
-/// Most bytes of names in each of a shard's caches of authorization results and quotas.
+/// The maximum size of the names in each of a shard's caches of authorization results and quotas.
 pub const CACHED_NAME_BYTES_MAX: usize = 8 << 20;
 /// The budget for the arrays, strings and tagged fields of one request. Records stay in the frame and do not count.
 pub const DECODED_REQUEST_BYTES_MAX: usize = 32 << 20;
-/// The least that a struct or string in an array takes of that budget, because it also becomes an entry of the response.
+/// The minimum charge to that budget for a struct or string in an array, because it also becomes an entry of the
+/// response.
 pub const DECODED_ENTRY_BYTES_MIN: usize = 256;
 /// The same for a number in an array.
 pub const DECODED_NUMBER_BYTES_MIN: usize = 64;
 /// Largest JoinGroup request, unless `message.max.bytes` is larger.
 pub const JOIN_GROUP_BYTES_MAX: usize = 4 << 20;
-/// Most duplicate entries in a request that describes groups, offsets, transactions, topics or configs.
+/// The maximum number of duplicate entries in a request that describes groups, offsets, transactions, topics or
+/// configs.
 pub const REPEATED_RESOURCES_MAX: usize = 32;
-/// Most configs of brokers and groups in one DescribeConfigs response.
+/// The maximum number of broker and group configs in one DescribeConfigs response.
 pub const DESCRIBED_CONFIGS_MAX: usize = 100_000;
 /// A request for more partitions or groups than this counts towards `LARGE_CALL_WORKS_PER_SHARD_MAX`.
 pub const LARGE_CALL_WORKS: usize = 10_000;
-/// Most partitions and groups of large requests that a shard serves at once.
+/// The maximum number of partitions and groups of large requests that a shard serves at once.
 pub const LARGE_CALL_WORKS_PER_SHARD_MAX: usize = 150_000;
-/// Most memory for the fetch sessions of a shard's consumers, and again for those of its followers.
+/// The memory limit for the fetch sessions of a shard's consumers, and separately for those of its followers.
 pub const FETCH_SESSION_BYTES_MAX: usize = 48 << 20;
-/// Longest group id, member id, client id or protocol name that a group keeps: records carry them as short texts, and
-/// a member id is longer than the client id in it.
+/// The maximum length of a group id, member id, client id or protocol name in a group. Records store them with a 16-bit
+/// length, and a member id is longer than the client id in it.
 pub const GROUP_TEXT_BYTES_MAX: usize = 16_384;
-/// Most protocols that one member may offer.
+/// The maximum number of protocols that one member may offer.
 pub const GROUP_PROTOCOLS_MAX: usize = 256;
-/// Most members of one group, whatever `group.max.size` says.
+/// The maximum number of members per group, regardless of `group.max.size`.
 pub const GROUP_MEMBERS_MAX: usize = 100_000;
-/// Most members of one group that were given an id and have not joined yet.
+/// The maximum number of a group's members that were assigned an id and have not joined yet.
 pub const GROUP_PENDING_MEMBERS_MAX: usize = 10_000;
-/// Most groups of one partition of `__consumer_offsets`.
+/// The maximum number of groups per partition of `__consumer_offsets`.
 pub const GROUPS_PER_PARTITION_MAX: usize = 1_000_000;
-/// Most samples that a rate is averaged over.
+/// The maximum number of samples that a rate is averaged over.
 pub const RATE_SAMPLES_MAX: i64 = 10_000;
-/// Most nodes that follow the metadata log without a vote.
+/// The maximum number of observers of the metadata log.
 pub const METADATA_OBSERVERS_MAX: usize = 10_000;
-/// Most fetches of the metadata log that may wait for something new.
+/// The maximum number of metadata log fetches that wait for new data.
 pub const METADATA_FETCHES_PARKED_MAX: usize = 20_000;

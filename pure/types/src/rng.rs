@@ -1,7 +1,7 @@
 //! A seeded, deterministic random number generator.
 
-/// SplitMix64: small, fast and repeatable. Not for secrets; what must be unguessable is seeded by the shell from the
-/// operating system.
+/// SplitMix64: small, fast and reproducible. Not for secrets: the shell seeds unguessable values from the operating
+/// system.
 #[derive(Clone, Debug)]
 pub struct Rng(u64);
 
@@ -19,7 +19,7 @@ impl Rng {
         mixed ^ mixed >> 31
     }
 
-    /// A number below `bound`; 0 where `bound` is 0.
+    /// A number below `bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         if bound == 0 { 0 } else { self.next_u64() % bound }
     }

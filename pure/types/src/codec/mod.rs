@@ -12,16 +12,16 @@ use crate::{Text, Uuid};
 use bytes::{BufMut, Bytes, BytesMut};
 use std::fmt;
 
-/// Why bytes are not what they should be.
+/// Why bytes cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DecodeError {
     /// A length or a field reaches past the end; `at` is the position in bytes.
     Truncated { at: usize },
     /// A length below what its field allows.
     BadLength { at: usize, length: i64 },
-    /// A variable-length number that does not end in time.
+    /// A varint that is too long.
     BadVarint { at: usize },
-    /// A text that is not UTF-8.
+    /// A string that is not UTF-8.
     BadText { at: usize },
     /// A null where the field may not be null in this version.
     UnexpectedNull { at: usize },
@@ -31,7 +31,7 @@ pub enum DecodeError {
     Trailing { at: usize, count: usize },
     /// A version that the message does not have.
     UnknownVersion { version: i16 },
-    /// A number that names no message.
+    /// An unknown API key or record type.
     UnknownKey { key: i64 },
 }
 
@@ -55,7 +55,7 @@ impl std::error::Error for DecodeError {}
 
 type Result<T> = std::result::Result<T, DecodeError>;
 
-/// Reads from shared bytes; byte fields and texts are slices of them.
+/// Reads from shared bytes. Byte fields and strings are slices of them.
 #[derive(Clone, Debug)]
 pub struct Reader {
     buffer: Bytes,
@@ -185,7 +185,7 @@ impl Reader {
     fn text_length(&mut self, compact: bool) -> Result<Option<usize>> {
         let at = self.at;
         let length = if compact { i64::from(self.uvarint()?) - 1 } else { i64::from(self.i16()?) };
-        // Kafka bounds compact texts too, and an older version could not carry a longer one.
+        // Kafka bounds compact strings too, and an older version could not carry a longer one.
         if length > i64::from(i16::MAX) {
             return Err(DecodeError::BadLength { at, length });
         }
@@ -230,8 +230,8 @@ impl Reader {
         self.nullable_text(compact)?.ok_or(DecodeError::UnexpectedNull { at })
     }
 
-    /// The count of a nullable array. Every element takes at least one byte, so a count above what remains is refused
-    /// before anything is reserved for it.
+    /// The count of a nullable array. Every element takes at least one byte, so a count above the remaining bytes is
+    /// rejected before any allocation.
     pub fn nullable_array(&mut self, compact: bool) -> Result<Option<usize>> {
         self.bytes_length(compact)
     }
@@ -278,7 +278,7 @@ impl Reader {
         count.min(self.remaining().saturating_mul(8) / element.max(1) + 1)
     }
 
-    /// Fails where bytes are left over.
+    /// Fails if bytes are left over.
     pub fn finish(&self) -> Result<()> {
         match self.remaining() {
             0 => Ok(()),
@@ -290,14 +290,14 @@ impl Reader {
 /// Bytes that are left out of a writer's buffer and sent from elsewhere (a range of a segment file).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Splice {
-    /// Where in the buffer the bytes belong.
+    /// The position in the buffer at which the bytes belong.
     pub at: usize,
     pub length: usize,
-    /// Which of the caller's sources they are.
+    /// The index of the caller's source.
     pub slot: u32,
 }
 
-/// Writes into one buffer that was reserved for the size computed before.
+/// Writes into one buffer, preallocated for the computed size.
 #[derive(Debug, Default)]
 pub struct Writer {
     pub buffer: BytesMut,
@@ -392,7 +392,7 @@ impl Writer {
         self.nullable_text(compact, Some(value));
     }
 
-    /// As `nullable_text`, without another look at whether the bytes are UTF-8.
+    /// As `nullable_text`, without validating UTF-8 again.
     pub fn put_text(&mut self, compact: bool, value: Option<&Text>) {
         self.text_bytes(compact, value.map(|text| &text.as_bytes()[..]));
     }
@@ -420,9 +420,9 @@ fn zigzag_long(value: i64) -> u64 {
     (value << 1 ^ value >> 63).cast_unsigned()
 }
 
-/// Sizes in bytes, to be summed before a writer is made.
+/// Encoded sizes in bytes, for preallocating a writer.
 pub mod size {
-    /// Of an unsigned variable-length number.
+    /// The size of an unsigned varint.
     #[must_use]
     #[inline]
     pub fn uvarint(value: u32) -> usize {
@@ -441,13 +441,13 @@ pub mod size {
         (70 - (super::zigzag_long(value) | 1).leading_zeros() as usize) / 7
     }
 
-    /// Of a tagged field whose value takes `bytes`, with its head.
+    /// The size of a tagged field with a value of `bytes` bytes, including its tag and length.
     #[must_use]
     pub fn tagged(tag: u32, bytes: usize) -> usize {
         uvarint(tag) + uvarint(super::wire_length(bytes)) + bytes
     }
 
-    /// Of the length or count before a byte field or an array.
+    /// The size of the length or count before a byte field or an array.
     #[must_use]
     #[inline]
     pub fn length(compact: bool, length: Option<usize>) -> usize {
@@ -466,7 +466,7 @@ pub mod size {
         text_bytes(compact, value.map(str::len))
     }
 
-    /// Of what `Writer::put_text` writes.
+    /// The size of what `Writer::put_text` writes.
     #[must_use]
     #[inline]
     pub fn put_text(compact: bool, value: Option<&crate::Text>) -> usize {

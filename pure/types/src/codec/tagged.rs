@@ -28,14 +28,14 @@ impl TaggedFields {
         self.0.is_none()
     }
 
-    /// Adds a field, whose tag must be above all that are there.
+    /// Adds a field, whose tag must be above all existing ones.
     pub fn push(&mut self, tag: u32, value: Bytes) {
         let fields = &mut self.0.get_or_insert_default().0;
         assert!(fields.last().is_none_or(|(last, _)| *last < tag), "tagged fields ascend");
         fields.push((tag, value));
     }
 
-    /// Reads the tagged fields of a structure that knows none.
+    /// Reads the tagged fields of a struct that has no known tags.
     pub fn decode(reader: &mut Reader) -> Result<TaggedFields> {
         let mut fields = TaggedFields::default();
         let mut tags = Tags::open(reader)?;
@@ -45,7 +45,7 @@ impl TaggedFields {
         Ok(fields)
     }
 
-    /// The size of all fields beside `known` others, with their count but without the others themselves.
+    /// The encoded size of these fields and of the field count, which includes `known` others.
     #[must_use]
     pub fn size(&self, known: u32) -> usize {
         let fields: usize = self.iter().map(|(tag, value)| size::tagged(*tag, value.len())).sum();
@@ -57,7 +57,7 @@ impl TaggedFields {
         writer.uvarint(self.count(known));
     }
 
-    /// Writes the fields of some tags, so that the caller can write what it knows in its place among them.
+    /// Writes the fields in a range of tags, so that the caller can write its known fields in order between them.
     pub fn encode_range(&self, writer: &mut Writer, tags: RangeInclusive<u32>) {
         for (tag, value) in self.iter().filter(|(tag, _)| tags.contains(tag)) {
             writer.tag(*tag, value.len());
@@ -65,7 +65,7 @@ impl TaggedFields {
         }
     }
 
-    /// Writes the tagged fields of a structure that knows none.
+    /// Writes the tagged fields of a struct that has no known tags.
     pub fn encode(&self, writer: &mut Writer) {
         self.encode_count(writer, 0);
         self.encode_range(writer, 0..=u32::MAX);
@@ -77,20 +77,20 @@ impl TaggedFields {
 }
 
 impl Writer {
-    /// The head of a tagged field of `bytes` bytes.
+    /// Writes the tag and length of a field of `bytes` bytes.
     pub fn tag(&mut self, tag: u32, bytes: usize) {
         self.uvarint(tag);
         self.uvarint(super::wire_length(bytes));
     }
 }
 
-/// A walk over the tagged fields of one structure.
+/// Iterates over the tagged fields of one struct.
 #[derive(Debug)]
 pub struct Tags {
     left: u32,
-    /// The lowest tag that may come next; `None` after the highest there is.
+    /// The lowest tag that may come next; `None` after the highest possible tag.
     floor: Option<u32>,
-    /// Where the field that was returned last ends.
+    /// The end position of the field that was returned last.
     end: usize,
 }
 
@@ -100,7 +100,7 @@ impl Tags {
         Ok(Tags { left, floor: Some(0), end: reader.position() })
     }
 
-    /// The next tag, whose value the caller reads in full before it asks for another one.
+    /// The next tag. The caller must read its whole value before the next call.
     pub fn next(&mut self, reader: &mut Reader) -> Result<Option<u32>> {
         let at = reader.position();
         if at != self.end {
@@ -125,7 +125,7 @@ impl Tags {
 
     /// The value of the tag that was returned last.
     pub fn take(&self, reader: &mut Reader) -> Result<Bytes> {
-        // A vector of one field has room for four.
+        // A vector with one field allocates capacity for four.
         reader.charge(1, size_of::<Unknown>() + 4 * size_of::<(u32, Bytes)>())?;
         reader.take(self.end - reader.position())
     }
