@@ -4,7 +4,7 @@ use crate::generated::for_each_key;
 use std::fmt;
 use std::ops::RangeInclusive;
 
-/// What the schema says about one key.
+/// The schema's properties of one API key.
 #[derive(Clone, Copy)]
 struct Facts {
     name: &'static str,
@@ -17,7 +17,7 @@ struct Facts {
 macro_rules! keys {
     ($($key:ident $request:ident $response:ident =
         $number:literal, $min:literal..=$max:literal, $flexible:literal, $unstable:literal;)*) => {
-        /// A kind of request. Numbers 4 to 7 belonged to brokers with ZooKeeper and are gone.
+        /// An API key. Keys 4 to 7 were used by ZooKeeper-mode brokers and have been removed.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
         pub enum ApiKey { $($key = $number),* }
@@ -62,14 +62,14 @@ impl ApiKey {
         self.facts().name
     }
 
-    /// All versions of the schema, an unstable last one among them.
+    /// All versions in the schema, including an unstable latest one.
     #[must_use]
     pub const fn versions(self) -> RangeInclusive<i16> {
         let facts = self.facts();
         facts.min..=facts.max
     }
 
-    /// Whether the last version may still change, so that only who asks for it gets it.
+    /// Whether the latest version may still change, so that it is served only on request.
     #[must_use]
     pub const fn last_is_unstable(self) -> bool {
         self.facts().unstable
@@ -86,7 +86,8 @@ impl ApiKey {
         if self.is_flexible(version) { 2 } else { 1 }
     }
 
-    /// The answer to ApiVersions keeps the oldest header: its reader cannot know yet what the broker speaks (KIP-511).
+    /// The ApiVersions response always has header version 0, because the client does not know the broker's versions yet
+    /// (KIP-511).
     #[must_use]
     pub const fn response_header_version(self, version: i16) -> i16 {
         if self.is_flexible(version) && !matches!(self, ApiKey::ApiVersions) { 1 } else { 0 }

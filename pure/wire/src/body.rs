@@ -4,16 +4,16 @@ use crate::generated::*;
 use crate::{ApiKey, generated::for_each_key};
 use types::codec::{DecodeError, Reader, Writer};
 
-/// A request or a response that can be written behind its header.
+/// The body of a request or response.
 pub trait Body {
     fn key(&self) -> ApiKey;
-    /// How many bytes `encode` writes into the buffer: record batches that are elsewhere do not count.
+    /// The number of bytes that `encode` writes into the buffer, excluding external record batches.
     fn size(&self, version: i16) -> usize;
-    /// A field that the version does not have is left out; a null that it does not allow is written as empty.
+    /// Omits the fields that the version lacks, and writes a null that it does not allow as empty.
     fn encode(&self, w: &mut Writer, version: i16);
 }
 
-/// A request by its type, which names the type of its response.
+/// A request type, with its response type.
 pub trait Call: Body + Sized {
     const KEY: ApiKey;
     type Response: Body;

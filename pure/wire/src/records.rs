@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use types::codec::{Writer, size};
 
-/// Record batches as they stand in a message, or a promise of them.
+/// The record batches of a message, inline or external.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Records {
     Bytes(Bytes),
@@ -35,13 +35,13 @@ impl Records {
         self.len() == 0
     }
 
-    /// What `encode` writes into the buffer: the length, and the bytes where they are here.
+    /// The number of bytes that `encode` writes into the buffer: the length prefix, and the batches if they are inline.
     pub(crate) fn size(records: Option<&Records>, compact: bool) -> usize {
-        let here = match records {
+        let inline_bytes = match records {
             Some(Records::Bytes(bytes)) => bytes.len(),
             Some(Records::External { .. }) | None => 0,
         };
-        size::length(compact, records.map(Records::len)) + here
+        size::length(compact, records.map(Records::len)) + inline_bytes
     }
 
     pub(crate) fn encode(records: Option<&Records>, w: &mut Writer, compact: bool) {

@@ -9,14 +9,14 @@ use std::collections::BTreeSet;
 use types::Rng;
 use types::codec::{Reader, Writer};
 
-/// Messages of each key and version; more show nothing new in ordinary runs.
+/// Samples per key and version. More find nothing new in ordinary runs.
 const SAMPLES: usize = 12;
 
-/// Versions that the other side's table claims, although its requests do not have them.
+/// Versions that the other implementation lists, although its requests lack them.
 const CLAIMED: [(ApiKey, i16); 3] =
     [(ApiKey::OffsetCommit, 10), (ApiKey::OffsetFetch, 10), (ApiKey::InitProducerId, 6)];
 
-/// Calls `check` for each key and version that both sides know; returns the keys that the other one does not.
+/// Calls `check` for each key and version that both implementations know. Returns the keys that the other one lacks.
 fn each_version(mut check: impl FnMut(ApiKey, TheirKey, i16)) -> BTreeSet<ApiKey> {
     let mut missing = BTreeSet::new();
     for key in ApiKey::ALL {

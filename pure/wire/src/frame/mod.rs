@@ -7,8 +7,8 @@ use types::codec::{DecodeError, Reader, Writer};
 /// The size of the length before each message.
 pub const LENGTH_BYTES: usize = 4;
 
-/// The length that the first bytes of a frame announce, `None` as long as there are fewer than four of them. A length
-/// outside `0..=bytes_max` is refused before anything is reserved for it.
+/// The frame's length prefix, or `None` until four bytes have arrived. A length outside `0..=bytes_max` is rejected
+/// before any allocation.
 pub fn announced_length(bytes: &[u8], bytes_max: usize) -> Result<Option<usize>, DecodeError> {
     let Some(head) = bytes.first_chunk::<LENGTH_BYTES>() else {
         return Ok(None);
@@ -20,7 +20,7 @@ pub fn announced_length(bytes: &[u8], bytes_max: usize) -> Result<Option<usize>,
     }
 }
 
-/// Takes one whole message, without its length, off the front of what was received; `None` where it is not all there.
+/// Splits one complete message, without its length prefix, off the received bytes; `None` if it is incomplete.
 pub fn split_message(received: &mut BytesMut, bytes_max: usize) -> Result<Option<Bytes>, DecodeError> {
     match announced_length(received, bytes_max)? {
         Some(length) if received.len() - LENGTH_BYTES >= length => {
@@ -32,8 +32,8 @@ pub fn split_message(received: &mut BytesMut, bytes_max: usize) -> Result<Option
 }
 
 impl RequestHeader {
-    /// Reads the header at the beginning of a message, in the version that its first four bytes imply. A version that
-    /// the key does not have is no error here: ApiVersions answers even that.
+    /// Reads the header at the start of a message, in the version that its first four bytes imply. An unsupported API
+    /// version is not an error here, because ApiVersions must respond even to that.
     pub fn read(r: &mut Reader) -> Result<(ApiKey, RequestHeader), DecodeError> {
         let mut peek = r.clone();
         let number = peek.i16()?;
@@ -43,7 +43,7 @@ impl RequestHeader {
     }
 }
 
-/// A whole request frame: length, header, body.
+/// Encodes a request frame: length, header and body.
 #[must_use]
 pub fn encode_request(correlation_id: i32, client_id: Option<&types::Text>, version: i16, body: &dyn Body) -> Bytes {
     let writer = encode_request_around(correlation_id, client_id, version, body);
@@ -51,7 +51,7 @@ pub fn encode_request(correlation_id: i32, client_id: Option<&types::Text>, vers
     writer.buffer.freeze()
 }
 
-/// A whole request frame around the records that are elsewhere: the writer's splices, counted in the frame's length.
+/// Encodes a request frame with external records, which become the writer's splices and count in the frame's length.
 #[must_use]
 pub fn encode_request_around(
     correlation_id: i32,
@@ -71,14 +71,14 @@ pub fn encode_request_around(
     encode(header.size(header_version), &|w| header.encode(w, header_version), version, body)
 }
 
-/// Gives a request's frame, which begins with its length, the number that its answer comes back with.
+/// Sets the correlation id in a request frame that starts with its length prefix.
 pub fn number_request(frame: &mut [u8], correlation_id: i32) {
-    // Length, key and version stand before it.
+    // The length, API key and version precede it.
     frame[8..12].copy_from_slice(&correlation_id.to_be_bytes());
 }
 
-/// A whole response frame: length, header, body. Records that are elsewhere are the writer's splices, and counted in
-/// the frame's length.
+/// Encodes a response frame: length, header and body. External records become the writer's splices and count in the
+/// frame's length.
 #[must_use]
 pub fn encode_response(correlation_id: i32, version: i16, body: &dyn Body) -> Writer {
     let header = ResponseHeader { correlation_id, ..ResponseHeader::default() };
@@ -93,8 +93,8 @@ fn encode(header_bytes: usize, header: &dyn Fn(&mut Writer), version: i16, body:
     header(&mut w);
     body.encode(&mut w, version);
     assert_eq!(w.buffer.len(), size, "{} version {version} is not as long as computed", body.key());
-    let elsewhere: usize = w.splices.iter().map(|splice| splice.length).sum();
-    let length = i32::try_from(size - LENGTH_BYTES + elsewhere).expect("limits keep a message below 2 GiB");
+    let external_bytes: usize = w.splices.iter().map(|splice| splice.length).sum();
+    let length = i32::try_from(size - LENGTH_BYTES + external_bytes).expect("limits keep a message below 2 GiB");
     w.buffer[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
     w
 }

@@ -7,7 +7,7 @@ use crate::{
 use types::{ErrorCode, Text};
 
 #[test]
-fn a_frame_is_split_off_when_it_is_whole() {
+fn a_frame_is_split_off_once_it_is_complete() {
     let mut received = BytesMut::from(&[0, 0, 0, 2, 7, 8, 0, 0][..]);
     assert_eq!(split_message(&mut received, 100), Ok(Some(Bytes::from_static(&[7, 8]))));
     assert_eq!(split_message(&mut received, 100), Ok(None));
@@ -34,7 +34,7 @@ fn requests_carry_the_header_of_their_version() {
 }
 
 #[test]
-fn a_header_of_an_unknown_version_is_read_and_of_an_unknown_key_is_refused() {
+fn a_header_may_have_an_unknown_version_but_not_an_unknown_key() {
     let newer = [0, 18, 0, 99, 0, 0, 0, 1, 0xff, 0xff, 0, 1, 2, 3];
     let (key, header) = RequestHeader::read(&mut Reader::new(Bytes::copy_from_slice(&newer))).unwrap();
     assert_eq!((key, header.request_api_version, header.client_id), (ApiKey::ApiVersions, 99, None));
@@ -43,7 +43,7 @@ fn a_header_of_an_unknown_version_is_read_and_of_an_unknown_key_is_refused() {
 }
 
 #[test]
-fn the_answer_to_api_versions_has_the_oldest_header() {
+fn the_api_versions_response_has_header_version_0() {
     let refused = ApiVersionsResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, ..ApiVersionsResponse::default() };
     assert_eq!(&encode_response(1, 0, &refused).buffer[..], [0, 0, 0, 10, 0, 0, 0, 1, 0, 35, 0, 0, 0, 0]);
     assert_eq!(encode_response(1, 3, &refused).buffer[8..10], [0, 35]);
@@ -51,8 +51,8 @@ fn the_answer_to_api_versions_has_the_oldest_header() {
 }
 
 #[test]
-fn records_elsewhere_are_counted_but_not_copied() {
-    let answer = |records| FetchResponse {
+fn external_records_are_counted_but_not_copied() {
+    let response = |records| FetchResponse {
         responses: vec![fetch_response::FetchableTopicResponse {
             partitions: vec![fetch_response::PartitionData { records: Some(records), ..Default::default() }],
             ..Default::default()
@@ -61,19 +61,19 @@ fn records_elsewhere_are_counted_but_not_copied() {
     };
     for version in ApiKey::Fetch.versions() {
         let bytes = Bytes::from_static(&[9; 300]);
-        let here = encode_response(1, version, &answer(Records::Bytes(bytes.clone())));
-        let elsewhere = encode_response(1, version, &answer(Records::External { length: 300, slot: 4 }));
-        let [splice] = elsewhere.splices[..] else { panic!("one splice in {:?}", elsewhere.splices) };
+        let inline = encode_response(1, version, &response(Records::Bytes(bytes.clone())));
+        let external = encode_response(1, version, &response(Records::External { length: 300, slot: 4 }));
+        let [splice] = external.splices[..] else { panic!("one splice in {:?}", external.splices) };
         assert_eq!((splice.slot, splice.length), (4, 300));
-        let mut joined = elsewhere.buffer[..splice.at].to_vec();
+        let mut joined = external.buffer[..splice.at].to_vec();
         joined.extend_from_slice(&bytes);
-        joined.extend_from_slice(&elsewhere.buffer[splice.at..]);
-        assert_eq!(joined, here.buffer);
+        joined.extend_from_slice(&external.buffer[splice.at..]);
+        assert_eq!(joined, inline.buffer);
     }
 }
 
 #[test]
-fn what_a_version_does_not_have_is_left_out_and_a_null_it_forbids_is_empty() {
+fn unsupported_fields_are_omitted_and_forbidden_nulls_are_empty() {
     let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..MetadataRequest::default() };
     for (version, body) in [(0, &[0, 0, 0, 0][..]), (1, &[0xff; 4]), (4, &[0xff, 0xff, 0xff, 0xff, 0])] {
         let frame = encode_request(1, None, version, &request);
