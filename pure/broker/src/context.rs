@@ -23,7 +23,7 @@ pub(crate) struct Context {
     pub me: ShardId,
     pub now: Now,
     pub node: Arc<Node>,
-    /// The settings as the operator gave them.
+    /// The static settings.
     pub given: Settings,
     /// The static settings with the image's dynamic configs applied.
     pub settings: EffectiveSettings,
@@ -34,7 +34,7 @@ pub(crate) struct Context {
     pub out: Outbox,
     /// Outcomes of delayed operations, delivered before the current input completes.
     pub done: Vec<(ReplyTo, Outcome)>,
-    /// What this shard has promised to answer later.
+    /// The delayed operations.
     pub waits: Waits,
     pub metrics: Counters,
     pub stopping: bool,
@@ -45,7 +45,7 @@ pub(crate) struct Context {
     last_id: u64,
 }
 
-/// Partitions that are named where there are many.
+/// The most partitions that a message names.
 const NAMED_MAX: usize = 5;
 
 /// What a timer triggers.
@@ -53,7 +53,7 @@ const NAMED_MAX: usize = 5;
 pub(crate) enum Deadline {
     /// A call that waits for its first outcome.
     Call(CallId),
-    /// A waiter that gives up.
+    /// A waiter's timeout.
     Waiter(u64),
     /// Maintenance of the active partitions: index entries, `flush.ms`, retention and compaction.
     Flush,
@@ -65,47 +65,47 @@ pub(crate) enum Deadline {
     Backpressure,
     /// Checkpoint files of the log directory.
     Checkpoint,
-    /// The same, once more than usual.
+    /// An early checkpoint.
     CheckpointOnce,
-    /// Groups' time-outs.
+    /// The group coordinators' timeouts.
     Groups,
     /// A timer of the share coordinator or its clients.
     ShareState(share_state::Timer),
     /// A timer of share partitions or sessions.
     Share(share::Timer),
-    /// Transactions' time-outs.
+    /// The transaction coordinators' timeouts.
     Transactions,
     /// Retries AddPartitionsToTxn after CONCURRENT_TRANSACTIONS.
     TransactionsAgain,
-    /// Markers that a partition did not take.
+    /// Retries transaction markers that a partition rejected.
     Markers,
     /// RPC timeouts on a connection to another node.
     Link(LinkId),
     /// Requests that wait for a controller.
     Forward,
-    /// Fetchers that paused.
+    /// Replica fetchers whose backoff ends.
     Fetchers,
-    /// Replicas that move to another directory, and have used up their rate.
+    /// Throttled moves between log directories.
     Moves,
-    /// Partitions that wait for the name of their folder.
+    /// Partitions that wait for their directory name to become free.
     Names,
-    /// Replicas whose directory the controller is to be told.
+    /// Retries AssignReplicasToDirs.
     Assignments,
     /// Removes lagging followers from the ISR.
     Isr,
-    /// What the metadata quorum does by the clock.
+    /// The metadata store's timers.
     Quorum,
     /// Fences brokers whose sessions expired.
     Sessions,
     /// Preferred leader election.
     Balance,
-    /// Delegation tokens that have ended.
+    /// Removes expired delegation tokens.
     Tokens,
     /// This broker's next registration attempt or heartbeat.
     Lifecycle,
     /// The control shard checks that the data shards respond.
     ShardProbe,
-    /// A stop that still waits for something.
+    /// Retries a shutdown that is waiting.
     Leave,
     /// Whether this node should vote.
     AutoJoin,
@@ -150,18 +150,18 @@ impl Context {
         self.me < self.node.first_data_shard()
     }
 
-    /// As `log`, with what the line is about.
+    /// As `log`, with structured fields.
     pub fn log_about(&mut self, about: LogFields, level: Level, text: String) {
         self.out.log_about(about, level, text);
     }
 
-    /// A partition, as a line of the log is about it.
+    /// The log fields of a partition.
     pub fn about(&self, partition: TopicPartition) -> LogFields {
         let topic = self.image.topic(partition.topic).map(|topic| topic.name.clone());
         LogFields { topic, partition: Some(partition.partition), ..LogFields::default() }
     }
 
-    /// A partition as people call it.
+    /// A partition's name, as `TOPIC-PARTITION`.
     pub fn title(&self, partition: TopicPartition) -> String {
         let topic =
             self.image.topic(partition.topic).map_or_else(|| partition.topic.to_string(), |t| t.name.to_string());
@@ -176,7 +176,7 @@ impl Context {
         format!("{}{more}", names.join(", "))
     }
 
-    /// Where other nodes reach a broker.
+    /// A broker's inter-broker address.
     pub fn broker_address(&self, broker: NodeId) -> Option<Address> {
         let endpoint = self.node.endpoint_of(self.image.broker(broker)?)?;
         Some(Address { host: endpoint.host.clone(), port: endpoint.port, side: PeerListener::Brokers })
@@ -215,7 +215,7 @@ impl Context {
         GroupConfig::of(&self.image, &self.settings.values, group)
     }
 
-    /// A number that nothing else on this shard has.
+    /// An id that is unique on this shard.
     pub fn next_id(&mut self) -> u64 {
         self.last_id += 1;
         self.last_id
@@ -242,14 +242,14 @@ impl Context {
         self.timers.first().map(|(at, _)| *at)
     }
 
-    /// The earliest thing whose moment has come.
+    /// Takes the earliest timer that is due.
     pub fn take_due(&mut self) -> Option<Deadline> {
         let (at, what) = self.timers.first().copied().filter(|(at, _)| *at <= self.now.at)?;
         self.cancel_timer(at, what);
         Some(what)
     }
 
-    /// Has a job run elsewhere, for whom it names.
+    /// Starts a job on behalf of `target`.
     pub fn start_job(&mut self, target: JobFor, job: Job) {
         let ticket = Ticket(self.next_id());
         self.replica_jobs.extend(target.partition().map(|partition| (partition, ticket)));
@@ -257,7 +257,7 @@ impl Context {
         self.out.push(Output::Job { ticket, job });
     }
 
-    /// Whom a job that has ended was for.
+    /// Returns the owner of a finished job.
     pub fn end_job(&mut self, ticket: Ticket) -> Option<JobFor> {
         let target = self.jobs.remove(&ticket)?;
         if let Some(partition) = target.partition() {
@@ -266,8 +266,8 @@ impl Context {
         Some(target)
     }
 
-    /// Whether a job names files in the folder of a replica.
-    pub fn is_worked_on(&self, partition: TopicPartition) -> bool {
+    /// Whether a job uses the files of a replica.
+    pub fn has_running_job(&self, partition: TopicPartition) -> bool {
         self.replica_jobs.range((partition, Ticket(0))..=(partition, Ticket(u64::MAX))).next().is_some()
     }
 
@@ -283,7 +283,7 @@ impl Context {
         }
     }
 
-    /// The outcome of an operation that ended while it was being started.
+    /// The outcome of an operation that completed while it was being started.
     pub fn take_done(&mut self, to: ReplyTo) -> Option<Outcome> {
         let at = self.done.iter().position(|(other, _)| *other == to)?;
         Some(self.done.swap_remove(at).1)

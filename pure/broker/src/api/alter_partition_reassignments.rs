@@ -39,7 +39,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: AlterPartitionRe
         };
         match outcome {
             Outcome::Controller(Reply::AlterPartitionReassignments(results)) => response.responses = by_topic(results),
-            other => (response.error_code, response.error_message) = other.into_answer(),
+            other => (response.error_code, response.error_message) = other.into_response_error(),
         }
         shard.context.metrics.error(request.key, response.error_code);
         request.reply(&response)

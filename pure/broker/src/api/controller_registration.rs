@@ -26,7 +26,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ControllerRegistr
 fn respond(shard: &mut Shard, request: &Request, outcome: Outcome) -> Step {
     let (error_code, error_message) = match outcome {
         Outcome::Controller(Reply::RegisterController(Ok(()))) => (ErrorCode::NONE, None),
-        failure => failure.into_answer(),
+        failure => failure.into_response_error(),
     };
     shard.context.metrics.error(request.key, error_code);
     request.reply(&ControllerRegistrationResponse { error_code, error_message, ..Default::default() })

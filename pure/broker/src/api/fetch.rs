@@ -409,7 +409,7 @@ fn answer(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) ->
             }
         }
         let told = told(&data, length, all);
-        let changed = fetching.session == 0 || shard.fetch_sessions.tell(fetching.session, key, told);
+        let changed = fetching.session == 0 || shard.fetch_sessions.record_sent(fetching.session, key, told);
         if changed || !fetching.incremental {
             push(&mut responses, &key.0, data);
         }

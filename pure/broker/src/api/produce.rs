@@ -236,7 +236,7 @@ fn partition_response(index: i32, outcome: Outcome) -> PartitionProduceResponse 
             };
             response.record_errors = rejected.record_errors.into_iter().map(entry).collect();
         }
-        other => (response.error_code, response.error_message) = other.into_answer(),
+        other => (response.error_code, response.error_message) = other.into_response_error(),
     }
     response
 }

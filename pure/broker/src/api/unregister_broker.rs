@@ -11,7 +11,7 @@ pub(crate) fn start(_: &mut Shard, request: Request, asked: UnregisterBrokerRequ
         let mut response = UnregisterBrokerResponse::default();
         match outcome {
             Outcome::Controller(Reply::UnregisterBroker(Ok(()))) => {}
-            other => (response.error_code, response.error_message) = other.into_answer(),
+            other => (response.error_code, response.error_message) = other.into_response_error(),
         }
         shard.context.metrics.error(request.key, response.error_code);
         request.reply(&response)

@@ -41,7 +41,7 @@ pub(crate) fn start(_: &mut Shard, request: Request, asked: UpdateFeaturesReques
                     response.results = names.into_iter().map(result).collect();
                 }
             }
-            other => (response.error_code, response.error_message) = other.into_answer(),
+            other => (response.error_code, response.error_message) = other.into_response_error(),
         }
         shard.context.metrics.error(request.key, response.error_code);
         request.reply(&response)

@@ -5,7 +5,7 @@ use crate::boot::{BootError, Start};
 use crate::interface::Level;
 use crate::replicas::{
     Directory, LastRun, META_PROPERTIES, METADATA_DIR, Missing, encode_ids, has_metadata_log, last_run, mark_running,
-    put_aside, read_ids, read_properties, topic_of_folder, was_kafka,
+    read_ids, read_properties, rename_to_stray, stored_topic_id, was_kafka,
 };
 use crate::takeover;
 use log::{Disk, DynDisk, Trust};
@@ -14,10 +14,10 @@ use metadata::names::CLUSTER_METADATA;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Rng, Text, Uuid};
 
-/// The ids of all log directories by their paths: one that is missing is not one that is gone.
+/// The ids of all log directories by path, to tell an unavailable directory from a removed one.
 const DIRECTORIES: &str = ".vltava_directories";
 
-/// The log directories of a node that starts; the metadata directory is the first.
+/// The opened log directories. The metadata directory is the first.
 pub(super) struct Opened {
     pub identity: Identity,
     pub directories: Vec<Directory>,
@@ -75,7 +75,7 @@ pub(super) fn open_directories(
         match attached.missing {
             Some(missing) => notes.push((Level::Error, format!("a log directory is offline: {}", missing.reason))),
             None if attached.is_new => {}
-            // What is said of a node is true of all its directories.
+            // The node's last shutdown is the least clean of its directories'.
             None => last_stop = last_stop.max(self::last_stop(attached.directory.last_run.trust)),
         }
         directories.push(attached.directory);
@@ -85,14 +85,14 @@ pub(super) fn open_directories(
         // Kafka with ZooKeeper may have logs without a topic id.
         let disk = directory.disk.as_ref().filter(|disk| !disk.exists(log::kafka::TAKEOVER_MARKER));
         let Some(disk) = disk else { continue };
-        notes.extend(nameless(disk).iter().map(|folder| put_aside(disk, folder, rng.next_u64())));
+        notes.extend(dirs_without_topic_id(disk).iter().map(|dir| rename_to_stray(disk, dir, rng.next_u64())));
     }
     write_directories(&disk, &directories, &known).map_err(|error| BootError(error.message))?;
     Ok(Opened { identity, directories, last_stop, notes })
 }
 
-/// The directory with the metadata log, or the first one of a new node. One that cannot be read may be it: beginning
-/// another log then would make this node forget its cluster.
+/// The directory with the metadata log, or the first one of a new node. An unreadable directory may hold the log, and
+/// starting another would make this node forget its cluster.
 fn metadata_dir(disks: &[Result<DynDisk, Missing>]) -> Result<usize, BootError> {
     if let Some(at) = disks.iter().position(|disk| disk.as_ref().is_ok_and(has_metadata_log)) {
         return Ok(at);
@@ -124,13 +124,13 @@ fn guard_missing_metadata(start: &Start, metadata_dir: &DynDisk) -> Result<(), B
     )))
 }
 
-/// Before anything is changed in directories that are Kafka's so far: records from before Kafka 0.11 cannot be served.
-/// Gives the disks back; one that does not answer counts as missing from here on.
+/// Rejects message formats from before Kafka 0.11, before anything in Kafka's directories is changed. Returns the
+/// disks, with unreadable ones marked as missing.
 fn refuse_old_formats(disks: &[Result<DynDisk, Missing>]) -> Result<Vec<Result<DynDisk, Missing>>, BootError> {
     let mut old = BTreeSet::new();
-    let mut answering = Vec::new();
+    let mut readable = Vec::new();
     for disk in disks {
-        answering.push(disk.clone().and_then(|disk| {
+        readable.push(disk.clone().and_then(|disk| {
             let missing = |reason| Missing { path: Text::from(disk.describe("")), reason };
             // After a crash, each log's recovery reports them.
             if was_kafka(&disk).map_err(|error| missing(error.message))? {
@@ -140,7 +140,7 @@ fn refuse_old_formats(disks: &[Result<DynDisk, Missing>]) -> Result<Vec<Result<D
         }));
     }
     if old.is_empty() {
-        return Ok(answering);
+        return Ok(readable);
     }
     let topics = Vec::from_iter(old).join(", ");
     Err(BootError(format!(
@@ -149,26 +149,27 @@ fn refuse_old_formats(disks: &[Result<DynDisk, Missing>]) -> Result<Vec<Result<D
     )))
 }
 
-/// The folders of partitions that do not say of which topic. A power loss can take that, as long as no sync has covered
-/// anything in them: they may be what a deleted topic left, and a later one of that name must not take them for its own. A
-/// disk that does not answer is left to the opening of its logs, which says what is wrong with it.
-fn nameless(disk: &DynDisk) -> Vec<String> {
-    let mut folders = disk.list("").unwrap_or_default();
-    folders.retain(|folder| {
-        let (topic, index) = folder.rsplit_once('-').unwrap_or_default();
-        topic != CLUSTER_METADATA && index.parse::<u32>().is_ok() && topic_of_folder(disk, folder) == Ok(None)
+/// The partition directories without a topic id. A power loss can lose the id if nothing in the directory was synced.
+/// They may belong to a deleted topic, so a later topic of that name must not adopt them. Read errors are left to log
+/// recovery, which reports them.
+fn dirs_without_topic_id(disk: &DynDisk) -> Vec<String> {
+    let mut dirs = disk.list("").unwrap_or_default();
+    dirs.retain(|dir| {
+        let (topic, index) = dir.rsplit_once('-').unwrap_or_default();
+        topic != CLUSTER_METADATA && index.parse::<u32>().is_ok() && stored_topic_id(disk, dir) == Ok(None)
     });
-    folders
+    dirs
 }
 
-/// A directory besides the metadata directory, and whether it is new.
+/// A log directory other than the metadata directory.
 struct Attached {
     directory: Directory,
     is_new: bool,
     missing: Option<Missing>,
 }
 
-/// Opens a directory besides the metadata directory. One whose disk fails is offline; one of another node or cluster is a mistake.
+/// Opens a log directory other than the metadata directory. A disk failure makes it offline; another node's or
+/// cluster's is an error.
 fn attach(
     disk: Result<DynDisk, Missing>,
     metadata_dir: &Identity,
@@ -219,7 +220,7 @@ fn attach(
     }
 }
 
-/// Written where there is more than the metadata directory, and where something has changed.
+/// Writes the directory ids if they changed, unless there has only ever been the metadata directory.
 fn write_directories(
     metadata_dir: &DynDisk,
     directories: &[Directory],
@@ -235,9 +236,9 @@ fn write_directories(
 
 fn check_ids(directories: &[Directory]) -> Result<(), BootError> {
     for (at, directory) in directories.iter().enumerate() {
-        let twin = directories[..at].iter().find(|other| other.id == directory.id && !directory.id.is_zero());
-        if let Some(twin) = twin {
-            let (one, other) = (&twin.path, &directory.path);
+        let duplicate = directories[..at].iter().find(|other| other.id == directory.id && !directory.id.is_zero());
+        if let Some(duplicate) = duplicate {
+            let (one, other) = (&duplicate.path, &directory.path);
             return Err(BootError(format!(
                 "{one} and {other} have the same directory.id, so they are the same log directory or \
                  copies of one; remove one from log.dirs"

@@ -9,13 +9,13 @@ use remote::Bucket;
 use std::hash::Hasher;
 use types::{NodeId, Rng, Text, Uuid};
 
-/// Who this log directory belongs to.
+/// The owner of a log directory.
 #[derive(Clone)]
 pub(super) struct Identity {
     pub node_id: NodeId,
     pub cluster_id: Text,
     pub directory_id: Uuid,
-    /// The cluster's metadata is there, from where Kafka may go on: it wants an older form of `meta.properties`.
+    /// The metadata is in ZooKeeper. A rollback to Kafka then needs the older format of `meta.properties`.
     pub in_zookeeper: bool,
 }
 
@@ -29,7 +29,7 @@ impl Identity {
         disk.write_small(META_PROPERTIES, older.unwrap_or(text).as_bytes(), true)
     }
 
-    /// Puts a file that is there already into the form that is wanted by now, with the id that its directory has been given.
+    /// Rewrites an existing file if it lacks the directory id or has the wrong format.
     pub(super) fn refresh(&self, disk: &DynDisk) -> Result<(), log::DiskError> {
         let text = read_properties(disk)?;
         let is_newer = takeover::older_properties(&text).is_some();
@@ -47,7 +47,7 @@ impl Identity {
             let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
             line.map(str::trim).ok_or_else(|| BootError(format!("{path} has no {name}")))
         };
-        // So it was called while metadata was in ZooKeeper.
+        // The property's name in ZooKeeper mode.
         let known = property("node.id").or_else(|error| property("broker.id").map_err(|_| error))?;
         if known != node_id.to_string() {
             let message = format!(
@@ -62,7 +62,7 @@ impl Identity {
     }
 }
 
-/// Reads `meta.properties` of the metadata directory, or makes it in a new directory.
+/// Reads the metadata directory's `meta.properties`, or creates it in a new directory.
 pub(super) fn identity(
     start: &Start,
     disk: &DynDisk,
@@ -131,14 +131,15 @@ fn mark_joining(start: &Start, metadata_dir: &DynDisk, is_backed_up: bool) -> Re
     Ok(())
 }
 
-/// Whether the bucket shows that the cluster of these static voters exists. If they formed it anew after losing their disks, a
-/// restored node would later replace whatever they had acknowledged. A new node has already proved that it can list the bucket.
+/// Whether the bucket shows that the cluster of these static voters exists. If they formed it again after losing their
+/// disks, a restored node would later replace whatever they had acknowledged. A new node has already proved that it can
+/// list the bucket.
 fn is_backed_up(start: &Start, bucket: Option<&dyn Bucket>, cluster_id: &str) -> bool {
     start.voters.len() > 1 && bucket.is_some_and(|bucket| remote::cluster::require_backup(bucket, cluster_id).is_ok())
 }
 
-/// A new cluster's id. The first voters of one start with empty directories and must agree on it before they have said a
-/// word to each other, so it follows from who and where they are.
+/// A new cluster's id. Its initial voters start with empty directories and must agree on it without communicating, so
+/// it is derived from their ids and addresses.
 fn derived_cluster_id(voters: &[(NodeId, Text, u16)]) -> Option<Text> {
     if voters.len() < 2 {
         return None;

@@ -13,7 +13,7 @@ pub fn controller_listener(settings: &Settings) -> Option<Text> {
     settings.list("controller.listener.names").first().map(|name| Text::from(name.to_uppercase()))
 }
 
-/// The address that other nodes are told to reach this one at.
+/// The address that is advertised to other nodes.
 pub(super) fn peer_endpoint(start: &Start, inter_broker: &Text) -> quorum::Endpoint {
     let named = start.listeners.iter().find(|listener| listener.name == *inter_broker);
     let own = start.voters.iter().find(|(id, ..)| *id == start.settings.node_id());
@@ -41,8 +41,8 @@ fn advertised_controller(settings: &Settings, listener: &Text) -> Option<quorum:
     Some(quorum::Endpoint { host: Text::from(host.trim_matches(['[', ']'])), port })
 }
 
-/// The addresses of `advertised.listeners` by the names of the listeners for clients. A lone one is the lone listener's,
-/// whatever they are called.
+/// The `advertised.listeners` entries of the client listeners, by name. A single entry applies to a single listener,
+/// whatever their names.
 pub(super) fn advertised(
     settings: &Settings,
     listeners: &[Listener],
@@ -68,7 +68,7 @@ pub(super) fn advertised(
     Ok(advertised)
 }
 
-/// The listener that other nodes reach this one through, and this one them.
+/// The name of the inter-broker listener.
 pub(super) fn inter_broker(settings: &Settings, listeners: &[Listener], notes: &mut Vec<(Level, String)>) -> Text {
     let names: Vec<Text> = listeners.iter().map(|listener| listener.name.clone()).collect();
     let is_broker = settings.list("process.roles").iter().any(|role| *role == "broker");
@@ -80,8 +80,8 @@ pub(super) fn inter_broker(settings: &Settings, listeners: &[Listener], notes: &
     between_brokers(settings, &names).map_or(Text::from_static("PLAINTEXT"), |at| names[at].clone())
 }
 
-/// Which of these listeners brokers reach each other through: the one that is named, or else the one that is called as its
-/// protocol (`security.inter.broker.protocol`), or else the first.
+/// The index of the inter-broker listener: the one in `inter.broker.listener.name`, or else the one named after
+/// `security.inter.broker.protocol`, or else the first.
 #[must_use]
 pub fn between_brokers(settings: &Settings, names: &[Text]) -> Option<usize> {
     let wanted = ["inter.broker.listener.name", "security.inter.broker.protocol"].map(|name| settings.text(name));

@@ -34,35 +34,35 @@ use std::fmt;
 use std::sync::Arc;
 use types::{NodeId, Now, Rng, ShardId, Text, Uuid};
 
-/// What a broker starts from.
+/// The inputs of a broker's startup.
 pub struct Start<D: Disk = DynDisk> {
-    /// The log directories, with the reason those that cannot be used. The one with the metadata log must be there.
+    /// The log directories, or why they are unusable. The one with the metadata log must be usable.
     pub disks: Vec<Result<D, Missing>>,
     pub settings: Settings,
     /// The number of shards that host partitions.
     pub shards: u16,
     /// Adds a shard without partitions for the quorum, the controller and heartbeats. Otherwise the first shard runs them too.
     pub has_control_shard: bool,
-    /// From the operating system's random source: ids are made with it.
+    /// From the operating system's random source. Ids are generated from it.
     pub seed: u64,
     pub now: Now,
     pub listeners: Vec<Listener>,
-    /// Where other nodes reach this one, if not at the listener for brokers.
+    /// The listener for other nodes, if it is not the inter-broker listener.
     pub peer: Option<Listener>,
-    /// Who votes in a new cluster: id, host and port of each, this node among them. None: this node alone.
+    /// The id, host and port of each initial voter, including this node. Empty if it is the only one.
     pub voters: Vec<(NodeId, Text, u16)>,
-    /// Nodes of a cluster that this one joins.
+    /// The addresses of nodes in the cluster to join.
     pub join: Vec<(Text, u16)>,
-    /// The id of the cluster that is joined; needed where the directories are new (`cluster_id_request`).
+    /// The id of the cluster to join. Required if the directories are new (see `cluster_id_request`).
     pub join_cluster_id: Option<Text>,
-    /// How much the log takes, which clients may ask about and change.
+    /// The log levels, which clients can describe and alter.
     pub loggers: Arc<Loggers>,
-    /// The first disk is for the metadata log alone.
+    /// The first disk holds only the metadata log.
     pub metadata_apart: bool,
-    /// It takes part in the metadata quorum and is no broker.
+    /// The node is a dedicated controller.
     pub is_controller_alone: bool,
-    /// A ZooKeeper has the metadata, or had it, whose nodes hold so many bytes. Where no disk has a metadata log, the cluster's id is
-    /// `join_cluster_id`.
+    /// The maximum size of a znode, if the metadata is or was in ZooKeeper. If no disk has a metadata log, the cluster
+    /// id is `join_cluster_id`.
     pub in_zookeeper: Option<usize>,
     pub security: Security,
 }
@@ -76,7 +76,7 @@ pub(crate) struct Booted {
     pub notes: Vec<(Level, String)>,
 }
 
-/// Why a broker cannot start; says what to do.
+/// Why a broker cannot start, and what to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BootError(pub String);
 
@@ -145,8 +145,8 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
         ControllerHost::new(store, node.id, (!start.is_controller_alone).then_some(broker.incarnation));
     let lifecycle = || Lifecycle::new(broker, last_stop, directories[METADATA_DIR].last_run.broker_epoch);
     let mut lifecycle = (!start.is_controller_alone).then(lifecycle);
-    let mut told = Vec::new();
-    let alone = controller_host.start_single_voter(now, &settings, &mut told).map_err(metadata)?;
+    let mut messages = Vec::new();
+    let alone = controller_host.start_single_voter(now, &settings, &mut messages).map_err(metadata)?;
     let is_restored = controller_host.image().is_newly_restored();
     if is_restored {
         takeover::check_restored(&node.cluster_id, bucket).map_err(BootError)?;
@@ -155,7 +155,7 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
         controller_host
             .fence_after_relocation(now, lifecycle.as_ref().map(|lifecycle| &lifecycle.broker), &mut rng)
             .map_err(metadata)?;
-        controller_host.start_single_voter(now, &settings, &mut told).map_err(metadata)?;
+        controller_host.start_single_voter(now, &settings, &mut messages).map_err(metadata)?;
     }
     if alone && let Some(lifecycle) = &mut lifecycle {
         let epoch = controller_host
@@ -163,7 +163,7 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
             .map_err(metadata)?;
         lifecycle.registered_alone(epoch);
     }
-    notes.extend(told.into_iter().map(|text| (Level::Info, text)));
+    notes.extend(messages.into_iter().map(|text| (Level::Info, text)));
     if trust == Trust::PowerLost && !is_restored && controller_host.image().topic_count() > 0 {
         notes.push((Level::Warn, "unclean shutdown detected: recovering logs from their recovery points".into()));
     }

@@ -24,8 +24,8 @@ pub(super) fn accepted(
         return Err(invalid("a SCRAM user has one password, so name another user than in sasl.jaas.config"));
     }
     let mut alternate = security.clone();
-    for badge in alternate.badges.values_mut() {
-        (badge.username, badge.password) = (user.to_owned(), password.to_owned());
+    for credentials in alternate.badges.values_mut() {
+        (credentials.username, credentials.password) = (user.to_owned(), password.to_owned());
     }
     Ok([own, alternate.node_credentials()].concat())
 }

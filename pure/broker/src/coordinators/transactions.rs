@@ -18,19 +18,19 @@ use types::{ErrorCode, Instant, PartitionIndex, Text, Timestamp, TopicPartition}
 use wire::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use wire::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
-/// How long a coordinator on another node may take.
-const ANSWER_MS: u64 = 10_000;
+/// The timeout of a request to a coordinator on another node.
+const TIMEOUT_MS: u64 = 10_000;
 const VERSION: i16 = 5;
-/// Readers of what is committed should not have to wait for a transaction for longer.
+/// A transaction that blocks `read_committed` consumers for longer raises a warning.
 const OPEN_MS_MAX: i64 = 10 * 60 * 1000;
-/// Transactions that are named at most.
+/// The most transactions that the warning names.
 const NAMED_MAX: usize = 5;
 
 pub(crate) struct Transactions {
     pub(super) host: Host<Coordinator>,
     pub(super) markers: Markers,
     /// Requests to retry, because the last transaction was not completed.
-    again: Vec<PendingRpc>,
+    retries: Vec<PendingRpc>,
     pub(super) events: VecDeque<Event>,
 }
 
@@ -41,7 +41,7 @@ struct PendingRpc {
     until: Instant,
 }
 
-/// What comes back to this part.
+/// Receives the result of an event.
 pub(crate) type Then<T> = Box<dyn FnOnce(&mut Transactions, &mut Context, &mut Replicas, T) + Send>;
 
 /// An action for the shard to route.
@@ -67,17 +67,21 @@ impl HostedCoordinator for Coordinator {
 
 impl Default for Transactions {
     fn default() -> Self {
-        Transactions { host: Host::default(), markers: Markers::default(), again: Vec::new(), events: VecDeque::new() }
+        Transactions {
+            host: Host::default(),
+            markers: Markers::default(),
+            retries: Vec::new(),
+            events: VecDeque::new(),
+        }
     }
 }
 
 impl Transactions {
-    /// The machines with their logs.
     pub(crate) fn host(&mut self) -> &mut Host<Coordinator> {
         &mut self.host
     }
 
-    /// The partition of `__transaction_state` that a transactional id belongs to, where that topic is there.
+    /// The partition of `__transaction_state` that a transactional id belongs to, if the topic exists.
     pub(crate) fn partition(context: &Context, id: &str) -> Option<TopicPartition> {
         partition_of(context, TRANSACTION_STATE, id)
     }
@@ -98,7 +102,7 @@ impl Transactions {
         !self.events.is_empty()
     }
 
-    /// Does what a coordinator is asked, here or by way of the node that has it.
+    /// Runs a command on the local coordinator, or sends it to the node that has it.
     pub(crate) fn perform(
         &mut self,
         context: &mut Context,
@@ -111,12 +115,13 @@ impl Transactions {
             && leader_of::<Coordinator>(context, partition).is_some_and(|leader| leader != context.node.id)
         {
             let until = context.now.at.plus_ms(context.settings.unsigned("add.partitions.to.txn.retry.backoff.max.ms"));
-            return self.ask(context, PendingRpc { partition, command, to, until });
+            return self.send_to_coordinator(context, PendingRpc { partition, command, to, until });
         }
         if let Command::AddPartitions(add) = &command
             && add.partitions.iter().any(|place| find(context, place).is_none())
         {
-            // What is not there when the transaction ends was deleted, and needs no marker: so it must be there now.
+            // A partition that is missing when the transaction ends counts as deleted and gets no marker, so it must
+            // exist now.
             return Some(Outcome::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ""));
         }
         let outcome = self.host.perform(context, replicas, partition, command, to);
@@ -124,7 +129,7 @@ impl Transactions {
         outcome
     }
 
-    /// This shard leads a partition of `__transaction_state` now, or no longer.
+    /// This shard has gained or lost the leadership of a partition of `__transaction_state`.
     pub(crate) fn lead(
         &mut self,
         context: &mut Context,
@@ -154,7 +159,7 @@ impl Transactions {
         self.begin_marking(context, replicas);
     }
 
-    /// What a waiter of a coordinator waited for is committed, or will never be. False where it is none of theirs.
+    /// Handles a waiter whose records are committed or have failed. False if it is not a transaction coordinator's.
     pub(crate) fn fired(
         &mut self,
         context: &mut Context,
@@ -183,7 +188,7 @@ impl Transactions {
         self.begin_marking(context, replicas);
     }
 
-    /// The settings of transactions have changed.
+    /// Applies changed settings.
     pub(crate) fn configure(&mut self, context: &Context) {
         let config = context.transaction_config();
         self.host.machines_mut().for_each(|machine| machine.configure(config.clone()));
@@ -199,7 +204,7 @@ impl Transactions {
         metrics
     }
 
-    /// Names transactions that keep readers waiting.
+    /// Names the long-running transactions that block consumers.
     pub(crate) fn health_issues(&self, context: &Context) -> Option<HealthIssue> {
         let is_old = |(_, started): &(&Text, Timestamp)| context.now.wall.0 - started.0 > OPEN_MS_MAX;
         let open = self.host.machines().flat_map(Coordinator::open).filter(is_old);
@@ -209,78 +214,78 @@ impl Transactions {
         (!named.is_empty()).then(|| HealthIssue::note("open_transactions", format!("{text}: {}", named.join(", "))))
     }
 
-    /// Asks the coordinator on another node whether partitions are in a transaction, or to take them in.
-    fn ask(&mut self, context: &mut Context, asked: PendingRpc) -> Option<Outcome> {
-        let leader = leader_of::<Coordinator>(context, asked.partition);
+    /// Sends AddPartitionsToTxn to a coordinator on another node, to add or to verify partitions.
+    fn send_to_coordinator(&mut self, context: &mut Context, pending: PendingRpc) -> Option<Outcome> {
+        let leader = leader_of::<Coordinator>(context, pending.partition);
         let Some(to) = leader.and_then(|leader| context.broker_address(leader)) else {
             return Some(Outcome::refused(
                 ErrorCode::COORDINATOR_NOT_AVAILABLE,
                 "the transaction coordinator's partition has no leader",
             ));
         };
-        let (Command::AddPartitions(add) | Command::Verify(add)) = &asked.command else {
+        let (Command::AddPartitions(add) | Command::Verify(add)) = &pending.command else {
             return Some(Outcome::refused(ErrorCode::NOT_COORDINATOR, ""));
         };
-        let request = request(add, matches!(asked.command, Command::Verify(_)));
+        let request = request(add, matches!(pending.command, Command::Verify(_)));
         let rpc = Rpc {
             to: &to,
             channel: RpcChannel::Transactions,
             version: VERSION,
             request: &request,
-            timeout_ms: ANSWER_MS,
+            timeout_ms: TIMEOUT_MS,
         };
         let encoded = rpc.encode(&context.node.peer_name);
-        let then = Box::new(move |transactions: &mut Transactions, context: &mut Context, _: &mut Replicas, answer| {
-            transactions.answered(context, asked, decode_result::<AddPartitionsToTxnRequest>(answer));
+        let then = Box::new(move |transactions: &mut Transactions, context: &mut Context, _: &mut Replicas, result| {
+            transactions.on_response(context, pending, decode_result::<AddPartitionsToTxnRequest>(result));
         });
         self.events.push_back(Event::SendRpc { encoded, then });
         None
     }
 
-    fn answered(
+    fn on_response(
         &mut self,
         context: &mut Context,
-        asked: PendingRpc,
-        answer: Result<AddPartitionsToTxnResponse, RpcError>,
+        pending: PendingRpc,
+        result: Result<AddPartitionsToTxnResponse, RpcError>,
     ) {
-        let results = match answer {
-            Ok(answer) if answer.error_code.is_ok() => results(answer),
-            Ok(answer) => return context.done.push((asked.to, Outcome::refused(answer.error_code, ""))),
-            Err(why) => {
-                let text = format!("request to the transaction coordinator failed: {why}");
-                return context.done.push((asked.to, Outcome::refused(ErrorCode::NETWORK_EXCEPTION, text)));
+        let results = match result {
+            Ok(result) if result.error_code.is_ok() => results(result),
+            Ok(result) => return context.done.push((pending.to, Outcome::refused(result.error_code, ""))),
+            Err(error) => {
+                let text = format!("request to the transaction coordinator failed: {error}");
+                return context.done.push((pending.to, Outcome::refused(ErrorCode::NETWORK_EXCEPTION, text)));
             }
         };
         let failed = results.iter().map(|(_, code)| *code).find(|code| !code.is_ok()).unwrap_or(ErrorCode::NONE);
-        let adds = matches!(asked.command, Command::AddPartitions(_));
-        if adds && failed == ErrorCode::CONCURRENT_TRANSACTIONS && context.now.at < asked.until {
+        let adds = matches!(pending.command, Command::AddPartitions(_));
+        if adds && failed == ErrorCode::CONCURRENT_TRANSACTIONS && context.now.at < pending.until {
             let backoff_ms = context.settings.unsigned("add.partitions.to.txn.retry.backoff.ms").max(1);
             context.set_timer(context.now.at.plus_ms(backoff_ms), Deadline::TransactionsAgain);
-            return self.again.push(asked);
+            return self.retries.push(pending);
         }
         let reply = if adds { Reply::AddPartitions(failed) } else { Reply::Verify(Ok(results)) };
-        context.done.push((asked.to, Outcome::Transaction(reply)));
+        context.done.push((pending.to, Outcome::Transaction(reply)));
     }
 
-    /// Asks again what was refused because the last transaction was not completed.
-    pub(crate) fn ask_again(&mut self, context: &mut Context) {
-        for asked in std::mem::take(&mut self.again) {
-            let to = asked.to;
-            if let Some(outcome) = self.ask(context, asked) {
+    /// Resends the requests that failed with CONCURRENT_TRANSACTIONS.
+    pub(crate) fn retry_requests(&mut self, context: &mut Context) {
+        for pending in std::mem::take(&mut self.retries) {
+            let to = pending.to;
+            if let Some(outcome) = self.send_to_coordinator(context, pending) {
                 context.done.push((to, outcome));
             }
         }
     }
 }
 
-/// The partition of this name, where there is one.
+/// Resolves a partition by topic name.
 pub(crate) fn find(context: &Context, (topic, partition): &Place) -> Option<TopicPartition> {
     let topic = context.image.topic_by_name(topic)?.id;
     let known = TopicPartition { topic, partition: *partition };
     context.image.partition(known).map(|_| known)
 }
 
-/// Partitions as messages list them: those of one topic, which stand together, behind its name.
+/// Groups adjacent partitions by topic, as messages list them.
 pub(crate) fn by_topic<'a>(places: impl IntoIterator<Item = &'a Place>) -> Vec<(Text, Vec<i32>)> {
     let mut topics: Vec<(Text, Vec<i32>)> = Vec::new();
     for (name, partition) in places {
@@ -306,8 +311,8 @@ fn request(add: &AddPartitions, verify_only: bool) -> AddPartitionsToTxnRequest 
     AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() }
 }
 
-fn results(answer: AddPartitionsToTxnResponse) -> Vec<(Place, ErrorCode)> {
-    let topics = answer.results_by_transaction.into_iter().flat_map(|result| result.topic_results);
+fn results(response: AddPartitionsToTxnResponse) -> Vec<(Place, ErrorCode)> {
+    let topics = response.results_by_transaction.into_iter().flat_map(|result| result.topic_results);
     let parts = topics.flat_map(|topic| {
         let name = topic.name.detached();
         let place = move |index| (name.clone(), PartitionIndex(index));

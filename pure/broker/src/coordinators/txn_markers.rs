@@ -15,12 +15,12 @@ use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic}
 use wire::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
 /// How long a partition may take to commit a marker.
-const ANSWER_MS: u64 = 10_000;
-/// How soon markers are sent again that a partition did not take.
+const TIMEOUT_MS: u64 = 10_000;
+/// The backoff before rejected markers are sent again.
 const RETRY_MS: u64 = 50;
 const VERSION: i16 = 2;
 
-/// The partition of the log of transactions that a transactional id belongs to, and that id.
+/// A transactional id and its partition of `__transaction_state`.
 type Key = (PartitionIndex, Text);
 
 #[derive(Default)]
@@ -32,31 +32,31 @@ pub(super) struct Markers {
 struct InFlight {
     /// With the partitions that have no marker yet.
     marking: Marking,
-    /// How many nodes have not answered.
-    asked: usize,
+    /// The number of nodes that have not responded.
+    pending_nodes: usize,
 }
 
 impl Markers {
-    /// A partition of the log is led elsewhere, or anew: its next coordinator begins from the log.
+    /// Drops a partition's markers after a leader change. Its next coordinator resumes from the log.
     pub fn forget(&mut self, partition: PartitionIndex) {
         self.in_flight.retain(|(of, _), _| *of != partition);
     }
 }
 
 impl Transactions {
-    /// Writes the markers that coordinators want.
+    /// Starts writing the markers that the coordinators have requested.
     pub(super) fn begin_marking(&mut self, context: &mut Context, replicas: &mut Replicas) {
         for (partition, marking) in self.host.take_effects() {
             let key = (partition, marking.id.clone());
-            self.markers.in_flight.insert(key.clone(), InFlight { marking, asked: 0 });
+            self.markers.in_flight.insert(key.clone(), InFlight { marking, pending_nodes: 0 });
             self.mark(context, replicas, key);
         }
     }
 
-    /// Sends markers again that were not taken.
+    /// Retries the markers that were rejected.
     pub(crate) fn mark_again(&mut self, context: &mut Context, replicas: &mut Replicas) {
         self.markers.retry_at = None;
-        let waiting = self.markers.in_flight.iter().filter(|(_, in_flight)| in_flight.asked == 0);
+        let waiting = self.markers.in_flight.iter().filter(|(_, in_flight)| in_flight.pending_nodes == 0);
         let waiting: Vec<Key> = waiting.map(|(key, _)| key.clone()).collect();
         for key in waiting {
             self.mark(context, replicas, key);
@@ -65,7 +65,7 @@ impl Transactions {
 
     /// Sends a transaction's markers to the leaders of all partitions that have none yet.
     fn mark(&mut self, context: &mut Context, replicas: &mut Replicas, key: Key) {
-        let Some(InFlight { marking, asked }) = self.markers.in_flight.get_mut(&key) else {
+        let Some(InFlight { marking, pending_nodes }) = self.markers.in_flight.get_mut(&key) else {
             return;
         };
         // The leader epoch can advance while the coordinator stays loaded. If another broker led in between and wrote
@@ -73,7 +73,7 @@ impl Transactions {
         if let Some(replica) = host::place::<Coordinator>(context, key.0).and_then(|own| replicas.leader(own)) {
             marking.coordinator_epoch = replica.leader_epoch();
         }
-        // What is gone needs none.
+        // A deleted partition needs no marker.
         marking.partitions.retain(|place| find(context, place).is_some());
         let mut by_leader: BTreeMap<NodeId, Vec<Place>> = BTreeMap::new();
         for place in &marking.partitions {
@@ -82,7 +82,7 @@ impl Transactions {
                 by_leader.entry(leader).or_default().push(place.clone());
             }
         }
-        *asked = by_leader.len();
+        *pending_nodes = by_leader.len();
         if by_leader.is_empty() {
             return self.marked(context, replicas, &key, Vec::new());
         }
@@ -102,7 +102,7 @@ impl Transactions {
             coordinator_epoch: marking.coordinator_epoch,
             bumped_epoch: marking.bumped_epoch,
         };
-        let by = context.now.at.plus_ms(ANSWER_MS);
+        let by = context.now.at.plus_ms(TIMEOUT_MS);
         let shard_op = |place: &Place| match find(context, place) {
             Some(partition) => ShardOp::Partition { partition, op: PartitionOp::Mark { marker, by } },
             None => ShardOp::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, String::new()),
@@ -115,7 +115,7 @@ impl Transactions {
                 Outcome::Produced(_) => ErrorCode::NONE,
                 other => other.into_failure().0,
             });
-            it.heard(context, replicas, &key, producer, places.into_iter().zip(codes).collect());
+            it.on_results(context, replicas, &key, producer, places.into_iter().zip(codes).collect());
         });
         self.events.push_back(Event::Perform { shard_ops, then });
     }
@@ -124,24 +124,24 @@ impl Transactions {
         let (key, producer) = (key.clone(), marking.producer);
         let request = request(marking, &places);
         let Some(to) = context.broker_address(leader) else {
-            // It has just left, and its partitions are about to have another leader.
+            // The broker has just left, and its partitions are about to get another leader.
             if let Some(in_flight) = self.markers.in_flight.get_mut(&key) {
-                in_flight.asked -= 1;
+                in_flight.pending_nodes -= 1;
             }
             return self.plan_marking(context);
         };
         let rpc =
-            Rpc { to: &to, channel: RpcChannel::Markers, version: VERSION, request: &request, timeout_ms: ANSWER_MS };
+            Rpc { to: &to, channel: RpcChannel::Markers, version: VERSION, request: &request, timeout_ms: TIMEOUT_MS };
         let encoded = rpc.encode(&context.node.peer_name);
-        let then = Box::new(move |it: &mut Transactions, context: &mut Context, replicas: &mut Replicas, answer| {
-            let answer = decode_result::<WriteTxnMarkersRequest>(answer);
-            it.heard(context, replicas, &key, producer, answer.map(results).unwrap_or_default());
+        let then = Box::new(move |it: &mut Transactions, context: &mut Context, replicas: &mut Replicas, response| {
+            let response = decode_result::<WriteTxnMarkersRequest>(response);
+            it.on_results(context, replicas, &key, producer, response.map(results).unwrap_or_default());
         });
         self.events.push_back(Event::SendRpc { encoded, then });
     }
 
-    /// A node has answered, or has not.
-    fn heard(
+    /// Handles one node's results, which are empty if the request failed.
+    fn on_results(
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
@@ -151,16 +151,16 @@ impl Transactions {
     ) {
         let known = self.markers.in_flight.get_mut(key).filter(|in_flight| in_flight.marking.producer == producer);
         if let Some(in_flight) = known {
-            in_flight.asked = in_flight.asked.saturating_sub(1);
+            in_flight.pending_nodes = in_flight.pending_nodes.saturating_sub(1);
             self.marked(context, replicas, key, results);
         }
     }
 
     fn marked(&mut self, context: &mut Context, replicas: &mut Replicas, key: &Key, results: Vec<(Place, ErrorCode)>) {
-        let Some(InFlight { marking, asked }) = self.markers.in_flight.get_mut(key) else {
+        let Some(InFlight { marking, pending_nodes }) = self.markers.in_flight.get_mut(key) else {
             return;
         };
-        // A producer with a newer epoch can only have come after this transaction was ended there.
+        // The partition can have a newer producer epoch only if this transaction has already ended there.
         let has_ended = |code: ErrorCode| code.is_ok() || code == ErrorCode::INVALID_PRODUCER_EPOCH;
         let marked: BTreeSet<Place> =
             results.into_iter().filter(|(_, code)| has_ended(*code)).map(|(place, _)| place).collect();
@@ -169,7 +169,7 @@ impl Transactions {
             let next = Next::Marked(marking.id.clone(), marking.producer);
             self.markers.in_flight.remove(key);
             self.go_on(context, replicas, key.0, next);
-        } else if *asked == 0 {
+        } else if *pending_nodes == 0 {
             self.plan_marking(context);
         }
     }
@@ -196,8 +196,8 @@ fn request(marking: &Marking, places: &[Place]) -> WriteTxnMarkersRequest {
     WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() }
 }
 
-fn results(answer: WriteTxnMarkersResponse) -> Vec<(Place, ErrorCode)> {
-    let topics = answer.markers.into_iter().flat_map(|marker| marker.topics);
+fn results(response: WriteTxnMarkersResponse) -> Vec<(Place, ErrorCode)> {
+    let topics = response.markers.into_iter().flat_map(|marker| marker.topics);
     let parts = topics.flat_map(|topic| {
         let name = topic.name.detached();
         topic

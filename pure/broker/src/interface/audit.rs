@@ -5,15 +5,15 @@ use metadata::config::Settings;
 use types::{ErrorCode, Text};
 use wire::ApiKey;
 
-/// Which events are wanted.
+/// The setting that selects the event categories.
 pub const EVENTS: &str = "vltava.audit.events";
-/// Where they go.
+/// The setting that names the audit log's destination.
 pub const LOG: &str = "vltava.audit.log";
 
 /// One entry of the audit log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditEvent {
-    /// `User:alice`; for a login that failed, nobody.
+    /// For example `User:alice`. A failed authentication has no principal.
     pub principal: Text,
     pub host: Text,
     pub client: Option<Text>,
@@ -22,9 +22,9 @@ pub struct AuditEvent {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuditAction {
-    /// With the reason where it failed.
+    /// An authentication, with the reason if it failed.
     Login { mechanism: &'static str, refused: Option<String> },
-    /// Without a name it was about any resource of the type.
+    /// An authorization decision. Without a name it covers any resource of the type.
     Act {
         request: ApiKey,
         operation: Operation,
@@ -82,16 +82,16 @@ field_from! {
 /// The event categories that `vltava.audit.events` enables.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AuditFilter {
-    /// What changed the cluster, or would have.
+    /// Requests that change the cluster, or would have.
     pub changes: bool,
     pub logins: bool,
     pub refusals: bool,
-    /// Who begins to read or write something.
+    /// A principal's first read or write of a resource.
     pub access: bool,
 }
 
 impl AuditFilter {
-    /// None where there is no log for them.
+    /// `None` if no audit log is configured.
     pub fn of(settings: &Settings) -> Option<AuditFilter> {
         settings.text(LOG).filter(|log| !log.is_empty() && **log != *"none")?;
         let has = |name: &str| settings.list(EVENTS).iter().any(|event| **event == *name);
@@ -103,11 +103,11 @@ impl AuditFilter {
         })
     }
 
-    /// `is_first` where this was not asked since the rules last changed.
+    /// `is_first`: this is the first such check since the ACLs last changed.
     pub fn takes(self, operation: Operation, is_allowed: bool, is_first: bool) -> bool {
         use Operation::{Alter, AlterConfigs, Create, CreateTokens, Delete, Read, Write};
         match (is_allowed, operation) {
-            // Nodes refused by each other are a mistake of an operator, and told of as often as they try.
+            // Only the first denial is logged, because clients and misconfigured nodes keep retrying.
             (false, _) => self.refusals && is_first,
             (true, Create | Delete | Alter | AlterConfigs | CreateTokens) => self.changes,
             (true, Read | Write) => self.access && is_first,

@@ -10,7 +10,7 @@ pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub(crate) const START_OFFSETS: &str = "log-start-offset-checkpoint";
 pub(crate) const CLEANED: &str = "cleaner-offset-checkpoint";
 pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
-/// The ids of the topics that the checkpoints are of, which name them only: a deleted topic's name may be another's now.
+/// The ids of the topics in the checkpoints, which hold only names. A deleted topic's name may have been reused.
 pub(crate) const TOPICS: &str = ".vltava_topics";
 /// A checkpoint of a million partitions with the longest names fits.
 pub(crate) const SMALL_FILE_BYTES_MAX: usize = 512 << 20;

@@ -8,7 +8,7 @@ use replica::Slice;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{HashMap, Instant, ShardId, TopicPartition};
 
-/// What a waiter stands for.
+/// A delayed operation.
 pub(crate) enum Wait {
     /// A produce request that waits for its records to be committed.
     Produce { partition: TopicPartition, appended: replica::Appended, deadline: Instant },
@@ -16,9 +16,9 @@ pub(crate) enum Wait {
     Watch { partition: TopicPartition },
     /// A fetch of many partitions that waits for a change of any on this shard.
     Changes(ChangeWatch),
-    /// A fetch that waits until what it found is in the page cache.
+    /// A fetch that waits until its data is in the page cache.
     Warm { partition: TopicPartition, slice: Slice },
-    /// A fetch from beyond a leader's end: the controller is asked whether it leads, and the reader waits for that until then.
+    /// A fetch beyond the leader's log end offset, which waits for the controller to confirm the leadership.
     Leadership { partition: TopicPartition, read: replica::Read, until: Instant, again_at: Instant },
     /// A fetch or a lookup by time that waits for a download.
     Remote { partition: TopicPartition, op: PartitionOp, until: Instant },
@@ -35,7 +35,7 @@ pub(crate) struct Waiting {
 
 pub(crate) struct Waits {
     waiting: HashMap<u64, Waiting>,
-    /// By who asked, so that all of a call's waiters can be dropped.
+    /// By caller, so that all of a call's waiters can be dropped.
     by_call: BTreeMap<(ShardId, CallId), BTreeSet<u64>>,
 }
 
@@ -71,7 +71,7 @@ impl Waits {
         }
     }
 
-    /// Everything that a call still waits for.
+    /// Removes all of a call's waiters.
     pub fn take_call(&mut self, shard: ShardId, call: CallId) -> Vec<(u64, Waiting)> {
         let waiters = self.by_call.remove(&(shard, call)).unwrap_or_default();
         waiters.into_iter().filter_map(|waiter| Some((waiter, self.waiting.remove(&waiter)?))).collect()

@@ -16,13 +16,13 @@ pub enum Job<D: Disk = DynDisk> {
     Recover(Box<Recovery>),
     /// Syncs, removals and compactions of a partition's log.
     Log(log::Job),
-    /// Brings cold ranges into the page cache.
+    /// Loads ranges into the page cache.
     Warm(Vec<FileRange<D::File>>),
-    /// Reads ranges into memory, for a coordinator that loads.
+    /// Reads ranges into memory, for a loading coordinator.
     Read(Vec<FileRange<D::File>>),
-    /// Removes the folder of a deleted partition.
+    /// Removes the directory of a deleted partition.
     RemoveFolder { disk: D, path: String },
-    /// Puts the copy of a log in the place of the log.
+    /// Replaces a log with its future log.
     Swap(Box<Swap>),
     /// Writes the checkpoint files of a log directory.
     Checkpoint(Checkpoint),
@@ -47,7 +47,7 @@ pub enum JobClass {
     Remote(remote::JobClass),
 }
 
-/// What a job accesses first, which tells its log directory.
+/// What a job accesses first, which identifies its log directory.
 pub enum JobTarget<'a, D: Disk> {
     Disk(&'a D),
     File(&'a D::File),
@@ -67,7 +67,7 @@ pub enum JobDone<D: Disk = DynDisk> {
     BackedUp(remote::Result<BackedUp>),
 }
 
-/// Whom a running job is for.
+/// The owner of a running job.
 #[derive(Debug)]
 pub(crate) enum JobFor {
     Partition(TopicPartition),
@@ -95,7 +95,7 @@ pub(crate) enum JobFor {
 }
 
 impl JobFor {
-    /// Whose folder's files it names.
+    /// The partition whose files the job uses.
     pub fn partition(&self) -> Option<TopicPartition> {
         match self {
             JobFor::Partition(partition) => Some(*partition),

@@ -3,7 +3,7 @@
 
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 
-/// Kafka's levels, each with what it lets through.
+/// Kafka's log levels, from least to most verbose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum LogLevel {
@@ -32,7 +32,7 @@ impl LogLevel {
         LogLevel::ALL[self as usize].1
     }
 
-    /// The level of this name, which is in capitals as in Kafka. A log cannot be turned off.
+    /// Parses an uppercase level name, as in Kafka. `OFF` is not accepted.
     pub(crate) fn named(name: &str) -> Option<LogLevel> {
         LogLevel::ALL[1..].iter().find(|(_, known)| *known == name).map(|(level, _)| *level)
     }
@@ -42,14 +42,14 @@ impl LogLevel {
     }
 }
 
-/// Everything that is logged.
+/// The root logger.
 pub(crate) const ROOT: &str = "root";
-/// A line for each request, at DEBUG and TRACE.
+/// Logs each request, at DEBUG and TRACE.
 pub(crate) const REQUESTS: &str = "kafka.request.logger";
-/// The code of a logger that nobody has changed.
+/// The code of a logger whose level was not changed.
 const UNCHANGED: u8 = u8::MAX;
 
-/// Shared by all shards and the log itself, which asks for each line.
+/// Shared by all shards and the logging backend, which checks it for each line.
 #[derive(Debug)]
 pub struct Loggers {
     given: LogLevel,
@@ -69,7 +69,7 @@ impl Loggers {
         Loggers { given, root: AtomicU8::new(UNCHANGED), requests: AtomicU8::new(UNCHANGED) }
     }
 
-    /// What somebody has set while the process runs.
+    /// The root level, if it was changed at runtime.
     pub fn changed(&self) -> Option<LogLevel> {
         LogLevel::of(self.root.load(Relaxed))
     }
@@ -84,7 +84,7 @@ impl Loggers {
         [(REQUESTS, requests), (ROOT, self.changed().unwrap_or(self.given))]
     }
 
-    /// Sets a level, or has it as it was at the start.
+    /// Sets a level. `None` restores the level at startup.
     pub(crate) fn set(&self, name: &str, level: Option<LogLevel>) {
         let logger = if name == REQUESTS { &self.requests } else { &self.root };
         logger.store(level.map_or(UNCHANGED, |level| level as u8), Relaxed);

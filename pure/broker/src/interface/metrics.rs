@@ -19,23 +19,23 @@ pub struct ApiMetrics {
     pub requests: u64,
     pub request_bytes: u64,
     pub response_bytes: u64,
-    /// From the request's arrival to its answer's leaving.
+    /// From receiving the request to sending its response.
     pub total: LatencyHistogram,
-    /// The parts of that, in the order of `PHASES`.
+    /// The phases of `total`, in the order of `PHASES`.
     pub phases: [LatencyHistogram; PHASES.len()],
-    /// How often its client had used more than its quota.
+    /// Requests that were throttled by a quota.
     pub throttled: u64,
 }
 
-/// What happens to a request: it waits until those before it are done, it is carried out (which may be to wait for other
-/// nodes, or for records), and its answer waits until those before it have left.
+/// The phases of a request: waiting for earlier requests, processing (which may wait for other nodes or for records),
+/// and waiting for earlier responses to be sent.
 pub const PHASES: [&str; 3] = ["queue", "work", "order"];
 
-/// How long something took.
+/// A histogram of durations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LatencyHistogram {
     pub us_sum: u64,
-    /// How often it took so long; see `bucket_bound_us`.
+    /// The count in each bucket; see `bucket_bound_us`.
     pub buckets: [u64; LATENCY_BUCKETS],
 }
 
@@ -52,12 +52,12 @@ pub struct PartitionMetrics {
     pub partition: PartitionIndex,
     pub log_start_offset: Offset,
     pub high_watermark: Offset,
-    /// How far readers of committed transactions may read.
+    /// The limit for `read_committed` consumers.
     pub last_stable_offset: Offset,
     pub log_end_offset: Offset,
     pub size_bytes: u64,
     pub offline: bool,
-    /// What its leader says of the whole partition; nothing where that is another broker.
+    /// Only on the partition's leader.
     pub led: Option<LeaderMetrics>,
     /// Only on the leader of a partition that is uploaded.
     pub remote: Option<RemoteMetrics>,
@@ -77,11 +77,11 @@ pub struct RemoteMetrics {
 pub struct LeaderMetrics {
     pub replicas: usize,
     pub in_sync: usize,
-    /// `min.insync.replicas`, as far as the partition has so many.
+    /// `min.insync.replicas`, capped at the number of replicas.
     pub min_in_sync: usize,
 }
 
-/// What went through this shard of one topic since the broker started.
+/// One topic's traffic on this shard since the broker started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TopicMetrics {
     pub records_in: u64,
@@ -97,17 +97,17 @@ pub struct DirectoryMetrics {
     pub usable_bytes: u64,
 }
 
-/// The cluster, as this node knows it.
+/// This node's view of the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClusterMetrics {
-    /// Alive, and registered in all.
+    /// The live brokers. `registered` counts all.
     pub brokers: usize,
     pub registered: usize,
     pub topics: usize,
     pub partitions: usize,
-    /// Partitions that nobody leads.
+    /// Partitions without a leader.
     pub leaderless: usize,
-    /// This node decides for the cluster.
+    /// This node is the active controller.
     pub is_controller: bool,
 }
 
@@ -140,7 +140,7 @@ pub struct GroupMetrics {
     pub kind: &'static str,
     pub state: &'static str,
     pub members: usize,
-    /// What the group has committed; the lag is the partition's high watermark less this.
+    /// The committed offsets. The lag is the partition's high watermark minus the offset.
     pub committed: Vec<(Text, PartitionIndex, Offset)>,
 }
 
@@ -149,9 +149,9 @@ pub struct GroupMetrics {
 pub struct TransactionMetrics {
     /// Transactional ids.
     pub ids: usize,
-    /// Begun, and not completed.
+    /// Transactions that have begun and not completed.
     pub open: usize,
-    /// When the oldest of those began.
+    /// When the oldest open transaction began.
     pub oldest: Option<Timestamp>,
 }
 
@@ -208,12 +208,12 @@ pub struct MetricsSnapshot {
     pub waiting_requests: usize,
     /// On shard 0.
     pub cluster: ClusterMetrics,
-    /// Why the broker is not ready for clients, as far as this shard knows.
+    /// This shard's health issues.
     pub ailments: Vec<HealthIssue>,
     /// On shard 0.
     pub directories: Vec<DirectoryMetrics>,
     pub traffic: BTreeMap<Text, TopicMetrics>,
-    /// How often a replica left the ISR of a partition that is led here, or joined it.
+    /// The ISR shrinks and expansions of the partitions that this shard leads.
     pub isr_shrinks: u64,
     pub isr_growths: u64,
     pub bytes_appended: u64,
@@ -261,16 +261,17 @@ impl Counters {
         metrics.request_bytes += bytes as u64;
     }
 
-    /// A request was answered: when it came, when its turn came, when its answer was there and when that left.
-    pub fn answered(&mut self, key: ApiKey, moments: [Instant; 4], bytes: u64) {
-        let between = |from: usize, to: usize| moments[to].0.saturating_sub(moments[from].0);
+    /// Records a response. `times` holds when the request arrived, when it started, and when its response was ready and
+    /// was sent.
+    pub fn responded(&mut self, key: ApiKey, times: [Instant; 4], bytes: u64) {
+        let between = |from: usize, to: usize| times[to].0.saturating_sub(times[from].0);
         let metrics = self.keys.entry(key).or_default();
         metrics.response_bytes += bytes;
         metrics.total.note(between(0, 3));
-        metrics.phases.iter_mut().enumerate().for_each(|(at, times)| times.note(between(at, at + 1)));
+        metrics.phases.iter_mut().enumerate().for_each(|(at, histogram)| histogram.note(between(at, at + 1)));
     }
 
-    /// A client has used more than its quota, and has to wait.
+    /// Counts a request that was throttled by a quota.
     pub fn throttled(&mut self, key: ApiKey) {
         self.keys.entry(key).or_default().throttled += 1;
     }
@@ -297,9 +298,9 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_told_by_its_phases() {
+    fn request_latency_is_recorded_by_phase() {
         let mut metrics = Counters::default();
-        metrics.answered(ApiKey::Fetch, [10, 15, 515, 520].map(Instant), 1);
+        metrics.responded(ApiKey::Fetch, [10, 15, 515, 520].map(Instant), 1);
         let fetches = &metrics.keys[&ApiKey::Fetch];
         assert_eq!(fetches.phases.each_ref().map(|times| times.us_sum), [5, 500, 5]);
         assert_eq!(fetches.total.us_sum, 510);

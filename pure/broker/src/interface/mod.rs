@@ -45,16 +45,16 @@ impl<D, T> Independent<T> for D {
     type Type = T;
 }
 
-/// A connection, unique in the process for as long as it runs.
+/// Identifies a connection. Unique within the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnId(pub u64);
 
-/// A connection that a shard opens to another node, unique in the shard for as long as it runs. Nobody else numbers
-/// links: the shard says the number when it dials.
+/// Identifies a connection that a shard opens to another node. Unique within the shard, which assigns it in
+/// `Output::Dial`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkId(pub u64);
 
-/// Names a job until it is done.
+/// Identifies a running job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
@@ -62,8 +62,8 @@ pub struct Ticket(pub u64);
 pub enum Input<D: Disk = DynDisk> {
     /// The first input of a shard: it may start its jobs.
     Started,
-    /// A connection was accepted: from whom, and at which of our addresses (which clients are told to come back to
-    /// unless `advertised.listeners` says otherwise).
+    /// A connection from `peer` was accepted at `local`, which is advertised to the client unless
+    /// `advertised.listeners` is set.
     Opened {
         connection: ConnId,
         peer: SocketAddr,
@@ -75,7 +75,7 @@ pub enum Input<D: Disk = DynDisk> {
         connection: ConnId,
         frame: Bytes,
     },
-    /// The connection is gone; what it still waits for is dropped.
+    /// The connection closed. Its pending operations are dropped.
     Closed {
         connection: ConnId,
     },
@@ -84,7 +84,8 @@ pub enum Input<D: Disk = DynDisk> {
         link: LinkId,
         credentials: Result<sasl::Credentials, String>,
     },
-    /// A link stands; `local` is our end of it. `is_open` where the other node turned out to ask nobody who they are.
+    /// A link is established, and `local` is this end of it. `is_open`: the other node turned out to require no
+    /// authentication.
     LinkOpened {
         link: LinkId,
         local: SocketAddr,
@@ -95,14 +96,14 @@ pub enum Input<D: Disk = DynDisk> {
         link: LinkId,
         frame: Bytes,
     },
-    /// The link never came about or has ended, and nothing more is heard of it.
+    /// The link failed to connect or has closed. No further input for it follows.
     LinkClosed {
         link: LinkId,
         reason: String,
     },
-    /// For shard 0, where the cluster's metadata is in a ZooKeeper.
+    /// For shard 0, if the cluster's metadata is in ZooKeeper.
     ZooKeeper(zookeeper_log::Input),
-    /// The time that `next_wake` named has come.
+    /// The time that `next_wake` returned has come.
     Wake,
     /// A job has ended.
     JobDone {
@@ -121,19 +122,19 @@ pub enum Input<D: Disk = DynDisk> {
     ObserveHealth {
         ticket: Ticket,
     },
-    /// Stop cleanly: write down what a quick start needs, then say `Output::Stopped`.
+    /// Shut down cleanly: persist the state that lets the next start skip recovery, then output `Output::Stopped`.
     Stop,
 }
 
 /// An action for the shell to execute.
 pub enum Output<D: Disk = DynDisk> {
-    /// Send a response; frames of one connection leave in the order given.
+    /// Send a response. The frames of one connection are sent in order.
     Send {
         connection: ConnId,
         frame: Frame<D::File>,
     },
-    /// Close the connection once what was sent before has left; the reason is for one rate-limited log line, and there
-    /// is none where the client did nothing wrong.
+    /// Close the connection after flushing earlier frames. The reason is for a rate-limited log line, and is `None` if
+    /// the client did nothing wrong.
     Close {
         connection: ConnId,
         reason: Option<String>,
@@ -150,16 +151,16 @@ pub enum Output<D: Disk = DynDisk> {
         link: LinkId,
         host: Text,
         port: u16,
-        /// Which of the node's listeners that is, and so what is spoken there.
+        /// The kind of listener at that address, which determines the security protocol.
         side: PeerListener,
     },
-    /// Send a whole request with its length prefix; requests of one link leave in the order given, those given before
-    /// the link stands as soon as it does.
+    /// Send a whole request with its length prefix. The requests of one link are sent in order, and are queued until it
+    /// is established.
     SendLink {
         link: LinkId,
         frame: Bytes,
     },
-    /// End the link and drop what has not left yet; no input for it follows.
+    /// Close the link and drop its unsent requests. No input for it follows.
     Hangup {
         link: LinkId,
     },
@@ -172,12 +173,12 @@ pub enum Output<D: Disk = DynDisk> {
         to: ShardId,
         message: Message<D>,
     },
-    /// Begin a session with the ZooKeeper that has the cluster's metadata or had it, and another after each that ends; or end it
-    /// for good.
+    /// Maintain a session with the ZooKeeper that holds or held the cluster's metadata, reconnecting whenever it ends,
+    /// or close it permanently.
     ZooKeeperSession {
         is_wanted: bool,
     },
-    /// Ask that ZooKeeper; what it says comes as `Input::ZooKeeper`.
+    /// Send an operation to that ZooKeeper. The result arrives as `Input::ZooKeeper`.
     ZooKeeper {
         token: u64,
         operation: zookeeper_log::Operation,
@@ -188,17 +189,17 @@ pub enum Output<D: Disk = DynDisk> {
         text: String,
         about: Box<LogFields>,
     },
-    /// An event for the audit's log.
+    /// An event for the audit log.
     Audit(Box<AuditEvent>),
     Observed {
         ticket: Ticket,
         observation: Box<MetricsSnapshot>,
     },
-    /// The settings as they stand now, from the first shard: at the start, and whenever somebody has changed them.
+    /// The effective settings, from shard 0: at startup and after each change.
     Configured {
         settings: Box<Settings>,
     },
-    /// The broker cannot go on without risking what it promised: end the process with this reason.
+    /// The broker cannot continue without risking its guarantees: exit the process with this reason.
     Fatal {
         reason: String,
     },
@@ -219,7 +220,7 @@ pub enum Level {
 pub struct LogFields {
     pub topic: Option<Text>,
     pub partition: Option<PartitionIndex>,
-    /// Another broker, or this one where the line is about its place in the cluster.
+    /// Another broker, or this one if the line is about its cluster membership.
     pub broker: Option<NodeId>,
     /// A client's id.
     pub client: Option<Text>,
@@ -334,7 +335,7 @@ pub enum Message<D: Disk = DynDisk> {
     ApplySlice,
     /// Every partition that the sender found at its start has been recovered.
     Recovered,
-    /// The sender has stopped; what checkpoints are to say of its partitions.
+    /// The sender has stopped. `rows` are the checkpoint entries of its partitions.
     Closed {
         rows: Vec<CheckpointRow>,
         recovered: bool,
@@ -343,13 +344,13 @@ pub enum Message<D: Disk = DynDisk> {
     Image {
         image: Arc<Image>,
         delta: Arc<Delta>,
-        /// Which image it is; the sender wants to know when it was seen.
+        /// The image's sequence number, which the receiver acknowledges with `ImageSeen`.
         number: u64,
     },
     ImageSeen {
         number: u64,
     },
-    /// Who is the active controller now.
+    /// The active controller changed.
     ActiveController(Option<ActiveController>),
     /// The quorum has `kraft.version` 1.
     DynamicQuorum,
@@ -358,7 +359,7 @@ pub enum Message<D: Disk = DynDisk> {
         broker: NodeId,
         epoch: i64,
     },
-    /// A broker may be gone: it is not to be named as a leader for a moment.
+    /// A broker may be down, and is briefly not reported as a leader.
     Doubt {
         broker: NodeId,
     },
@@ -376,6 +377,6 @@ pub enum Message<D: Disk = DynDisk> {
 pub struct ActiveController {
     pub holder: NodeId,
     pub epoch: i32,
-    /// Where it is reached; none where it is this node.
+    /// `None` if it is this node.
     pub address: Option<Address>,
 }

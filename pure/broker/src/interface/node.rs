@@ -14,16 +14,16 @@ use types::{NodeId, SecurityProtocol, ShardId, Text, TopicPartition, Uuid};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
     pub name: Text,
-    /// How others reach it, unless `advertised.listeners` says otherwise.
+    /// The advertised host, unless `advertised.listeners` overrides it.
     pub host: Text,
     pub port: u16,
-    /// The address of its socket, where another listener may have the same port at another address.
+    /// The bound address, if another listener may use the same port at another address.
     pub socket: Option<SocketAddr>,
     pub protocol: SecurityProtocol,
 }
 
 impl Listener {
-    /// Whether a connection came through here that found us at this address.
+    /// Whether this listener accepted a connection with this local address.
     pub fn is_at(&self, local: SocketAddr) -> bool {
         let has_address = |socket: SocketAddr| {
             let ip = socket.ip().to_canonical();
@@ -33,7 +33,7 @@ impl Listener {
     }
 }
 
-/// What does not change while the process runs.
+/// The properties of this node that are fixed while the process runs.
 #[derive(Clone, Debug)]
 pub struct Node {
     pub id: NodeId,
@@ -47,15 +47,15 @@ pub struct Node {
     pub listeners: Vec<Listener>,
     /// There is a separate controller listener besides those.
     pub has_controller_listener: bool,
-    /// By the listener's name what its clients are told to connect to, where it is set; else they come back to where they
-    /// came.
+    /// The configured advertised addresses, by listener name. Other listeners advertise the address that the client
+    /// connected to.
     pub advertised: BTreeMap<Text, (Text, u16)>,
-    /// The listener that nodes reach each other through.
+    /// The name of the inter-broker listener.
     pub inter_broker: Text,
     /// The advertised endpoint of the listener in `controller.listener.names`, if this node has one.
     pub controller_endpoint: Option<metadata::Endpoint>,
     pub rack: Option<Text>,
-    /// What it calls itself where it asks other nodes.
+    /// The client id in requests to other nodes.
     pub peer_name: Text,
     pub loggers: Arc<Loggers>,
     pub security: Security,
@@ -87,13 +87,13 @@ impl Node {
         self.listeners.iter().find(|listener| listener.is_at(local))
     }
 
-    /// Another broker as this one reaches it. One that has no listener of that name is tried at its first.
+    /// A broker's inter-broker endpoint, or its first if it has no listener of that name.
     pub fn endpoint_of<'a>(&self, broker: &'a Broker) -> Option<&'a Endpoint> {
         broker.endpoint(&self.inter_broker).or(broker.endpoints.first())
     }
 }
 
-/// The settings of this broker under its dynamic configurations.
+/// This broker's settings with its dynamic configs applied.
 #[derive(Clone, Debug)]
 pub(crate) struct EffectiveSettings {
     pub values: Settings,
@@ -129,7 +129,7 @@ impl EffectiveSettings {
         }
     }
 
-    /// But for what the cluster's features say.
+    /// Leaves the fields that depend on feature levels at their defaults.
     pub fn transaction_config(&self) -> coordinator::transaction::Config {
         coordinator::transaction::Config {
             timeout_max_ms: i32::try_from(self.values.i64("transaction.max.timeout.ms")).unwrap_or(i32::MAX),
@@ -140,7 +140,7 @@ impl EffectiveSettings {
         }
     }
 
-    /// How often recovery points and start offsets are written down, which is one walk.
+    /// The interval of the checkpoints of recovery points and log start offsets, which are written together.
     pub fn checkpoint_ms(&self) -> u64 {
         let starts = self.unsigned("log.flush.start.offset.checkpoint.interval.ms");
         self.unsigned("log.flush.offset.checkpoint.interval.ms").min(starts).max(1)

@@ -10,11 +10,11 @@ use record::Rejected;
 use replica::{Appended, Isolation, IsrProposal, ListedOffset, OffsetSpec, Read, Slice};
 use types::{ErrorCode, Instant, LeaderEpoch, Offset, PartitionIndex, ProducerId, ShardId, Text, TopicPartition};
 
-/// A call of one shard, which may have operations on several.
+/// Identifies a shard's call: a set of operations that may run on several shards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
 
-/// Whom an operation's outcome belongs to.
+/// The destination of an operation's outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplyTo {
     pub shard: ShardId,
@@ -22,10 +22,10 @@ pub struct ReplyTo {
     pub index: u32,
 }
 
-/// What checkpoint files say of one partition.
+/// One partition's entries in the checkpoint files.
 #[derive(Clone, Debug)]
 pub struct CheckpointRow {
-    /// The number of its log directory, which has checkpoint files of its own.
+    /// The index of its log directory, which has checkpoint files of its own.
     pub directory: usize,
     pub topic: Text,
     pub partition: TopicPartition,
@@ -48,17 +48,17 @@ impl CheckpointRow {
     }
 }
 
-/// What one replica takes in one log directory.
+/// The size of one replica in one log directory.
 #[derive(Clone, Debug)]
 pub struct ReplicaSize {
     pub topic: Text,
     pub partition: PartitionIndex,
-    /// The number of its log directory.
+    /// The index of its log directory.
     pub directory: usize,
     pub size_bytes: u64,
-    /// How many records it lacks: of what is committed, or as a future replica of what it replaces.
+    /// The records that it is behind the high watermark or, for a future replica, behind the current one.
     pub lag: i64,
-    /// It is to replace the one in another directory.
+    /// It will replace the replica in another directory.
     pub is_future: bool,
 }
 
@@ -68,14 +68,14 @@ pub enum ShardOp {
         partition: TopicPartition,
         op: PartitionOp,
     },
-    /// For the coordinator that lives on this partition of `__consumer_offsets`.
+    /// For the coordinator of this partition of `__consumer_offsets`.
     Group {
         partition: PartitionIndex,
         command: Box<group::Command>,
-        /// The number of a question about a transaction that its coordinator has answered with yes.
+        /// The id of a transaction verification that succeeded.
         verified: Option<u64>,
     },
-    /// For the coordinator that lives on this partition of `__transaction_state`.
+    /// For the coordinator of this partition of `__transaction_state`.
     Transaction {
         partition: PartitionIndex,
         command: Box<transaction::Command>,
@@ -87,9 +87,9 @@ pub enum ShardOp {
     Controller(Box<ControllerOp>),
     /// For the metadata quorum.
     Quorum(Box<quorum::Request>),
-    /// How the quorum stands.
+    /// Describes the metadata quorum.
     DescribeQuorum,
-    /// What checkpoints are to say of a shard's partitions.
+    /// Collects the checkpoint entries of a shard's partitions.
     Checkpoint {
         shard: ShardId,
     },
@@ -97,11 +97,11 @@ pub enum ShardOp {
     Sizes {
         shard: ShardId,
     },
-    /// What has changed on a shard from a number on that an earlier outcome gave.
+    /// Lists a shard's partitions that changed since a number that an earlier outcome returned.
     Changes {
         shard: ShardId,
         since: Option<u64>,
-        /// The fetch session that asks, if it is a follower's.
+        /// The requesting fetch session, if it is a follower's.
         follower_session: Option<i32>,
     },
     /// Wait until something changes on a shard.
@@ -109,7 +109,7 @@ pub enum ShardOp {
         shard: ShardId,
         watch: ChangeWatch,
     },
-    /// Nothing to do: the answer is known. Keeps the outcomes of a request in the order of its parts.
+    /// Fails at once. Keeps the outcomes of a request in the order of its parts.
     Refused {
         code: ErrorCode,
         message: String,
@@ -125,19 +125,19 @@ pub enum ControllerOp {
         broker: Broker,
         last_stop: LastStop,
     },
-    /// Leaders of this broker want other ISRs.
+    /// ISR changes that this broker's leaders propose.
     AlterPartition(Vec<(TopicPartition, IsrProposal)>),
-    /// Create these topics because somebody asked for them.
+    /// Creates these topics automatically, on first use.
     AutoCreate(Vec<Text>),
     /// Creates topics with the broker's own permissions, on whichever node is the active controller.
     CreateInternal(Vec<controller::NewTopic>),
 }
 
-/// When a producer is to be told.
+/// When to acknowledge a produce request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Acknowledge {
-    /// acks=all: when the records are committed. Else acks=1: when the leader has them, durable where `flush.messages=1`
-    /// makes that its promise.
+    /// True for acks=all: when the records are committed. Otherwise acks=1: when the leader has appended them, and
+    /// synced them if `flush.messages=1`.
     pub all: bool,
     pub by: Instant,
     /// The size of the whole request, which stays in memory until the response. None for the broker's own writes.
@@ -152,10 +152,10 @@ pub struct ChangeWatch {
     pub is_follower: bool,
 }
 
-/// What a reader was told of a partition: where that has changed since, it need not wait.
+/// The state of a partition in a reader's last fetch. A watch completes at once if it has changed since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// How far it may read.
+    /// The offset up to which it may read.
     pub end: Offset,
     pub log_start_offset: Offset,
     pub leader_epoch: LeaderEpoch,
@@ -164,11 +164,11 @@ pub struct Seen {
 /// The transaction verification state of a produced batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
-    /// They are of none, or nobody is to be asked.
+    /// The batch is not transactional, or needs no verification.
     None,
-    /// Where the transaction is not open here, its coordinator must be asked. What came before on this connection goes first.
+    /// The coordinator must verify the transaction unless it is open here. Earlier batches of this connection go first.
     Unverified(ConnId),
-    /// It was, under this number, and says so.
+    /// The coordinator confirmed the transaction, in the verification with this id.
     Verified(u64),
 }
 
@@ -178,7 +178,8 @@ pub struct Marker {
     pub producer: Producer,
     pub commit: bool,
     pub coordinator_epoch: LeaderEpoch,
-    /// The producer had an older epoch in the transaction: this one ends nothing that is of its own epoch.
+    /// The producer's epoch was bumped after the transaction, so the marker must not end a transaction of its own
+    /// epoch.
     pub bumped_epoch: bool,
 }
 
@@ -186,17 +187,17 @@ pub struct Marker {
 pub enum PartitionOp {
     Produce {
         records: bytes::Bytes,
-        /// With acks=1 or all: wait for what the acknowledgement promises, at most until then.
+        /// The acknowledgement to wait for, with acks=1 or all.
         acknowledge: Option<Acknowledge>,
         claim: Claim,
     },
-    /// The coordinator of a producer's transaction does not want its records here: they are refused so.
+    /// Transaction verification failed: rejects the producer's records with this error.
     Deny {
         producer: ProducerId,
         code: ErrorCode,
         message: String,
     },
-    /// Ends a transaction here, at most until then.
+    /// Appends a transaction marker, and waits until `by` for it to commit.
     Mark {
         marker: Marker,
         by: Instant,
@@ -220,11 +221,11 @@ pub enum PartitionOp {
         before: Offset,
     },
     Producers,
-    /// The replica on this broker is wanted in another log directory.
+    /// Moves this broker's replica to another log directory.
     MoveTo {
         directory: usize,
     },
-    /// What a throttled follower was to be sent found no room in the answer.
+    /// Bytes that were read for a throttled follower did not fit in the response.
     Unsent {
         bytes: u64,
     },
@@ -235,8 +236,8 @@ pub enum PartitionOp {
 }
 
 impl PartitionOp {
-    /// Consumers may read from a follower (KIP-392), and administrators look at any replica.
-    pub(crate) fn may_follower_answer(&self) -> bool {
+    /// Consumers may read from a follower (KIP-392), and admin requests may address any replica.
+    pub(crate) fn is_allowed_on_follower(&self) -> bool {
         match self {
             PartitionOp::Fetch(read) => !read.leader_only,
             PartitionOp::Watch { isolation, .. } => *isolation != Isolation::LogEnd,
@@ -255,14 +256,14 @@ impl PartitionOp {
 }
 
 pub enum Outcome<D: Disk = DynDisk> {
-    /// Not there yet, or never waited for.
+    /// Not completed yet, or not waited for.
     Pending,
     Refused {
         code: ErrorCode,
         message: String,
     },
     Produced(Appended),
-    /// Nothing was stored: the coordinator of the producer's transaction must be asked first.
+    /// Nothing was appended: the producer's transaction must first be verified with its coordinator.
     Unverified {
         question: u64,
         producer: Producer,
@@ -270,13 +271,13 @@ pub enum Outcome<D: Disk = DynDisk> {
     },
     Rejected {
         rejected: Rejected,
-        /// Where the log begins, for refusals that are told with it: a producer that is unknown may be one whose records
-        /// were all deleted.
+        /// Set for the errors whose response includes it: an unknown producer may be one whose records were all
+        /// deleted.
         log_start_offset: Option<Offset>,
     },
     Fetched(Slice<D::File>),
     Changed,
-    /// None where all may have changed.
+    /// `partitions` is `None` if any may have changed.
     Changes {
         next: u64,
         partitions: Option<Vec<TopicPartition>>,
@@ -296,14 +297,14 @@ pub enum Outcome<D: Disk = DynDisk> {
     Share(Box<share::Reply<D::File>>),
     Controller(controller::Reply),
     Quorum(Box<quorum::Response>),
-    /// None where this node does not lead the quorum.
+    /// `None` if this node does not lead the quorum.
     QuorumView(Option<Box<quorum::Description>>),
     Sizes(Vec<ReplicaSize>),
     Checkpoint(Vec<CheckpointRow>),
 }
 
 impl ShardOp {
-    /// An operation of one partition, where the request named one that is there.
+    /// An operation on a partition, or the error with which resolving the partition failed.
     pub(crate) fn of_partition(resolved: Result<TopicPartition, ErrorCode>, op: PartitionOp) -> ShardOp {
         match resolved {
             Ok(partition) => ShardOp::Partition { partition, op },
@@ -330,7 +331,7 @@ impl Outcome {
         matches!(self, Outcome::Refused { code: ErrorCode::NOT_CONTROLLER, .. })
     }
 
-    /// The error of an outcome that is not what its operation promises when all is well.
+    /// The error of an outcome that is not its operation's success.
     pub(crate) fn into_failure(self) -> (ErrorCode, String) {
         match self {
             Outcome::Refused { code, message } => (code, message),
@@ -360,16 +361,16 @@ impl Outcome {
         }
     }
 
-    /// As `into_failure`, as answers say it.
-    pub(crate) fn into_answer(self) -> (ErrorCode, Option<Text>) {
+    /// As `into_failure`, with the nullable message of a response.
+    pub(crate) fn into_response_error(self) -> (ErrorCode, Option<Text>) {
         let (code, message) = self.into_failure();
         (code, (!message.is_empty()).then(|| Text::from(message)))
     }
 
-    /// As `into_failure`, for an operation that was about several things: each of them has failed.
-    pub(crate) fn refuse_all<K, T>(self, things: Vec<K>) -> Vec<(K, Result<T, Refused>)> {
+    /// As `into_failure`, for an operation on several items: fails each of them.
+    pub(crate) fn refuse_all<K, T>(self, items: Vec<K>) -> Vec<(K, Result<T, Refused>)> {
         let (code, message) = self.into_failure();
-        things.into_iter().map(|thing| (thing, Err(Refused::new(code, message.clone())))).collect()
+        items.into_iter().map(|item| (item, Err(Refused::new(code, message.clone())))).collect()
     }
 }
 

@@ -7,7 +7,7 @@ use types::Text;
 use types::codec::Reader;
 use wire::{ApiKey, Call, RequestHeader, ResponseHeader};
 
-/// Where a node is reached.
+/// The address of a node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address {
     pub host: Text,
@@ -21,7 +21,7 @@ impl fmt::Display for Address {
     }
 }
 
-/// The tagged field of a partition in Fetch by which a follower says that its disk takes no more. Apache Kafka passes it over.
+/// The tagged field of a Fetch partition with which a follower reports a full disk. Apache Kafka ignores it.
 pub(crate) const FULL_TAG: u32 = 10_000;
 
 /// Selects the connection to a node, so that slow requests do not delay urgent ones.
@@ -37,30 +37,30 @@ pub(crate) enum RpcChannel {
     Election,
     /// Broker heartbeats. The controller suspects the broker when this connection closes.
     Heartbeat,
-    /// What this broker asks of the controller.
+    /// This broker's own requests to the controller.
     Controller,
     /// Registration as a controller, on which older releases close the connection.
     ControllerRegistration,
-    /// Clients' requests that only the controller answers.
+    /// Client requests that are forwarded to the controller.
     Forward,
     /// Fetches of partitions.
     Replica,
-    /// Whether partitions are in a transaction.
+    /// Transaction verification.
     Transactions,
-    /// Ends of transactions, which wait for followers.
+    /// Transaction markers, which wait for replication.
     Markers,
-    /// Whether a node that may be dead is.
+    /// Liveness probes of suspected nodes.
     Probe,
 }
 
 /// Why an RPC has no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RpcError {
-    /// The connection could not be made, or it broke.
+    /// The connection failed or was lost.
     Closed(String),
-    /// The time is up; an answer that comes now is thrown away.
+    /// The request timed out. A late response is discarded.
     TimedOut,
-    /// The answer makes no sense.
+    /// The response cannot be decoded.
     Malformed(String),
     /// The other node supports no version that can carry the request, which was not sent.
     Unsupported(String),
@@ -174,8 +174,8 @@ pub(crate) fn decode_result<C: Call>(result: RpcResult) -> Result<C::Response, R
 }
 
 /// Decodes the response to a request of type `C`.
-pub(crate) fn decode_response<C: Call>(answer: Result<Bytes, RpcError>, version: i16) -> Result<C::Response, RpcError> {
-    let mut reader = Reader::new(answer?);
+pub(crate) fn decode_response<C: Call>(result: Result<Bytes, RpcError>, version: i16) -> Result<C::Response, RpcError> {
+    let mut reader = Reader::new(result?);
     let header = ResponseHeader::decode(&mut reader, C::KEY.response_header_version(version));
     let response = header.and_then(|_| C::decode_response(&mut reader, version));
     response.map_err(|error| RpcError::Malformed(error.to_string()))

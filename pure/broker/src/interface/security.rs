@@ -11,11 +11,11 @@ use types::Text;
 /// The security state of an accepted connection.
 #[derive(Clone, Debug, Default)]
 pub struct ConnectionSecurity {
-    /// Who the client's certificate says it is, where it has shown one.
+    /// The principal of the client certificate, if there is one.
     pub certified: Option<Text>,
-    /// Whom it has to convince; none where its listener asks nobody who they are.
+    /// `None` if the listener requires no SASL authentication and serves all APIs.
     pub gate: Option<Arc<ListenerSecurity>>,
-    /// It was let in though it does not speak what its listener does.
+    /// The client was admitted although it does not use the listener's security protocol.
     pub is_stranger: bool,
     /// None on a node that has no secured listener.
     pub policy: Option<Arc<ListenerPolicy>>,
@@ -46,21 +46,21 @@ pub trait ListenerValidator: Send + Sync {
 /// The SASL configuration of a listener, or its restriction to controller APIs.
 #[derive(Clone, Default)]
 pub struct ListenerSecurity {
-    /// Those that are spoken, and for how long a login by each is good.
+    /// The enabled mechanisms, each with its maximum session lifetime.
     pub mechanisms: Vec<(SaslMechanism, Option<u64>)>,
     /// The users of PLAIN.
     pub passwords: BTreeMap<String, String>,
-    /// Who reads the tokens of OAUTHBEARER.
+    /// Validates the tokens of OAUTHBEARER.
     pub judge: Option<Arc<dyn TokenValidator>>,
     /// Validates the tickets of GSSAPI.
     pub acceptor: Option<Arc<dyn Acceptor>>,
-    /// Longest message of a login.
+    /// The maximum size of a SASL message.
     pub message_bytes_max: usize,
-    /// Nobody has to say who it is, and what controllers answer is all that is served.
+    /// The listener requires no authentication and serves only controller APIs.
     pub is_for_controllers: bool,
 }
 
-/// Passwords get into no log.
+/// Omits the passwords.
 impl fmt::Debug for ListenerSecurity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ListenerSecurity").field("mechanisms", &self.mechanisms).finish_non_exhaustive()
@@ -68,13 +68,13 @@ impl fmt::Debug for ListenerSecurity {
 }
 
 impl ListenerSecurity {
-    /// The names of what is spoken, as clients are told.
+    /// The names of the enabled mechanisms.
     pub(crate) fn names(&self) -> Vec<Text> {
         self.mechanisms.iter().map(|(mechanism, _)| Text::from_static(mechanism.name())).collect()
     }
 }
 
-/// Which of its listeners another node is reached through.
+/// The listener through which another node is reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PeerListener {
     /// `inter.broker.listener.name`
@@ -93,7 +93,7 @@ pub struct NodeCredentials {
     pub password: String,
 }
 
-/// Passwords get into no log.
+/// Omits the password.
 impl fmt::Debug for NodeCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NodeCredentials").field("mechanism", &self.mechanism).finish_non_exhaustive()
@@ -111,14 +111,14 @@ impl NodeCredentials {
 #[derive(Clone, Default)]
 pub struct Security {
     pub badges: BTreeMap<PeerListener, NodeCredentials>,
-    /// Where the voters' addresses lead.
+    /// The listener that the voters' addresses belong to.
     pub voters: PeerListener,
-    /// Bytes of the operating system's that nobody else has.
+    /// Secret random bytes from the operating system.
     pub secret: Vec<u8>,
     pub validator: Option<Arc<dyn ListenerValidator>>,
 }
 
-/// The secret gets into no log.
+/// Omits the secret.
 impl fmt::Debug for Security {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Security").field("badges", &self.badges).finish_non_exhaustive()
@@ -126,13 +126,13 @@ impl fmt::Debug for Security {
 }
 
 impl Security {
-    /// What SCRAM goes by for the users of nodes: they find together before there are any other users.
+    /// The SCRAM credentials of the nodes' own users, with which nodes authenticate before the metadata has any users.
     pub(crate) fn node_credentials(&self) -> Vec<(Digest, String, Credential)> {
-        let of = |badge: &NodeCredentials| {
-            let digest = badge.mechanism.digest()?;
-            let salt = Digest::Sha256.mac(&self.secret, badge.username.as_bytes());
-            let credential = Credential::of_password(digest, &badge.password, salt, 4096);
-            Some((digest, badge.username.clone(), credential))
+        let of = |own: &NodeCredentials| {
+            let digest = own.mechanism.digest()?;
+            let salt = Digest::Sha256.mac(&self.secret, own.username.as_bytes());
+            let credential = Credential::of_password(digest, &own.password, salt, 4096);
+            Some((digest, own.username.clone(), credential))
         };
         self.badges.values().filter_map(of).collect()
     }

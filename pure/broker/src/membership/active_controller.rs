@@ -7,7 +7,7 @@ use crate::membership::{Event, Membership};
 use types::NodeId;
 
 impl Membership {
-    /// Tells all shards who is the active controller now.
+    /// Publishes a change of the active controller to all shards.
     pub(super) fn announce_controller(&mut self, context: &mut Context, active_controller: Option<ActiveController>) {
         if self.active_controller == active_controller {
             return;
@@ -21,17 +21,16 @@ impl Membership {
         self.events.push_back(Event::ActiveController { last: last.and_then(|last| last.address) });
     }
 
-    /// Whether this node decides for the cluster.
     pub fn is_active_controller(&self, context: &Context) -> bool {
         self.active_controller.as_ref().is_some_and(|active_controller| active_controller.holder == context.node.id)
     }
 
-    /// Where the active controller is reached, where it is another node.
+    /// The active controller's address, if it is another node.
     pub fn controller_address(&self) -> Option<Address> {
         self.active_controller.as_ref().and_then(|active_controller| active_controller.address.clone())
     }
 
-    /// The active controller, where one is known.
+    /// The active controller, if one is known.
     pub fn controller(&self) -> Option<NodeId> {
         self.active_controller.as_ref().map(|active_controller| active_controller.holder)
     }

@@ -33,7 +33,7 @@ const VOTERS: usize = 3;
 pub(crate) struct AutoJoin {
     is_newcomer: bool,
     is_replacing: bool,
-    /// The leader of a static quorum counts on this node's vote, but its own configuration does not list it.
+    /// The leader of a static quorum lists this node as a voter, but its own configuration does not list it.
     is_unlisted: bool,
     /// The last fetch of the former directory, and when that was first seen.
     former_fetch: Option<(i64, Instant)>,
@@ -67,8 +67,8 @@ impl Membership {
         self.consider_voting(context);
     }
 
-    /// A quorum that began while brokers were away may have too few voters.
-    pub(crate) fn ask_for_vote(&mut self, context: &mut Context) {
+    /// Tries to become a voter, since a quorum that formed while brokers were down may have too few.
+    pub(crate) fn request_to_join_voters(&mut self, context: &mut Context) {
         if self.lifecycle.is_some() {
             self.auto_join.is_newcomer = true;
             self.consider_voting(context);
@@ -86,7 +86,7 @@ impl Membership {
         let Some(quorum) = self.quorum() else { return };
         if quorum.is_voter() {
             if is_pending && !quorum.has_uncommitted_voters() {
-                self.stop_asking_to_vote(context);
+                self.stop_joining(context);
             }
             return;
         }
@@ -121,7 +121,7 @@ impl Membership {
             Some(_) => {}
             None if self.auto_join.is_replacing => self.add_self(context, to),
             None if !self.auto_join.is_newcomer => {}
-            None if voters >= VOTERS => self.stop_asking_to_vote(context),
+            None if voters >= VOTERS => self.stop_joining(context),
             None if voters.is_multiple_of(2) || described.observers.len() >= 2 => self.add_self(context, to),
             None => {}
         }
@@ -177,12 +177,12 @@ impl Membership {
         self.send_rpc(context, &rpc, |membership, context, response| {
             if response.is_ok_and(|response| response.error_code.is_ok()) {
                 context.log(Level::Info, "this node votes in the metadata quorum now".to_owned());
-                membership.stop_asking_to_vote(context);
+                membership.stop_joining(context);
             }
         });
     }
 
-    fn stop_asking_to_vote(&mut self, context: &mut Context) {
+    fn stop_joining(&mut self, context: &mut Context) {
         self.auto_join = AutoJoin { wake_at: self.auto_join.wake_at, ..AutoJoin::default() };
         let Some(disk) = self.controller_host.as_ref().map(|controller_host| controller_host.store.disk()) else {
             return;

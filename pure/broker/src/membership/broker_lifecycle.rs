@@ -9,42 +9,42 @@ use metadata::controller::{Command, Heartbeat, HeartbeatReply, LastStop, Registr
 use metadata::{Broker, upgrade};
 use types::{ErrorCode, Instant, Offset, ShardId, Uuid};
 
-/// How soon a request to the controller that failed is asked again.
+/// The backoff after a failed request to the controller.
 const RETRY_MS: u64 = 50;
 const REJECTION_LOG_INTERVAL_MS: u64 = 10_000;
-/// How often a broker that starts or leaves asks whether it may go on.
-const IMPATIENT_MS: u64 = 20;
-/// How long a broker that is told to stop waits for its leaderships to move away.
-const LEAVING_MAX_MS: u64 = 6_000;
+/// The heartbeat interval while a state change is pending, as during startup and controlled shutdown.
+const FAST_HEARTBEAT_MS: u64 = 20;
+/// How long a controlled shutdown waits for leaderships to move.
+const CONTROLLED_SHUTDOWN_MAX_MS: u64 = 6_000;
 
-/// What stands for the epoch of the last registration where that run did not stop cleanly: nothing it wrote is lost, or
-/// its last writes may be. Kafka says -1 for both.
+/// The previous broker epoch after an unclean shutdown: a kill loses no writes, a power loss may lose the last ones.
+/// Kafka sends -1 for both.
 pub(crate) const AFTER_KILL: i64 = -2;
 pub(crate) const AFTER_POWER_LOSS: i64 = -1;
 
 pub(crate) struct Lifecycle {
-    /// As it registers; its epoch is not yet known.
+    /// The registration to send. Its epoch is not known yet.
     pub broker: Broker,
     pub last_stop: LastStop,
     /// The epoch of the latest registration, if it is known.
     last_epoch: Option<i64>,
     /// When a failed registration is logged again.
     quiet_until: Option<Instant>,
-    /// Under which it is registered.
+    /// The broker epoch, once registered.
     pub epoch: Option<i64>,
     pub fenced: bool,
-    /// The cluster has counted on it since it started.
+    /// It has been unfenced since it started.
     pub was_unfenced: bool,
-    pub asking: bool,
+    pub in_flight: bool,
     /// A heartbeat became due while one was in flight. That one may have gone through a former controller, and only a
     /// direct connection lets the active controller detect a crash at once.
     pub again: bool,
     pub leaving_until: Option<Instant>,
     pub tick_at: Option<Instant>,
-    /// Log directories that cannot be used.
+    /// The offline log directories.
     pub failures: Vec<Uuid>,
-    /// How many had failed when it last said so.
-    pub failures_told: usize,
+    /// How many of them the last request reported.
+    pub failures_reported: usize,
 }
 
 impl Lifecycle {
@@ -57,16 +57,16 @@ impl Lifecycle {
             epoch: None,
             fenced: true,
             was_unfenced: false,
-            asking: false,
+            in_flight: false,
             again: false,
             leaving_until: None,
             tick_at: None,
             failures: Vec::new(),
-            failures_told: 0,
+            failures_reported: 0,
         }
     }
 
-    /// A lone node needs nobody to believe in it: it serves from its registration on.
+    /// A single node needs no heartbeat to be unfenced, so it registers that way.
     pub fn registration_alone(&self) -> Registration {
         let broker = Broker { fenced: false, ..self.broker.clone() };
         Registration { broker, last_stop: self.last_stop, replaces_living: false }
@@ -95,12 +95,12 @@ impl Membership {
         self.lifecycle.as_ref()?.last_epoch
     }
 
-    /// Does what is next in this broker's life, unless an answer is waited for.
+    /// Sends the next registration or heartbeat, unless one is in flight.
     pub(crate) fn tick_lifecycle(&mut self, context: &mut Context) {
         let Some(lifecycle) = &mut self.lifecycle else {
             return;
         };
-        if lifecycle.asking || context.stopping {
+        if lifecycle.in_flight || context.stopping {
             lifecycle.again = true;
             return;
         }
@@ -110,8 +110,8 @@ impl Membership {
         if self.active_controller.is_none() {
             return self.tick_lifecycle_in(context, RETRY_MS);
         }
-        (lifecycle.asking, lifecycle.again) = (true, false);
-        lifecycle.failures_told = lifecycle.failures.len();
+        (lifecycle.in_flight, lifecycle.again) = (true, false);
+        lifecycle.failures_reported = lifecycle.failures.len();
         let shard_op = match lifecycle.epoch {
             None => {
                 let features = upgrade::local_features(&context.given).collect();
@@ -130,7 +130,7 @@ impl Membership {
             broker: context.node.id,
             epoch,
             metadata_offset: applied,
-            // Before it has seen the cluster's metadata it can promise nothing.
+            // It cannot serve before it has the cluster's metadata.
             want_fence: !self.image_known || self.shard_watchdog.wants_fence(),
             want_shutdown: self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.leaving_until.is_some()),
             offline_directories: self.lifecycle.as_ref().map_or_else(Vec::new, |lifecycle| lifecycle.failures.clone()),
@@ -139,12 +139,12 @@ impl Membership {
         }
     }
 
-    /// What the controller said to this broker itself.
-    pub fn lifecycle_answered(&mut self, context: &mut Context, outcome: Outcome) {
+    /// Handles the controller's response to a registration or heartbeat.
+    pub fn on_lifecycle_response(&mut self, context: &mut Context, outcome: Outcome) {
         let Some(lifecycle) = &mut self.lifecycle else {
             return;
         };
-        lifecycle.asking = false;
+        lifecycle.in_flight = false;
         match outcome {
             Outcome::Controller(Reply::RegisterBroker(Ok(epoch))) => {
                 (lifecycle.epoch, lifecycle.last_epoch) = (Some(epoch), Some(epoch));
@@ -194,13 +194,14 @@ impl Membership {
         if leaving && reply.should_shut_down {
             return self.leave_now();
         }
-        let hurries =
-            leaving || reply.is_fenced || lifecycle.again || lifecycle.failures_told < lifecycle.failures.len();
-        let hurries = hurries || self.is_waited_for(context);
-        self.tick_lifecycle_in(context, if hurries { IMPATIENT_MS } else { interval_ms });
+        let is_urgent =
+            leaving || reply.is_fenced || lifecycle.again || lifecycle.failures_reported < lifecycle.failures.len();
+        let is_urgent = is_urgent || self.is_waited_for(context);
+        self.tick_lifecycle_in(context, if is_urgent { FAST_HEARTBEAT_MS } else { interval_ms });
     }
 
-    /// Another broker wants to stop, and may do so once heartbeats have told that everybody knows who leads instead.
+    /// Whether another broker is in controlled shutdown, which completes once heartbeats show that all brokers know the
+    /// new leaders.
     pub(crate) fn is_waited_for(&self, context: &Context) -> bool {
         context
             .image
@@ -208,14 +209,14 @@ impl Membership {
             .any(|broker| broker.in_controlled_shutdown && !broker.fenced && broker.id != context.node.id)
     }
 
-    /// These log directories cannot be used.
+    /// Sets the offline log directories.
     pub fn note_failures(&mut self, failures: Vec<Uuid>) {
         if let Some(lifecycle) = &mut self.lifecycle {
             lifecycle.failures = failures;
         }
     }
 
-    /// A directory has failed: who leads there must not wait for the next heartbeat.
+    /// Sends a heartbeat at once, so that the leaderships in a failed directory move without delay.
     pub(crate) fn report_failures(&mut self, context: &mut Context) {
         self.tick_lifecycle_in(context, 0);
     }
@@ -228,10 +229,10 @@ impl Membership {
         context.reset_timer(&mut lifecycle.tick_at, at, Deadline::Lifecycle);
     }
 
-    /// The operator wants the broker to stop: what it leads moves to others first, where there are any.
-    pub(crate) fn stop_asked(&mut self, context: &mut Context) {
+    /// Begins a shutdown. Leaderships first move to other brokers, if there are any.
+    pub(crate) fn begin_shutdown(&mut self, context: &mut Context) {
         if context.me != ShardId(0) {
-            // Shard 0 says when.
+            // Shard 0 stops the others.
             return;
         }
         let others = context.image.alive_brokers().any(|broker| broker.id != context.node.id)
@@ -239,7 +240,7 @@ impl Membership {
         let now = context.now.at;
         match &mut self.lifecycle {
             Some(lifecycle) if others && lifecycle.epoch.is_some() && !lifecycle.fenced => {
-                lifecycle.leaving_until.get_or_insert(now.plus_ms(LEAVING_MAX_MS));
+                lifecycle.leaving_until.get_or_insert(now.plus_ms(CONTROLLED_SHUTDOWN_MAX_MS));
                 self.tick_lifecycle(context);
             }
             lifecycle => {

@@ -28,11 +28,11 @@ use wire::{
 };
 
 const TIMEOUT_MS: u64 = 10_000;
-/// Shorter than a session, so that a controller that is silent is asked again in time.
+/// Shorter than a session, so that a heartbeat to an unresponsive controller is retried in time.
 const HEARTBEAT_TIMEOUT_MS: u64 = 3_000;
 
 impl Membership {
-    pub(super) fn ask_controller(
+    pub(super) fn send_to_controller(
         &mut self,
         context: &mut Context,
         shard_op: ControllerOp,
@@ -57,20 +57,20 @@ impl Membership {
             ControllerOp::Register { broker, last_stop } if context.given.is_set("controller.listener.names") => {
                 self.identify_and_register(context, broker, last_stop, to);
             }
-            ControllerOp::Register { broker, last_stop } => self.ask_to_register(context, &broker, last_stop, to),
+            ControllerOp::Register { broker, last_stop } => self.send_registration(context, &broker, last_stop, to),
             ControllerOp::Decide(Command::Heartbeat(heartbeat)) => self.send_heartbeat(context, heartbeat, to),
             ControllerOp::Decide(Command::AllocateProducerIds { broker, epoch }) => {
-                self.ask_for_producer_ids(context, broker, epoch, to);
+                self.send_allocate_producer_ids(context, broker, epoch, to);
             }
             ControllerOp::Decide(Command::AssignReplicasToDirs { broker, epoch, assignments }) => {
-                self.ask_for_directories(context, broker, epoch, &assignments, to);
+                self.send_assign_replicas_to_dirs(context, broker, epoch, &assignments, to);
             }
             ControllerOp::AlterPartition(proposals) => {
                 let image = context.image.clone();
                 if let Command::AlterPartition { broker, epoch, partitions } =
                     self.alter_partition(context, &image, proposals)
                 {
-                    self.ask_for_isrs(context, broker, epoch, &partitions, to);
+                    self.send_alter_partition(context, broker, epoch, &partitions, to);
                 }
             }
             ControllerOp::AutoCreate(names) => {
@@ -80,7 +80,7 @@ impl Membership {
                 self.create_topics(context, topics, to);
             }
             ControllerOp::CreateInternal(topics) => self.create_topics(context, topics, to),
-            // Clients' requests are sent on as they are; one that came here anyway came too late.
+            // Client requests are forwarded unchanged. One that gets here started before the controller changed.
             ControllerOp::Decide(_) => return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, "")),
         }
         None
@@ -132,11 +132,11 @@ impl Membership {
             if probe::is_kafka_controller(&response) && broker.features.iter().all(|(known, ..)| known != name) {
                 broker.features.push((Text::from_static(name), min, max));
             }
-            membership.ask_to_register(context, &broker, last_stop, to);
+            membership.send_registration(context, &broker, last_stop, to);
         });
     }
 
-    fn ask_to_register(&mut self, context: &mut Context, broker: &Broker, last_stop: LastStop, to: ReplyTo) {
+    fn send_registration(&mut self, context: &mut Context, broker: &Broker, last_stop: LastStop, to: ReplyTo) {
         let listener = |endpoint: &metadata::Endpoint| Listener {
             name: endpoint.name.clone(),
             host: endpoint.host.clone(),
@@ -161,8 +161,8 @@ impl Membership {
             previous_broker_epoch: previous_epoch(last_stop, broker.epoch),
             ..Default::default()
         };
-        self.ask_active(context, RpcChannel::Controller, 4, &request, to, |answer| match answer.error_code {
-            ErrorCode::NONE => Outcome::Controller(Reply::RegisterBroker(Ok(answer.broker_epoch))),
+        self.call_controller(context, RpcChannel::Controller, 4, &request, to, |response| match response.error_code {
+            ErrorCode::NONE => Outcome::Controller(Reply::RegisterBroker(Ok(response.broker_epoch))),
             code @ ErrorCode::NOT_CONTROLLER => refusal(code),
             code => Outcome::Controller(Reply::RegisterBroker(Err(Refused::new(code, "")))),
         });
@@ -179,28 +179,35 @@ impl Membership {
             cordoned_log_dirs: heartbeat.cordoned_directories,
             ..Default::default()
         };
-        self.ask_active(context, RpcChannel::Heartbeat, 1, &request, to, |answer| match answer.error_code {
+        self.call_controller(context, RpcChannel::Heartbeat, 1, &request, to, |response| match response.error_code {
             ErrorCode::NONE => Outcome::Controller(Reply::Heartbeat(Ok(HeartbeatReply {
-                is_caught_up: answer.is_caught_up,
-                is_fenced: answer.is_fenced,
-                should_shut_down: answer.should_shut_down,
+                is_caught_up: response.is_caught_up,
+                is_fenced: response.is_fenced,
+                should_shut_down: response.should_shut_down,
             }))),
             code => refusal(code),
         });
     }
 
-    fn ask_for_producer_ids(&mut self, context: &mut Context, broker: NodeId, epoch: i64, to: ReplyTo) {
+    fn send_allocate_producer_ids(&mut self, context: &mut Context, broker: NodeId, epoch: i64, to: ReplyTo) {
         let request = AllocateProducerIdsRequest { broker_id: broker.0, broker_epoch: epoch, ..Default::default() };
-        self.ask_active(context, RpcChannel::Controller, 0, &request, to, |answer| match answer.error_code {
+        self.call_controller(context, RpcChannel::Controller, 0, &request, to, |response| match response.error_code {
             ErrorCode::NONE => {
-                let (first, count) = (ProducerId(answer.producer_id_start), answer.producer_id_len);
+                let (first, count) = (ProducerId(response.producer_id_start), response.producer_id_len);
                 Outcome::Controller(Reply::AllocateProducerIds(Ok(ProducerIds { first, count })))
             }
             code => refusal(code),
         });
     }
 
-    fn ask_for_isrs(&mut self, context: &mut Context, broker: NodeId, epoch: i64, changes: &[IsrChange], to: ReplyTo) {
+    fn send_alter_partition(
+        &mut self,
+        context: &mut Context,
+        broker: NodeId,
+        epoch: i64,
+        changes: &[IsrChange],
+        to: ReplyTo,
+    ) {
         let mut topics: Vec<TopicData> = Vec::new();
         for change in changes {
             let data = isr_data(change);
@@ -214,10 +221,10 @@ impl Membership {
             }
         }
         let request = AlterPartitionRequest { broker_id: broker.0, broker_epoch: epoch, topics, ..Default::default() };
-        self.ask_active(context, RpcChannel::Controller, 3, &request, to, altered);
+        self.call_controller(context, RpcChannel::Controller, 3, &request, to, altered);
     }
 
-    fn ask_for_directories(
+    fn send_assign_replicas_to_dirs(
         &mut self,
         context: &mut Context,
         broker: NodeId,
@@ -242,7 +249,7 @@ impl Membership {
             directories: directories.into_iter().map(directory).collect(),
             ..Default::default()
         };
-        self.ask_active(context, RpcChannel::Controller, 0, &request, to, assigned);
+        self.call_controller(context, RpcChannel::Controller, 0, &request, to, assigned);
     }
 
     fn create_topics(&mut self, context: &mut Context, wanted: Vec<NewTopic>, to: ReplyTo) {
@@ -262,13 +269,13 @@ impl Membership {
             timeout_ms: i32::try_from(TIMEOUT_MS).unwrap_or(i32::MAX),
             ..Default::default()
         };
-        self.ask_active(context, RpcChannel::Controller, 7, &request, to, move |response| {
+        self.call_controller(context, RpcChannel::Controller, 7, &request, to, move |response| {
             results.extend(created(response));
             Outcome::Controller(Reply::CreateTopics(results))
         });
     }
 
-    fn ask_active<C: wire::Call>(
+    fn call_controller<C: wire::Call>(
         &mut self,
         context: &mut Context,
         channel: RpcChannel,
@@ -282,8 +289,8 @@ impl Membership {
         };
         let timeout_ms = if channel == RpcChannel::Heartbeat { HEARTBEAT_TIMEOUT_MS } else { TIMEOUT_MS };
         let rpc = Rpc { to: &at, channel, version, request, timeout_ms };
-        self.send_rpc(context, &rpc, move |_, context, answer: Result<C::Response, RpcError>| {
-            let outcome = match answer {
+        self.send_rpc(context, &rpc, move |_, context, result: Result<C::Response, RpcError>| {
+            let outcome = match result {
                 Ok(response) => read(response),
                 Err(error) => failed(&error),
             };
@@ -308,28 +315,28 @@ fn isr_data(change: &IsrChange) -> PartitionData {
     }
 }
 
-fn assigned(answer: AssignReplicasToDirsResponse) -> Outcome {
-    if !answer.error_code.is_ok() {
-        return refusal(answer.error_code);
+fn assigned(response: AssignReplicasToDirsResponse) -> Outcome {
+    if !response.error_code.is_ok() {
+        return refusal(response.error_code);
     }
-    let mut answers = Vec::new();
-    for directory in answer.directories {
+    let mut results = Vec::new();
+    for directory in response.directories {
         for topic in directory.topics {
             for part in topic.partitions {
                 let partition =
                     TopicPartition { topic: topic.topic_id, partition: PartitionIndex(part.partition_index) };
-                answers.push((partition, directory.id, part.error_code));
+                results.push((partition, directory.id, part.error_code));
             }
         }
     }
-    Outcome::Controller(Reply::AssignReplicasToDirs(Ok(answers)))
+    Outcome::Controller(Reply::AssignReplicasToDirs(Ok(results)))
 }
 
-fn altered(answer: AlterPartitionResponse) -> Outcome {
-    if !answer.error_code.is_ok() {
-        return refusal(answer.error_code);
+fn altered(response: AlterPartitionResponse) -> Outcome {
+    if !response.error_code.is_ok() {
+        return refusal(response.error_code);
     }
-    let parts = answer.topics.into_iter().flat_map(|topic| {
+    let parts = response.topics.into_iter().flat_map(|topic| {
         topic.partitions.into_iter().map(move |part| {
             let partition = TopicPartition { topic: topic.topic_id, partition: PartitionIndex(part.partition_index) };
             let state = PartitionState {
@@ -364,7 +371,7 @@ fn creatable(image: &Image, topic: NewTopic) -> Result<CreatableTopic, Refused> 
     })
 }
 
-fn created(answer: CreateTopicsResponse) -> Vec<(Text, Result<CreatedTopic, Refused>)> {
+fn created(response: CreateTopicsResponse) -> Vec<(Text, Result<CreatedTopic, Refused>)> {
     let topic = |topic: wire::create_topics_response::CreatableTopicResult| {
         let result = match topic.error_code {
             ErrorCode::NONE => Ok(CreatedTopic {
@@ -377,5 +384,5 @@ fn created(answer: CreateTopicsResponse) -> Vec<(Text, Result<CreatedTopic, Refu
         };
         (topic.name, result)
     };
-    answer.topics.into_iter().map(topic).collect()
+    response.topics.into_iter().map(topic).collect()
 }

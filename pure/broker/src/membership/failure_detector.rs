@@ -15,8 +15,8 @@ use crate::membership::{Event, Membership};
 use types::NodeId;
 use wire::ApiVersionsRequest;
 
-/// How long a suspect may take to say anything.
-const ANSWER_MS: u64 = 800;
+/// The timeout of a liveness probe.
+const PROBE_TIMEOUT_MS: u64 = 800;
 
 impl Membership {
     pub(crate) fn heartbeats_lost(&mut self, context: &mut Context, broker: NodeId, epoch: i64) {
@@ -37,24 +37,26 @@ impl Membership {
         };
         let holder = holder.holder;
         // The connection of the request closes, too.
-        if self.zookeeper_log().is_none() || std::mem::replace(&mut self.probes_holder, true) {
+        if self.zookeeper_log().is_none() || std::mem::replace(&mut self.is_probing_controller, true) {
             return;
         }
         let request = ApiVersionsRequest::default();
-        let rpc = Rpc { to, channel: RpcChannel::Probe, version: 0, request: &request, timeout_ms: ANSWER_MS };
+        let rpc = Rpc { to, channel: RpcChannel::Probe, version: 0, request: &request, timeout_ms: PROBE_TIMEOUT_MS };
         let to = to.clone();
-        self.send_rpc(context, &rpc, move |membership, context, answer| {
-            membership.probes_holder = false;
-            match answer {
+        self.send_rpc(context, &rpc, move |membership, context, result| {
+            membership.is_probing_controller = false;
+            match result {
                 Ok(_) => membership.events.push_back(Event::HangUp { channel: RpcChannel::Probe, to }),
-                Err(RpcError::Closed(why)) => {
+                Err(RpcError::Closed(error)) => {
                     if let Some(zookeeper_log) = membership.zookeeper_log()
                         && zookeeper_log.depose(holder)
                     {
                         context.log_about(
                             LogFields::broker(holder),
                             Level::Warn,
-                            format!("the active controller, node {holder}, is unreachable; forcing an election: {why}"),
+                            format!(
+                                "the active controller, node {holder}, is unreachable; forcing an election: {error}"
+                            ),
                         );
                         membership.drive_quorum(context);
                     }
@@ -70,7 +72,7 @@ impl Membership {
         store.filter(|store| store.is_zookeeper()).and_then(|store| store.zookeeper_log())
     }
 
-    /// A new controller has heard of nobody yet.
+    /// Probes all unfenced brokers: a new controller has received no heartbeats yet.
     pub(crate) fn suspect_all(&mut self, context: &mut Context) {
         let Some(controller_host) = &self.controller_host else {
             return;
@@ -82,36 +84,37 @@ impl Membership {
         }
     }
 
-    /// Asks a broker whether it lives; fences it where it does not say so and has not been heard of since.
+    /// Probes a broker, and fences it if the probe fails and no heartbeat has arrived since.
     pub(crate) fn suspect(&mut self, context: &mut Context, broker: NodeId, epoch: i64) {
         let since = context.now.at;
         let Some(controller_host) = &self.controller_host else {
             return;
         };
-        let known = controller_host
+        let registered = controller_host
             .image()
             .broker(broker)
-            .filter(|known| known.epoch == epoch && !known.fenced && known.is_vltava());
-        let Some(endpoint) = known.and_then(|known| context.node.endpoint_of(known)) else {
+            .filter(|registered| registered.epoch == epoch && !registered.fenced && registered.is_vltava());
+        let Some(endpoint) = registered.and_then(|registered| context.node.endpoint_of(registered)) else {
             return;
         };
         let to = Address { host: endpoint.host.clone(), port: endpoint.port, side: PeerListener::Brokers };
         let request = ApiVersionsRequest::default();
         let at = to.clone();
-        let rpc = Rpc { to: &at, channel: RpcChannel::Probe, version: 0, request: &request, timeout_ms: ANSWER_MS };
-        self.send_rpc(context, &rpc, move |membership, context, answer| {
-            let Err(why) = answer else {
+        let rpc =
+            Rpc { to: &at, channel: RpcChannel::Probe, version: 0, request: &request, timeout_ms: PROBE_TIMEOUT_MS };
+        self.send_rpc(context, &rpc, move |membership, context, result| {
+            let Err(error) = result else {
                 return membership.events.push_back(Event::HangUp { channel: RpcChannel::Probe, to });
             };
-            let heard = membership
+            let last_heartbeat = membership
                 .controller_host
                 .as_ref()
-                .and_then(|controller_host| controller_host.active.as_ref()?.heard.get(&broker).copied());
-            if heard.is_none_or(|heard| heard <= since) {
+                .and_then(|controller_host| controller_host.active.as_ref()?.last_heartbeat.get(&broker).copied());
+            if last_heartbeat.is_none_or(|last_heartbeat| last_heartbeat <= since) {
                 context.log_about(
                     LogFields::broker(broker),
                     Level::Warn,
-                    format!("fencing broker {broker}, which is unreachable: {why}"),
+                    format!("fencing broker {broker}, which is unreachable: {error}"),
                 );
                 membership.fence(context, broker, epoch);
             }

@@ -26,7 +26,7 @@ impl Membership {
         }
     }
 
-    /// Why the cluster does not go on, or goes on without this broker.
+    /// The health issues of the cluster and of this broker's membership.
     pub fn health_issues(&self, context: &Context) -> Vec<HealthIssue> {
         let mut found = self.zookeeper_issues(context);
         if self.active_controller.is_none() {
@@ -46,13 +46,13 @@ impl Membership {
                  with the metadata log";
             found.push(HealthIssue::hinders("fenced", text));
         }
-        let away = context.image.brokers().filter(|broker| broker.fenced && broker.id != context.node.id);
-        let away: Vec<String> = away.map(|broker| broker.id.to_string()).collect();
-        if !away.is_empty() {
+        let fenced_ids = context.image.brokers().filter(|broker| broker.fenced && broker.id != context.node.id);
+        let fenced_ids: Vec<String> = fenced_ids.map(|broker| broker.id.to_string()).collect();
+        if !fenced_ids.is_empty() {
             let text = format!(
                 "fenced brokers: {}. Start them, or check their connection to the controller; remove a \
                  decommissioned broker with `vltava broker unregister`",
-                away.join(", ")
+                fenced_ids.join(", ")
             );
             found.push(HealthIssue::note("brokers_away", text));
         }

@@ -31,22 +31,21 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use types::Instant;
 
-/// How long a controller that stops may take to show others in a ZooKeeper what it has decided.
+/// How long a stopping controller may take to mirror its changes to ZooKeeper.
 const SETTLING_MAX_MS: u64 = 3_000;
-/// How often it looks whether that is done.
+/// The polling interval for that.
 const SETTLED_AGAIN_MS: u64 = 10;
 
 pub(crate) struct Membership {
-    /// Who is the active controller.
     active_controller: Option<ActiveController>,
-    /// An image of the cluster was seen.
+    /// An image has been received.
     image_known: bool,
-    /// Only shard 0 has the metadata log and this broker's life.
+    /// Only on shard 0, like `lifecycle`.
     controller_host: Option<Box<ControllerHost>>,
-    /// None on a node that is no broker.
+    /// `None` on a dedicated controller.
     lifecycle: Option<Box<Lifecycle>>,
     /// A liveness probe of the active controller is in flight.
-    probes_holder: bool,
+    is_probing_controller: bool,
     pub producer_ids: producer_ids::ProducerIdPool,
     /// When the controller first refused this broker's id as a duplicate.
     duplicate_since: Option<Instant>,
@@ -58,14 +57,14 @@ pub(crate) struct Membership {
     /// Describes a voter whose Kafka release is too old, until it responds again.
     outdated_voter: Option<(Address, String)>,
     events: VecDeque<Event>,
-    /// This node stops then at the latest.
+    /// The deadline of a shutdown that waits for ZooKeeper.
     leaves_at: Option<Instant>,
 }
 
-/// What shard 0 has: the metadata log, and this broker's life where the node is one.
+/// The state of shard 0: the metadata log and, on a broker, its lifecycle.
 pub(crate) type FirstShardState = (Box<ControllerHost>, Option<Box<Lifecycle>>);
 
-/// What comes back to this part: the answer of another node, or why there is none.
+/// Receives the result of an RPC.
 pub(crate) type RpcCallback = Box<dyn FnOnce(&mut Membership, &mut Context, RpcResult) + Send>;
 
 /// An action or change for the shard to route.
@@ -74,31 +73,31 @@ pub(crate) enum Event {
     Image { image: Arc<Image>, delta: Arc<Delta> },
     /// The active controller changed. `last` is the previous one's address.
     ActiveController { last: Option<Address> },
-    /// The controller is to decide something of this broker's own life: `lifecycle_answered` gets what it says.
+    /// A registration or heartbeat for the controller. `on_lifecycle_response` receives the outcome.
     Decide(ControllerOp),
     /// Send a request to another node.
     SendRpc { encoded: EncodedRpc, then: RpcCallback },
     /// This connection to another node is not needed any longer.
     HangUp { channel: RpcChannel, to: Address },
-    /// Nothing holds this broker any longer: it may stop.
+    /// The controlled shutdown is over, and the broker may stop.
     Leave,
 }
 
 impl Membership {
-    /// `front` is what shard 0 has.
+    /// `first_shard` is `Some` only on shard 0.
     pub fn new(
         active_controller: Option<ActiveController>,
         image_known: bool,
-        front: Option<FirstShardState>,
+        first_shard: Option<FirstShardState>,
     ) -> Membership {
-        let (controller_host, lifecycle) = front.unzip();
+        let (controller_host, lifecycle) = first_shard.unzip();
         let lifecycle = lifecycle.flatten();
         Membership {
             active_controller,
             image_known,
             controller_host,
             lifecycle,
-            probes_holder: false,
+            is_probing_controller: false,
             producer_ids: producer_ids::ProducerIdPool::default(),
             duplicate_since: None,
             shard_watchdog: shard_watchdog::ShardWatchdog::default(),
@@ -111,9 +110,9 @@ impl Membership {
         }
     }
 
-    /// Begins what goes on by itself, on shard 0.
+    /// Starts the background activity, on shard 0.
     pub fn started(&mut self, context: &mut Context) {
-        // What a lone node found at its start may have ended with that.
+        // The log that a single node replayed at startup may have ended with a rollback to ZooKeeper.
         self.move_back(context);
         self.drive_quorum(context);
         self.schedule_sessions(context);
@@ -121,8 +120,8 @@ impl Membership {
         self.start_voting(context);
     }
 
-    /// Whether this node may stop now; if not, it looks again soon. Its session with a ZooKeeper ends with it, and what it has not
-    /// shown there by then Kafka would not know, should that go on from there.
+    /// Whether this node may stop now. If not, it checks again soon. Its ZooKeeper session ends with it, and after a
+    /// rollback Kafka would miss whatever is not mirrored by then.
     pub fn may_leave(&mut self, context: &mut Context) -> bool {
         let latest = *self.leaves_at.get_or_insert(context.now.at.plus_ms(SETTLING_MAX_MS));
         let is_settled = self.controller_host.as_ref().is_none_or(|controller_host| controller_host.store.is_settled());
@@ -147,7 +146,7 @@ impl Membership {
         !self.events.is_empty()
     }
 
-    /// Whether an image of the cluster was seen since the start.
+    /// Whether an image has been received since startup.
     pub fn knows_image(&self) -> bool {
         self.image_known
     }
@@ -162,12 +161,12 @@ impl Membership {
         self.is_serving() && self.active_controller.is_some()
     }
 
-    /// The first image is here.
+    /// Records that the first image has arrived.
     pub fn know_image(&mut self) {
         self.image_known = true;
     }
 
-    /// Asks another node. `then` is called once: with the answer, or with why there is none.
+    /// Sends a request to another node. `then` is called once, with the response or the error.
     fn send_rpc<C: wire::Call>(
         &mut self,
         context: &Context,

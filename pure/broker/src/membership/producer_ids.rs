@@ -6,23 +6,23 @@ use metadata::controller::{Command, ProducerIds};
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// With so few left the controller is asked for more: who begins to write while there is none gets an id all the same.
-const FEW: i64 = 100;
+/// With this many ids left, another block is requested, so that producers still get ids during a controller outage.
+const PREFETCH_THRESHOLD: i64 = 100;
 
 #[derive(Default)]
 pub(crate) struct ProducerIdPool {
     blocks: VecDeque<Range<i64>>,
-    /// Something has changed since the controller was asked last: it is worth to ask again.
-    has_reason: bool,
-    is_asked: bool,
+    /// Something changed since the last request, so another may be worthwhile.
+    should_check: bool,
+    in_flight: bool,
 }
 
 impl ProducerIdPool {
-    /// An id that nobody else has, as long as there are some. Where there are none, who wanted one asks the controller.
+    /// The next unused id. If there is none, the caller requests a block itself.
     pub fn next(&mut self) -> Option<i64> {
         while let Some(block) = self.blocks.front_mut() {
             if let Some(id) = block.next() {
-                self.has_reason = true;
+                self.should_check = true;
                 return Some(id);
             }
             self.blocks.pop_front();
@@ -34,22 +34,22 @@ impl ProducerIdPool {
         self.blocks.push_back(ids.first.0..ids.first.0.saturating_add(i64::from(ids.count)));
     }
 
-    /// The controller may answer now, where it did not before.
-    pub fn may_ask_again(&mut self) {
-        self.has_reason = true;
+    /// Allows another request, because the controller may be available now.
+    pub fn allow_retry(&mut self) {
+        self.should_check = true;
     }
 
-    /// Whether more are to be asked for now; if so, `answered` is to follow.
-    pub fn begin_to_ask(&mut self) -> bool {
-        if self.is_asked || !std::mem::take(&mut self.has_reason) {
+    /// Whether to request a block now. If so, `on_response` must follow.
+    pub fn begin_request(&mut self) -> bool {
+        if self.in_flight || !std::mem::take(&mut self.should_check) {
             return false;
         }
-        self.is_asked = self.blocks.iter().map(|block| block.end - block.start).sum::<i64>() <= FEW;
-        self.is_asked
+        self.in_flight = self.blocks.iter().map(|block| block.end - block.start).sum::<i64>() <= PREFETCH_THRESHOLD;
+        self.in_flight
     }
 
-    pub fn answered(&mut self, ids: Option<&ProducerIds>) {
-        self.is_asked = false;
+    pub fn on_response(&mut self, ids: Option<&ProducerIds>) {
+        self.in_flight = false;
         ids.into_iter().for_each(|ids| self.add(ids));
     }
 }
@@ -68,16 +68,16 @@ mod tests {
     use types::ProducerId;
 
     #[test]
-    fn who_finds_none_asks_alone_and_who_takes_one_of_the_last_has_more_asked_for() {
-        let mut stock = ProducerIdPool::default();
-        assert_eq!(stock.next(), None);
-        assert!(!stock.begin_to_ask(), "the request that found none asks itself");
-        stock.add(&ProducerIds { first: ProducerId(7), count: 102 });
-        assert_eq!(stock.next(), Some(7));
-        assert!(!stock.begin_to_ask(), "101 are left");
-        assert_eq!(stock.next(), Some(8));
-        assert!(stock.begin_to_ask(), "100 are left");
-        assert_eq!(stock.next(), Some(9));
-        assert!(!stock.begin_to_ask(), "the answer to the first question is not there");
+    fn a_low_pool_prefetches_and_an_empty_one_leaves_the_request_to_its_caller() {
+        let mut pool = ProducerIdPool::default();
+        assert_eq!(pool.next(), None);
+        assert!(!pool.begin_request(), "the request that found none asks itself");
+        pool.add(&ProducerIds { first: ProducerId(7), count: 102 });
+        assert_eq!(pool.next(), Some(7));
+        assert!(!pool.begin_request(), "101 are left");
+        assert_eq!(pool.next(), Some(8));
+        assert!(pool.begin_request(), "100 are left");
+        assert_eq!(pool.next(), Some(9));
+        assert!(!pool.begin_request(), "the answer to the first question is not there");
     }
 }

@@ -21,7 +21,7 @@ use wire::ApiKey;
 const TIMEOUT_MS: u64 = 5_000;
 
 impl Membership {
-    /// A node or a tool asks the quorum.
+    /// Handles a quorum request from a node or a tool.
     pub(crate) fn perform_quorum(&mut self, context: &mut Context, request: Request, to: ReplyTo) -> Option<Outcome> {
         let (now, token) = (context.now, context.next_id());
         let Some(controller_host) = &mut self.controller_host else {
@@ -31,12 +31,12 @@ impl Membership {
             return Some(Outcome::refused(ErrorCode::UNSUPPORTED_VERSION, "the cluster's metadata is in ZooKeeper"));
         };
         quorum.handle(now, Input::Request { token, request });
-        controller_host.asked.insert(token, to);
+        controller_host.quorum_requests.insert(token, to);
         self.drive_quorum(context);
         context.take_done(to)
     }
 
-    /// How the quorum stands, where this node leads it.
+    /// Describes the quorum, if this node leads it.
     pub(crate) fn describe_quorum(&self, context: &Context) -> Outcome {
         match self.controller_host.as_ref().map(|controller_host| controller_host.store.describe(context.now)) {
             Some(Ok(described)) => Outcome::QuorumView(described.map(Box::new)),
@@ -45,7 +45,7 @@ impl Membership {
         }
     }
 
-    /// Lets others take over, and writes out what a clean stop must leave.
+    /// Resigns, and persists the state of a clean shutdown.
     pub(crate) fn close(&mut self, context: &mut Context) {
         let now = context.now;
         if let Some(controller_host) = &mut self.controller_host {
@@ -54,13 +54,13 @@ impl Membership {
         }
     }
 
-    /// What a ZooKeeper says, where the metadata is there.
-    pub(crate) fn on_zookeeper_input(&mut self, context: &mut Context, heard: zookeeper_log::Input) {
+    /// Passes an input to the ZooKeeper client, if there is one.
+    pub(crate) fn on_zookeeper_input(&mut self, context: &mut Context, input: zookeeper_log::Input) {
         let now = context.now;
         if let Some(zookeeper_log) =
             self.controller_host.as_mut().and_then(|controller_host| controller_host.store.zookeeper_log())
         {
-            zookeeper_log.handle(now, heard);
+            zookeeper_log.handle(now, input);
             self.drive_quorum(context);
         }
     }
@@ -82,14 +82,14 @@ impl Membership {
         }
     }
 
-    /// Carries out what the quorum wants until it wants nothing more.
+    /// Executes the store's outputs until there are none left.
     pub(crate) fn drive_quorum(&mut self, context: &mut Context) {
         loop {
             self.consider_moving(context);
             self.apply_kraft_version(context);
             let mut pending = self.take_outputs();
             if pending.is_empty() {
-                // It may have the store write something down.
+                // Publishing may give the store more to write.
                 self.publish_committed(context);
                 pending = self.take_outputs();
             }
@@ -99,7 +99,8 @@ impl Membership {
             let mut has_moved = false;
             for output in pending {
                 match output {
-                    // What a store that was left still answers is heard: its followers learn so that it has ended.
+                    // The old store's responses are still delivered: they are how its followers learn that it has
+                    // ended.
                     StoreOutput::Quorum(output @ QuorumOutput::Reply { .. }) if has_moved => {
                         self.handle_output(context, output)
                     }
@@ -119,7 +120,7 @@ impl Membership {
                 }
             }
             if has_moved {
-                self.refuse_asked(context);
+                self.fail_quorum_requests(context);
             }
         }
         self.plan_quorum_wake(context);
@@ -139,12 +140,11 @@ impl Membership {
         }
     }
 
-    /// Answers who still waits for a quorum that was left: what comes behind a request over the same connection waits for
-    /// its answer.
-    fn refuse_asked(&mut self, context: &mut Context) {
+    /// Fails the requests that still wait for the old quorum, because they block later requests on their connections.
+    fn fail_quorum_requests(&mut self, context: &mut Context) {
         let Some(controller_host) = &mut self.controller_host else { return };
         let refused = |to| (to, Outcome::refused(ErrorCode::NOT_CONTROLLER, "the cluster's metadata has moved"));
-        context.done.extend(std::mem::take(&mut controller_host.asked).into_values().map(refused));
+        context.done.extend(std::mem::take(&mut controller_host.quorum_requests).into_values().map(refused));
     }
 
     fn take_outputs(&mut self) -> Vec<StoreOutput> {
@@ -157,12 +157,15 @@ impl Membership {
         match output {
             QuorumOutput::Send { to, request, token } => self.send_to_peer(context, &to, request, token),
             QuorumOutput::Reply { token, response } => {
-                let to = self.controller_host.as_mut().and_then(|controller_host| controller_host.asked.remove(&token));
+                let to = self
+                    .controller_host
+                    .as_mut()
+                    .and_then(|controller_host| controller_host.quorum_requests.remove(&token));
                 context.done.extend(to.map(|to| (to, Outcome::Quorum(Box::new(response)))));
             }
             QuorumOutput::Job(job) => context.start_job(JobFor::MetadataLog, Job::Log(job)),
             QuorumOutput::LoadSnapshot { id, records } => {
-                // Behind a move, the state is here already.
+                // After a migration, this state is already applied.
                 let behind =
                     self.controller_host.as_mut().filter(|controller_host| controller_host.applied() != id.end_offset);
                 let loaded = behind.map_or(Ok(()), |controller_host| controller_host.load(id, &records));
@@ -198,7 +201,7 @@ impl Membership {
         }
     }
 
-    /// Metadata that cannot be applied must not be passed over: what follows would be built on something else.
+    /// Metadata that cannot be applied must not be skipped, because later records build on it.
     fn must_apply(&mut self, context: &mut Context, applied: Result<(), String>) {
         if let Err(reason) = applied {
             context.out.push(Output::Fatal { reason: format!("failed to apply the metadata log: {reason}") });
@@ -206,7 +209,7 @@ impl Membership {
     }
 
     fn leader_changed(&mut self, context: &mut Context, view: LeaderView) {
-        // Its own leadership begins when it has applied everything: `BecameLeader`.
+        // This node's own leadership begins with `BecameLeader`, once it has applied everything.
         let other = view.leader.filter(|leader| *leader != context.node.id);
         let address =
             view.endpoint.map(|at| Address { host: at.host, port: at.port, side: context.node.security.voters });
@@ -225,28 +228,28 @@ impl Membership {
         let name = self.quorum().map_or(quorum::DEFAULT_LISTENER, |quorum| quorum.voters().listener().clone());
         let peer = (&address, to.node, token);
         match call {
-            Call::Vote(vote) => self.ask_quorum(context, peer, RpcChannel::Election, &raft::vote_request(id, &vote)),
+            Call::Vote(vote) => self.send_raft_rpc(context, peer, RpcChannel::Election, &raft::vote_request(id, &vote)),
             Call::BeginQuorumEpoch(begin) => {
-                self.ask_quorum(context, peer, RpcChannel::Election, &raft::begin_request(id, &begin, &name))
+                self.send_raft_rpc(context, peer, RpcChannel::Election, &raft::begin_request(id, &begin, &name))
             }
             Call::EndQuorumEpoch(end) => {
-                self.ask_quorum(context, peer, RpcChannel::Election, &raft::end_request(id, &end, &name))
+                self.send_raft_rpc(context, peer, RpcChannel::Election, &raft::end_request(id, &end, &name))
             }
             Call::Fetch(fetch) => {
-                self.ask_quorum(context, peer, RpcChannel::Metadata, &raft::fetch_request(id, &fetch))
+                self.send_raft_rpc(context, peer, RpcChannel::Metadata, &raft::fetch_request(id, &fetch))
             }
             Call::FetchSnapshot(fetch) => {
-                self.ask_quorum(context, peer, RpcChannel::Metadata, &raft::snapshot_request(id, &fetch))
+                self.send_raft_rpc(context, peer, RpcChannel::Metadata, &raft::snapshot_request(id, &fetch))
             }
             Call::UpdateVoter(update) => {
-                self.ask_quorum(context, peer, RpcChannel::Election, &raft::update_request(id, &update, &name))
+                self.send_raft_rpc(context, peer, RpcChannel::Election, &raft::update_request(id, &update, &name))
             }
             // Only tools add and remove voters.
             Call::AddVoter(_) | Call::RemoveVoter(_) => {}
         }
     }
 
-    fn ask_quorum<C: RaftRpc>(
+    fn send_raft_rpc<C: RaftRpc>(
         &mut self,
         context: &mut Context,
         (to, node, token): (&Address, Option<types::NodeId>, u64),
@@ -265,7 +268,7 @@ impl Membership {
                 _ => Input::Failed { token },
             };
             match &result {
-                Err(RpcError::Unsupported(why)) if !is_pre_vote => membership.on_outdated_voter(context, to, why),
+                Err(RpcError::Unsupported(error)) if !is_pre_vote => membership.on_outdated_voter(context, to, error),
                 Ok(_) => {
                     drop(membership.outdated_voter.take_if(|(outdated, _)| *outdated == to && C::KEY == ApiKey::Fetch))
                 }
@@ -276,7 +279,7 @@ impl Membership {
             let broke = matches!(result, Err(RpcError::Closed(_)));
             let response = decode_result::<C>(result).ok().and_then(C::read);
             quorum.handle(now, response.map_or(input, |response| Input::Response { token, response }));
-            // The connection to a leader that was killed closes at once: that is worth a question whether it leads.
+            // The connection to a killed leader closes at once, which is a reason to check whether it still leads.
             if let (true, RpcChannel::Metadata, Some(node)) = (broke, channel, node) {
                 quorum.handle(now, Input::LinkClosed { node });
             }
@@ -286,8 +289,8 @@ impl Membership {
     }
 
     /// A node that already serves clients only reports the voter: one stray process must not stop the cluster.
-    fn on_outdated_voter(&mut self, context: &mut Context, address: Address, why: &str) {
-        let reason = outdated_kafka(why);
+    fn on_outdated_voter(&mut self, context: &mut Context, address: Address, error: &str) {
+        let reason = outdated_kafka(error);
         if !self.image_known {
             context.out.push(Output::Fatal { reason: reason.clone() });
         }
@@ -296,7 +299,7 @@ impl Membership {
 
     fn plan_quorum_wake(&mut self, context: &mut Context) {
         let Some(controller_host) = &mut self.controller_host else { return };
-        // What is due in this very moment is due once the clock has moved on.
+        // A deadline that is already due fires once the clock has advanced.
         let soonest = types::Instant(context.now.at.0 + 1);
         let next = controller_host.store.next_wake().map(|at| at.max(soonest));
         if let Some(at) = next.filter(|at| controller_host.woken_at != Some(*at)) {

@@ -79,7 +79,7 @@ impl Membership {
             }
             self.tick_lifecycle_in(context, 0);
         }
-        self.answer_seen(context);
+        self.send_ready_replies(context);
         let interval_ms = context.settings.unsigned("broker.session.timeout.ms").div_ceil(INTERVALS_MAX).max(1);
         context.set_timer(context.now.at.plus_ms(interval_ms), Deadline::ShardProbe);
     }

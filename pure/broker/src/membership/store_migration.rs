@@ -21,11 +21,11 @@ pub const ZOOKEEPER: &str = "zookeeper";
 const QUORUM: &str = "quorum";
 const QUORUM_ONLY: &str = "quorum-only";
 
-/// Where this record has the metadata live; empty where it has no opinion any more.
+/// The store that this record selects. Empty if it removes the setting.
 pub fn target_store(record: &Record) -> Option<&str> {
     let Record::Config(config) = record else { return None };
-    let is_home = config.name.as_str() == METADATA_HOME && config.resource_name.is_empty();
-    is_home.then(|| config.value.as_ref().map_or("", Text::as_str))
+    let is_store_setting = config.name.as_str() == METADATA_HOME && config.resource_name.is_empty();
+    is_store_setting.then(|| config.value.as_ref().map_or("", Text::as_str))
 }
 
 fn wanted(image: &Image) -> Option<&str> {
@@ -33,14 +33,14 @@ fn wanted(image: &Image) -> Option<&str> {
     image.overrides(&cluster)?.get(METADATA_HOME).map(Text::as_str)
 }
 
-/// Whether the metadata may move there now.
-pub fn check(store: &MetadataStore, image: &Image, place: &str) -> Result<(), &'static str> {
+/// Checks that the metadata may move to `target` now.
+pub fn check(store: &MetadataStore, image: &Image, target: &str) -> Result<(), &'static str> {
     let came_from_zookeeper = wanted(image) == Some(QUORUM);
-    match (store.is_zookeeper(), place) {
+    match (store.is_zookeeper(), target) {
         (true, QUORUM | ZOOKEEPER) => Ok(()),
         (true, QUORUM_ONLY) => Err("The metadata is in ZooKeeper: move it to the quorum first."),
         (false, QUORUM | QUORUM_ONLY) if came_from_zookeeper => Ok(()),
-        (false, ZOOKEEPER) if came_from_zookeeper && store.may_go_back() => Ok(()),
+        (false, ZOOKEEPER) if came_from_zookeeper && store.may_roll_back() => Ok(()),
         (false, ZOOKEEPER) if came_from_zookeeper => {
             Err("Cannot move the metadata back to ZooKeeper: the controller cannot reach it, or has no \
              zookeeper.connect.")
@@ -51,15 +51,15 @@ pub fn check(store: &MetadataStore, image: &Image, place: &str) -> Result<(), &'
 }
 
 impl Membership {
-    /// The log has ended in ZooKeeper.
+    /// Continues in a quorum after the log has ended in ZooKeeper.
     pub(crate) fn move_to_quorum(&mut self, context: &mut Context, id: SnapshotId, voters: Vec<Voter>) {
         let rng = Rng::new(context.rng.next_u64());
         let Some(controller_host) = &mut self.controller_host else { return };
         let votes = voters.iter().any(|voter| voter.id == context.node.id);
         let records = controller_host.image().snapshot();
         let encoded = records.iter().map(|record| record.encode(wire_version(record)));
-        if let Err(why) = controller_host.store.move_to_quorum(context.now, (id, voters), encoded, rng) {
-            let reason = format!("failed to migrate the metadata to the quorum: {why}");
+        if let Err(error) = controller_host.store.move_to_quorum(context.now, (id, voters), encoded, rng) {
+            let reason = format!("failed to migrate the metadata to the quorum: {error}");
             return context.out.push(Output::Fatal { reason });
         }
         let text = match votes {
@@ -68,15 +68,15 @@ impl Membership {
         };
         context.log(Level::Info, text.to_owned());
         self.announce_controller(context, None);
-        self.ask_for_vote(context);
+        self.request_to_join_voters(context);
     }
 
-    /// True where the quorum's log has just ended, for the metadata goes back to the ZooKeeper that it came from.
+    /// Returns true if the quorum's log has just ended because the metadata returns to ZooKeeper.
     pub(crate) fn move_back(&mut self, context: &mut Context) -> bool {
         let Some(id) = self.controller_host.as_mut().and_then(|controller_host| controller_host.ended.take()) else {
             return false;
         };
-        // Who asked for it is told that it was done, not that another decides now.
+        // Reply first, so that the request for the rollback succeeds instead of failing with NOT_CONTROLLER.
         self.publish_committed(context);
         if self.controller_host.as_mut().is_some_and(|controller_host| controller_host.store.move_back(context.now, id))
         {
@@ -97,7 +97,7 @@ impl Membership {
         self.announce_controller(context, None);
     }
 
-    /// Does what is next where the metadata is not yet where it is to be.
+    /// Advances a migration if the metadata is not in the selected store yet.
     pub(crate) fn consider_moving(&mut self, context: &mut Context) {
         self.update_local_copy(context);
         let Some(controller_host) = &mut self.controller_host else { return };
@@ -120,7 +120,7 @@ impl Membership {
         }
         if wanted == Some(QUORUM) {
             if controller_host.store.watch_former(context.now) {
-                self.ask_for_vote(context);
+                self.request_to_join_voters(context);
             }
         } else if controller_host.image().features().next().is_some() && controller_host.store.forget_former() {
             let text = "zookeeper.connect has no effect: the cluster's metadata is in the KRaft quorum";
@@ -129,13 +129,13 @@ impl Membership {
                 context
                     .log(Level::Warn, format!("failed to remove the local copy of the metadata in ZooKeeper: {error}"));
             }
-            // It may have been away when the quorum began, and since then.
-            self.ask_for_vote(context);
+            // This node may have been down ever since the quorum formed.
+            self.request_to_join_voters(context);
         }
         self.plan_session(context);
     }
 
-    /// Has a session with a ZooKeeper for as long as this node looks at one.
+    /// Keeps a ZooKeeper session for as long as this node has a ZooKeeper client.
     fn plan_session(&mut self, context: &mut Context) {
         let Some(controller_host) = &mut self.controller_host else { return };
         let is_wanted = controller_host.store.zookeeper_log().is_some();

@@ -22,7 +22,7 @@ const OVERHEAD_BYTES: u64 = 256;
 
 #[derive(Default)]
 pub(crate) struct Backpressure {
-    /// By directory. None is empty.
+    /// By directory. No queue is empty.
     queues: BTreeMap<usize, VecDeque<Delayed>>,
     /// The queue and the number of each partition's produce requests. Later ones must follow them.
     producing: BTreeMap<TopicPartition, (usize, usize)>,

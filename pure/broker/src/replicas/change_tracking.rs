@@ -12,10 +12,10 @@ use replica::Replica;
 use std::collections::BTreeMap;
 use types::{Instant, LeaderEpoch, Offset, PartitionEpoch, TopicPartition};
 
-/// Without a question for so long, changes are noted no more.
+/// Tracking stops after this long without a query.
 const IDLE_MS: u64 = 10_000;
 
-/// What a reader can see of a partition; none where it is not open here.
+/// The state of a partition that readers can see. `None` if it is not open here.
 type Mark = Option<Visible>;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,9 +31,9 @@ struct Visible {
 
 #[derive(Default)]
 pub(crate) struct Changes {
-    /// When somebody asked last; none where nothing is noted.
-    asked: Option<Instant>,
-    /// What happened before this number is not known.
+    /// The time of the last query. `None` while tracking is off.
+    queried_at: Option<Instant>,
+    /// Changes before this number are unknown.
     from: u64,
     next: u64,
     /// The last change that was more than a commit.
@@ -60,21 +60,22 @@ impl Changes {
     }
 
     fn note(&mut self, partition: TopicPartition, mark: Mark) {
-        let (number, known) = self.last.entry(partition).or_insert((0, None));
-        if *number > 0 && *known == mark {
+        let (number, previous) = self.last.entry(partition).or_insert((0, None));
+        if *number > 0 && *previous == mark {
             return;
         }
         self.order.remove(number);
         self.next += 1;
-        if !known.zip(mark).is_some_and(|(known, mark)| Visible { committed: mark.committed, ..known } == mark) {
+        if !previous.zip(mark).is_some_and(|(previous, mark)| Visible { committed: mark.committed, ..previous } == mark)
+        {
             self.last_for_followers = self.next;
         }
-        (*number, *known) = (self.next, mark);
+        (*number, *previous) = (self.next, mark);
         self.order.insert(self.next, partition);
         self.closed[0].extend(mark.is_none().then_some(self.next));
     }
 
-    /// Forgets partitions that were closed a tick ago, and everything if nobody has asked for long.
+    /// Forgets partitions that were closed a tick ago, and everything after `IDLE_MS` without a query.
     pub fn tick(&mut self, now: Instant) {
         self.closed.swap(0, 1);
         for number in std::mem::take(&mut self.closed[0]) {
@@ -83,8 +84,8 @@ impl Changes {
                 self.from = self.from.max(number + 1);
             }
         }
-        if self.asked.is_some_and(|asked| now.ms_since(asked) >= IDLE_MS) && self.waiters.is_empty() {
-            // Above every number given out, so that nobody takes the silence since for calm.
+        if self.queried_at.is_some_and(|queried_at| now.ms_since(queried_at) >= IDLE_MS) && self.waiters.is_empty() {
+            // Above every number handed out, so that no reader mistakes the untracked period for one without changes.
             *self = Changes { from: self.next + 2, next: self.next + 1, ..Changes::default() };
         }
     }
@@ -106,10 +107,10 @@ fn mark(replica: &Replica) -> Mark {
 }
 
 impl Replicas {
-    /// What has changed from this number on. All may have where the number is not given or too old.
+    /// The partitions that changed from number `since` on. If it is missing or too old, any may have changed.
     pub(crate) fn changes_since(&mut self, context: &mut Context, since: Option<u64>) -> Outcome {
         let changes = &mut self.changes;
-        changes.asked = Some(context.now.at);
+        changes.queried_at = Some(context.now.at);
         let partitions = since
             .filter(|since| *since >= changes.from)
             .map(|since| changes.order.range(since..).map(|(_, partition)| *partition).collect());
@@ -127,29 +128,29 @@ impl Replicas {
         None
     }
 
-    /// A touched partition may look different to readers than before.
+    /// Records a touched partition if its visible state changed.
     pub(crate) fn note_change(&mut self, partition: TopicPartition) {
-        if self.changes.asked.is_some() {
+        if self.changes.queried_at.is_some() {
             let mark = self.partitions.replica(partition).and_then(|replica| mark(replica));
             self.changes.note(partition, mark);
         }
     }
 
-    /// Answers those who wait for a change, where there was one since they asked. True where anybody was answered.
-    pub(crate) fn tell_changes(&mut self, context: &mut Context) -> bool {
+    /// Completes the watches that have seen a change. Returns whether there were any.
+    pub(crate) fn complete_change_watches(&mut self, context: &mut Context) -> bool {
         let waiters = std::mem::take(&mut self.changes.waiters);
-        let mut told = false;
+        let mut completed = false;
         for waiter in waiters {
             if context.waits.change_watch(waiter).is_none_or(|watch| self.changes.completes(watch)) {
                 if let Some(waiting) = context.waits.take(waiter) {
                     context.done.push((waiting.to, Outcome::Changed));
-                    told = true;
+                    completed = true;
                 }
             } else {
                 self.changes.waiters.push(waiter);
             }
         }
-        told
+        completed
     }
 }
 
@@ -165,7 +166,7 @@ mod tests {
 
     #[test]
     fn a_commit_wakes_consumers_and_an_append_wakes_followers_too() {
-        let mut changes = Changes { asked: Some(Instant(0)), ..Changes::default() };
+        let mut changes = Changes { queried_at: Some(Instant(0)), ..Changes::default() };
         changes.note(partition(1), at(5));
         let next = changes.next + 1;
         let woken = |changes: &Changes| {
@@ -188,8 +189,8 @@ mod tests {
     }
 
     #[test]
-    fn each_partition_stands_once_where_it_changed_last() {
-        let mut changes = Changes { asked: Some(Instant(0)), ..Changes::default() };
+    fn each_partition_is_listed_once_at_its_latest_change() {
+        let mut changes = Changes { queried_at: Some(Instant(0)), ..Changes::default() };
         for (index, offset) in [(1, 5), (2, 5), (3, 5), (2, 5), (1, 6)] {
             changes.note(partition(index), at(offset));
         }
@@ -204,7 +205,7 @@ mod tests {
 
     #[test]
     fn closed_partitions_are_forgotten_without_hiding_the_change() {
-        let mut changes = Changes { asked: Some(Instant(0)), ..Changes::default() };
+        let mut changes = Changes { queried_at: Some(Instant(0)), ..Changes::default() };
         changes.note(partition(1), at(5));
         changes.note(partition(2), at(5));
         let before = changes.next + 1;
@@ -218,12 +219,12 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_after_all_was_forgotten_is_told_that_everything_may_have_changed() {
-        let mut changes = Changes { asked: Some(Instant(0)), ..Changes::default() };
+    fn a_query_after_tracking_stopped_reports_that_everything_may_have_changed() {
+        let mut changes = Changes { queried_at: Some(Instant(0)), ..Changes::default() };
         changes.note(partition(1), at(5));
         let next = changes.next + 1;
         changes.tick(Instant(0).plus_ms(IDLE_MS));
-        assert!(changes.asked.is_none() && changes.order.is_empty());
+        assert!(changes.queried_at.is_none() && changes.order.is_empty());
         assert!(changes.has_since(next));
     }
 }

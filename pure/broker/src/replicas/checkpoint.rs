@@ -7,12 +7,12 @@ use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::CheckpointRow;
 use crate::interface::{Level, Message, Output};
 use crate::replicas::partitions::{Hosted, State};
-use crate::replicas::{CLEAN_SHUTDOWN, Replicas, clean_mark};
+use crate::replicas::{CLEAN_SHUTDOWN, Replicas, clean_shutdown_marker};
 use log::{Disk, DiskError, ErrorKind};
 use std::collections::BTreeMap;
 use types::{ShardId, TopicPartition};
 
-/// How soon a moved start offset is written down.
+/// The delay before a changed log start offset is checkpointed.
 const SOON_MS: u64 = 10;
 
 /// The progress of a clean shutdown. Shard 0 collects that of all shards.
@@ -37,7 +37,8 @@ pub(crate) struct Checkpoints {
 }
 
 impl Replicas {
-    /// A start offset has moved: it is written down soon, so that what was deleted stays so after a crash.
+    /// Schedules an early checkpoint after a log start offset moved, so that deleted records stay deleted after a
+    /// crash.
     pub(crate) fn checkpoint_soon(&mut self, context: &mut Context) {
         let writer = context.node.first_data_shard();
         if context.me != writer {
@@ -47,7 +48,7 @@ impl Replicas {
         }
     }
 
-    /// Tells the writing shard, once, that the rows of this one may have changed.
+    /// Notifies the writing shard, once, that this shard's rows may have changed.
     pub(crate) fn report_outdated_checkpoints(&mut self, context: &mut Context) {
         if !self.partitions.schedule.take_changed() || std::mem::replace(&mut self.checkpoints.is_reported, true) {
             return;
@@ -145,8 +146,8 @@ impl Replicas {
         self.closing.broker_epoch = epoch;
     }
 
-    /// A shard has stopped; with the last one the mark of a clean stop is set, unless something was not recovered yet:
-    /// then the next start must look at it as this one would have.
+    /// Records that a shard has stopped. After the last one, writes the clean shutdown marker, unless a log is still
+    /// unrecovered: the next start must then recover it as this one would have.
     pub(crate) fn shard_closed(&mut self, context: &mut Context, rows: Vec<CheckpointRow>, recovered: bool) {
         self.closing.rows.extend(rows);
         self.closing.unrecovered |= !recovered;
@@ -162,9 +163,9 @@ impl Replicas {
             }
         }
         let clean = !self.closing.unrecovered;
-        let mark = clean_mark(self.closing.broker_epoch.unwrap_or(-1));
+        let marker = clean_shutdown_marker(self.closing.broker_epoch.unwrap_or(-1));
         for directory in self.online_directories().filter(|_| clean).collect::<Vec<_>>() {
-            if let Err(error) = self.disk(directory).write_small(CLEAN_SHUTDOWN, &mark, false) {
+            if let Err(error) = self.disk(directory).write_small(CLEAN_SHUTDOWN, &marker, false) {
                 context.log(Level::Warn, format!("failed to write the clean shutdown marker: {error}"));
             }
         }

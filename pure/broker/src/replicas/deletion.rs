@@ -5,7 +5,7 @@ use crate::interface::Level;
 use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::Outcome;
 use crate::replicas::interrupted_moves::Found;
-use crate::replicas::metadata_updates::folder;
+use crate::replicas::metadata_updates::dir_name;
 use crate::replicas::partitions::State;
 use crate::replicas::{Event, Replicas};
 use log::Disk;
@@ -13,7 +13,7 @@ use metadata::names;
 use types::{ErrorCode, TopicPartition};
 
 impl Replicas {
-    /// The partition lives here no longer: everyone who waits is told `code`, and its files go.
+    /// Stops hosting a partition: fails its waiters with `code` and deletes its files.
     pub(super) fn drop_partition(&mut self, context: &mut Context, partition: TopicPartition, code: ErrorCode) {
         let Some(hosted) = self.partitions.remove(partition) else {
             return;
@@ -39,25 +39,25 @@ impl Replicas {
         if names::is_internal(topic) {
             self.events.push(Event::Coordinates { partition, leads: false });
         }
-        let found = Found { directory: hosted.directory, folder: folder(topic, partition.partition) };
+        let found = Found { directory: hosted.directory, dir_name: dir_name(topic, partition.partition) };
         self.deleting.insert(partition, found);
         self.finish_deletion(context, partition);
     }
 
-    /// The folder of a partition that is gone goes as soon as no job names files in it.
+    /// Removes the directory of a dropped partition once no job refers to its files.
     pub(crate) fn finish_deletion(&mut self, context: &mut Context, partition: TopicPartition) {
-        if !self.deleting.contains_key(&partition) || context.is_worked_on(partition) {
+        if !self.deleting.contains_key(&partition) || context.has_running_job(partition) {
             return;
         }
-        let Found { directory, folder } = self.deleting.remove(&partition).expect("it is there");
+        let Found { directory, dir_name } = self.deleting.remove(&partition).expect("it is there");
         if self.is_online(directory) {
-            self.remove_folder(context, directory, &folder, partition);
+            self.remove_replica_dir(context, directory, &dir_name, partition);
         }
         context.set_timer(context.now.at, Deadline::Names);
     }
 
-    /// A deleted partition's folder is renamed at once, as Kafka does, so that its name is free, and removed elsewhere.
-    pub(crate) fn remove_folder(
+    /// Renames a deleted partition's directory at once to free its name, as Kafka does, and removes it in a job.
+    pub(crate) fn remove_replica_dir(
         &mut self,
         context: &mut Context,
         directory: usize,
@@ -68,13 +68,13 @@ impl Replicas {
         if !disk.exists(path) {
             return;
         }
-        // Another shard may have made one of that name for a newer topic.
-        if matches!(self.topic_of_folder(directory, path), Ok(Some(topic)) if topic != partition.topic) {
+        // Another shard may have created a directory of that name for a newer topic.
+        if matches!(self.stored_topic_id(directory, path), Ok(Some(topic)) if topic != partition.topic) {
             return;
         }
-        let doomed = self.doomed_folder(context, partition);
-        match disk.rename(path, &doomed) {
-            Ok(()) => context.start_job(JobFor::Nobody, Job::RemoveFolder { disk, path: doomed }),
+        let deleted_name = self.deleted_dir_name(context, partition);
+        match disk.rename(path, &deleted_name) {
+            Ok(()) => context.start_job(JobFor::Nobody, Job::RemoveFolder { disk, path: deleted_name }),
             Err(error) => {
                 context.log(Level::Error, format!("failed to rename the directory of a deleted partition: {error}"))
             }

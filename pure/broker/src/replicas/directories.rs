@@ -24,10 +24,10 @@ pub(crate) struct Directory {
     /// Zero if this node has never been able to read the directory.
     pub id: Uuid,
     pub path: Text,
-    /// None where it could not be used when the broker started.
+    /// `None` if the directory was unusable at startup.
     pub disk: Option<DynDisk>,
     pub last_run: LastRun,
-    /// False where it is for the metadata log alone (`metadata.log.dir`).
+    /// False for a dedicated `metadata.log.dir`.
     pub takes_replicas: bool,
 }
 
@@ -48,18 +48,18 @@ impl Replicas {
         (0..self.directories.len()).filter(|directory| self.is_online(*directory))
     }
 
-    /// Those that serve nothing, as the controller knows them.
+    /// The ids of the offline directories, for the controller.
     pub(crate) fn failed_ids(&self) -> Vec<Uuid> {
         let ids = self.failed.iter().map(|directory| self.directories[*directory].id);
         ids.filter(|id| !id.is_zero()).collect()
     }
 
-    /// Where the cluster believes this node's replica to be; zero where it does not know.
+    /// The directory that the metadata assigns this node's replica to. Zero if unassigned.
     pub(super) fn assigned(&self, context: &Context, partition: TopicPartition) -> Uuid {
-        let known = context.image.partition(partition);
-        let place = known.and_then(|known| {
-            let at = known.replicas.iter().position(|id| *id == context.node.id)?;
-            known.directories.get(at).copied()
+        let state = context.image.partition(partition);
+        let place = state.and_then(|state| {
+            let at = state.replicas.iter().position(|id| *id == context.node.id)?;
+            state.directories.get(at).copied()
         });
         place.filter(|directory| !context.image.is_unassigned(*directory)).unwrap_or(Uuid::ZERO)
     }
@@ -68,7 +68,7 @@ impl Replicas {
         self.directories.iter().position(|directory| !id.is_zero() && directory.id == id)
     }
 
-    /// Which of several folders of one replica is the replica: the one that the cluster knows of.
+    /// Chooses among several log directories that hold the replica, preferring the assigned one.
     pub(crate) fn choose_directory(
         &self,
         context: &Context,
@@ -80,15 +80,16 @@ impl Replicas {
         assigned.or(found.first().copied())
     }
 
-    /// Where a replica that is in no directory is to be made; the error is the directory that cannot be read and may have
-    /// it.
+    /// Chooses the log directory for a replica that was not found in any. The error is an offline directory that may
+    /// hold it.
     pub(crate) fn place(&self, context: &Context, partition: TopicPartition) -> Result<usize, usize> {
         let assigned = self.assigned(context, partition);
         if let Some(preferred) = self.preferred.get(&partition).filter(|directory| self.is_online(**directory)) {
             return Ok(*preferred);
         }
         let missing = (0..self.directories.len()).find(|directory| !self.is_online(*directory));
-        // At a start there may have been no time to tell where a replica was made, or whence it was to move.
+        // The last run may have ended before it reported where it created a replica, or the source of a move may be
+        // offline.
         let in_doubt = assigned.is_zero() || self.futures.contains_key(&partition);
         if let Some(missing) = missing.filter(|_| self.is_opening && in_doubt) {
             return Err(missing);
@@ -102,7 +103,7 @@ impl Replicas {
         lost.map_or_else(|| Ok(self.emptiest(context)), Err)
     }
 
-    /// The directory with the fewest replicas of this shard; shards begin with different ones.
+    /// The directory with the fewest replicas of this shard. Each shard breaks ties differently.
     fn emptiest(&self, context: &Context) -> usize {
         let count = self.directories.len();
         let load = |directory: &usize| {
@@ -126,7 +127,7 @@ impl Replicas {
         self.directory_failed(context, directory, reason);
     }
 
-    /// All replicas in the directory are offline until the broker starts again and finds it whole.
+    /// Takes the directory's replicas offline until a restart finds it healthy.
     pub(crate) fn directory_failed(&mut self, context: &mut Context, directory: usize, reason: &str) {
         if !self.failed.insert(directory) {
             return;
@@ -150,12 +151,12 @@ impl Replicas {
         self.finish_closing(context);
     }
 
-    /// What a directory answers for as a whole.
+    /// The directory-level error code.
     pub(crate) fn directory_error(&self, directory: usize) -> ErrorCode {
         if self.is_online(directory) { ErrorCode::NONE } else { ErrorCode::KAFKA_STORAGE_ERROR }
     }
 
-    /// Why a replica that may be in this directory serves nothing.
+    /// The offline reason of a replica that may be in this directory.
     pub(crate) fn offline_reason(&self, directory: usize) -> String {
         format!("log directory {} is offline", self.directories[directory].path)
     }

@@ -14,21 +14,21 @@ use crate::interface::operation::{Outcome, PartitionOp, ReplicaSize, ReplyTo};
 use crate::replicas::Replicas;
 use crate::replicas::directories::METADATA_DIR;
 use crate::replicas::interrupted_moves::Found;
-use crate::replicas::metadata_updates::folder;
+use crate::replicas::metadata_updates::dir_name;
 use crate::replicas::partitions::{Hosted, State};
 use bytes::Bytes;
 use log::{DiskError, Identity, Log, Synced};
 use std::sync::Arc;
 use types::{ErrorCode, Offset, TopicPartition, Uuid};
 
-/// How a folder ends that holds a replica that is to take the place of another (Kafka's name).
-pub(crate) const FUTURE_FOLDER: &str = "-future";
-/// Longest name of a folder that file systems take.
-const FOLDER_NAME_BYTES_MAX: usize = 255;
-/// So much is read before it is written.
+/// Kafka's suffix for the directory of a future replica.
+pub(crate) const FUTURE_DIR_SUFFIX: &str = "-future";
+/// The longest directory name that file systems accept.
+const DIR_NAME_BYTES_MAX: usize = 255;
+/// The size of one read from the current replica.
 const COPY_BYTES: u32 = 1 << 20;
-/// How soon a move that must wait for its rate looks again.
-const PACE_MS: u64 = 100;
+/// The retry interval of a throttled move.
+const THROTTLE_RETRY_MS: u64 = 100;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
@@ -42,19 +42,19 @@ enum Stage {
 }
 
 pub(crate) struct Move {
-    /// Which of the moves of this partition it is: what was read for an earlier one is thrown away.
+    /// Distinguishes the moves of one partition, so that reads for an earlier move are discarded.
     id: u64,
-    /// Where it goes.
+    /// The destination.
     pub directory: usize,
-    folder: String,
-    /// None while it is opened.
+    dir_name: String,
+    /// `None` while it is being opened.
     log: Option<Log>,
-    /// A job of it is under way.
+    /// One of its jobs is running.
     busy: bool,
-    /// Most of it was made durable, so that the last sync is a short one.
+    /// Most of the copy is synced, so the final sync is short.
     synced: bool,
     stage: Stage,
-    /// The last step is under way; what is asked meanwhile.
+    /// The operations that are parked during the swap. `Some` only while it runs.
     held: Option<Vec<(PartitionOp, ReplyTo)>>,
 }
 
@@ -71,12 +71,12 @@ impl Move {
 }
 
 impl Replicas {
-    /// An operator wants a replica in another directory of this node.
+    /// Handles AlterReplicaLogDirs for one partition.
     pub(crate) fn move_replica(&mut self, context: &mut Context, partition: TopicPartition, to: usize) -> Outcome {
         let done = match self.partitions.hosted.get(&partition) {
             _ if !self.is_online(to) => Err((ErrorCode::KAFKA_STORAGE_ERROR, "the log directory is offline")),
             None => {
-                // A reassignment may bring it here: then it is made there.
+                // If a reassignment brings the replica here, it is created in that directory.
                 self.preferred.insert(partition, to);
                 Err((ErrorCode::REPLICA_NOT_AVAILABLE, "this broker has no replica of the partition yet"))
             }
@@ -94,7 +94,7 @@ impl Replicas {
         match done {
             Err((code, message)) => Outcome::refused(code, message),
             Ok((from, topic)) => {
-                if self.moves.get(&partition).is_none_or(|known| known.directory != to) {
+                if self.moves.get(&partition).is_none_or(|entry| entry.directory != to) {
                     self.cancel_move(context, partition, true);
                     if from != to {
                         self.begin_move(context, partition, &topic, to);
@@ -108,7 +108,7 @@ impl Replicas {
     fn begin_move(&mut self, context: &mut Context, partition: TopicPartition, topic: &str, to: usize) {
         let unique = (u128::from(context.rng.next_u64()) << 64) | u128::from(context.rng.next_u64());
         let index = partition.partition;
-        let future = suffixed_folder(topic, &format!("-{index}.{unique:032x}{FUTURE_FOLDER}"));
+        let future = suffixed_dir_name(topic, &format!("-{index}.{unique:032x}{FUTURE_DIR_SUFFIX}"));
         let Some(config) = self.partitions.replica(partition).and_then(|replica| Some(replica.log()?.config().clone()))
         else {
             return;
@@ -126,45 +126,45 @@ impl Replicas {
         context: &mut Context,
         partition: TopicPartition,
         directory: usize,
-        folder: String,
+        dir_name: String,
         log: Option<Log>,
     ) -> u64 {
         let id = context.next_id();
         let busy = log.is_none();
-        let entry = Move { id, directory, folder, log, busy, synced: false, stage: Stage::Copying, held: None };
+        let entry = Move { id, directory, dir_name, log, busy, synced: false, stage: Stage::Copying, held: None };
         self.moves.insert(partition, entry);
         id
     }
 
-    /// Ends a move that is not in its last step; what was copied goes, unless its disk cannot be used.
+    /// Cancels a move that is not swapping. With `removes`, deletes the copy if its directory is online.
     pub(crate) fn cancel_move(&mut self, context: &mut Context, partition: TopicPartition, removes: bool) {
         let Some(ended) = self.moves.remove(&partition) else {
             return;
         };
         if removes && self.is_online(ended.directory) {
-            self.remove_folder(context, ended.directory, &ended.folder, partition);
+            self.remove_replica_dir(context, ended.directory, &ended.dir_name, partition);
         }
-        // The controller may have been told of the place that it does not come to.
+        // The destination may already have been reported to the controller.
         self.consider_directory(context, partition);
     }
 
-    /// The partition lives here no longer. A last step that is under way takes its folders along when it is done.
+    /// Ends the move of a dropped partition. A running swap removes its directories when it completes.
     pub(crate) fn drop_move(&mut self, context: &mut Context, partition: TopicPartition, code: ErrorCode) {
-        let held = self.moves.get_mut(&partition).and_then(|known| known.held.take());
+        let held = self.moves.get_mut(&partition).and_then(|entry| entry.held.take());
         let is_swapping = held.is_some();
         let refused = |(_, to)| (to, Outcome::refused(code, ""));
         context.done.extend(held.unwrap_or_default().into_iter().map(refused));
         self.cancel_move(context, partition, !is_swapping);
     }
 
-    /// Whether nothing may be done to a replica at the moment, for its folder is about to be another.
+    /// Whether the replica must not be accessed, because its directory is being swapped.
     pub(crate) fn is_held(&self, partition: TopicPartition) -> bool {
         self.moves.get(&partition).is_some_and(Move::is_held)
     }
 
-    /// Keeps what is asked of a replica until it is in its new place; gives it back where there is nothing to wait for.
+    /// Parks an operation until the swap completes. Returns it if no swap is running.
     pub(crate) fn park(&mut self, partition: TopicPartition, op: PartitionOp, to: ReplyTo) -> Option<PartitionOp> {
-        match self.moves.get_mut(&partition).and_then(|known| known.held.as_mut()) {
+        match self.moves.get_mut(&partition).and_then(|entry| entry.held.as_mut()) {
             Some(held) => {
                 held.push((op, to));
                 None
@@ -173,15 +173,15 @@ impl Replicas {
         }
     }
 
-    /// Does what is next for a move.
+    /// Advances a move by one step.
     pub(crate) fn step_move(&mut self, context: &mut Context, partition: TopicPartition) {
-        let pace = match self.moves.get(&partition) {
+        let budget = match self.moves.get(&partition) {
             Some(entry) if self.is_congested(entry.directory) => 0,
             // The metadata may already name the new directory, so the copy must not fall behind again.
             Some(entry) if entry.stage != Stage::Copying => COPY_BYTES.into(),
             _ => self.throttles.moves.left_at(context.now.at),
         };
-        let working = context.is_worked_on(partition);
+        let working = context.has_running_job(partition);
         let (now, stopping) = (context.now, context.stopping);
         let (Some(entry), Some(replica)) = (self.moves.get_mut(&partition), self.partitions.replica(partition)) else {
             return;
@@ -191,19 +191,19 @@ impl Replicas {
             return;
         };
         let next = match replica.log() {
-            // The copy stays: it may be all that is left of the replica.
+            // Keep the copy: it may be all that is left of the replica.
             None => return self.cancel_move(context, partition, false),
-            Some(present) => match log.agree_with(now, present) {
+            Some(current) => match log.agree_with(now, current) {
                 Err(error) => return self.move_failed(context, partition, &error),
-                Ok(()) => present.end_offset().minus(log.end_offset()),
+                Ok(()) => current.end_offset().minus(log.end_offset()),
             },
         };
         if next > 0 {
-            if pace == 0 {
-                context.set_timer(now.at.plus_ms(PACE_MS), Deadline::Moves);
+            if budget == 0 {
+                context.set_timer(now.at.plus_ms(THROTTLE_RETRY_MS), Deadline::Moves);
                 return;
             }
-            let bytes = COPY_BYTES.min(u32::try_from(pace).unwrap_or(u32::MAX));
+            let bytes = COPY_BYTES.min(u32::try_from(budget).unwrap_or(u32::MAX));
             return match replica.read_own(log.end_offset(), bytes) {
                 Ok(Some(range)) => {
                     entry.busy = true;
@@ -229,7 +229,7 @@ impl Replicas {
         }
     }
 
-    /// Where a replica is or, once a move of it has everything, is about to be.
+    /// The replica's directory, or the destination of a move that has caught up.
     pub(crate) fn target_directory(&self, partition: TopicPartition) -> Option<usize> {
         let coming =
             self.moves.get(&partition).filter(|entry| entry.stage != Stage::Copying).map(|entry| entry.directory);
@@ -249,7 +249,7 @@ impl Replicas {
     }
 
     fn begin_swap(&mut self, context: &mut Context, partition: TopicPartition) {
-        let doomed = self.doomed_folder(context, partition);
+        let deleted_name = self.deleted_dir_name(context, partition);
         let (Some(entry), Some(hosted)) = (self.moves.get_mut(&partition), self.partitions.hosted.get(&partition))
         else {
             return;
@@ -259,23 +259,23 @@ impl Replicas {
         };
         entry.busy = true;
         entry.held = Some(Vec::new());
-        let folder = folder(&hosted.topic, partition.partition);
+        let dir_name = dir_name(&hosted.topic, partition.partition);
         let target = Swapping {
             partition,
             id: entry.id,
             from,
             to,
-            folder: folder.clone(),
-            future: entry.folder.clone(),
-            doomed: doomed.clone(),
+            dir_name: dir_name.clone(),
+            future: entry.dir_name.clone(),
+            deleted_name: deleted_name.clone(),
         };
-        let (sync, future) = (log.start_sync(), entry.folder.clone());
+        let (sync, future) = (log.start_sync(), entry.dir_name.clone());
         let (from, to) = (self.disk(from).clone(), self.disk(to).clone());
-        let swap = Swap { sync, from, to, future, folder, doomed };
+        let swap = Swap { sync, from, to, future, dir_name, deleted_name };
         context.start_job(JobFor::Swap(Box::new(target)), Job::Swap(Box::new(swap)));
     }
 
-    /// A part was read.
+    /// Appends a completed read to the future replica.
     pub(crate) fn move_read(
         &mut self,
         context: &mut Context,
@@ -333,9 +333,9 @@ impl Replicas {
         }
     }
 
-    /// The future replica cannot go on: the present one does.
+    /// Abandons the future replica. The current one keeps serving.
     fn move_failed(&mut self, context: &mut Context, partition: TopicPartition, error: &log::Error) {
-        let Some(directory) = self.moves.get(&partition).map(|known| known.directory) else {
+        let Some(directory) = self.moves.get(&partition).map(|entry| entry.directory) else {
             return;
         };
         let (title, path) = (context.title(partition), self.directories[directory].path.clone());
@@ -355,17 +355,17 @@ impl Replicas {
         let is_current = self.moves.get(&partition).is_some_and(|known| known.id == swap.id);
         let entry = if is_current { self.moves.remove(&partition) } else { None };
         let Some(entry) = entry else {
-            // The partition is not here any more, and nothing of it may stay.
-            let folders = [(swap.to, &swap.folder), (swap.to, &swap.future), (swap.from, &swap.doomed)];
-            return self.remove_swapped(context, swap, &folders);
+            // The partition was dropped during the swap, so remove all its directories.
+            let dirs = [(swap.to, &swap.dir_name), (swap.to, &swap.future), (swap.from, &swap.deleted_name)];
+            return self.remove_swapped(context, swap, &dirs);
         };
         let held = entry.held.unwrap_or_default();
         match (done, entry.log) {
-            (Ok(synced), Some(log)) => self.take_place(context, swap, log, synced),
+            (Ok(synced), Some(log)) => self.replace_with_future(context, swap, log, synced),
             (Err(error), _) => {
                 let text = format!("failed to move {} to another log directory: {error}", context.title(partition));
                 context.log_about(context.about(partition), Level::Error, text);
-                self.remove_swapped(context, swap, &[(swap.to, &swap.folder), (swap.to, &swap.future)]);
+                self.remove_swapped(context, swap, &[(swap.to, &swap.dir_name), (swap.to, &swap.future)]);
             }
             (Ok(_), None) => unreachable!("only what was opened is swapped"),
         }
@@ -379,23 +379,23 @@ impl Replicas {
         self.reopen_partitions(context);
     }
 
-    fn remove_swapped(&mut self, context: &mut Context, swap: &Swapping, folders: &[(usize, &String)]) {
+    fn remove_swapped(&mut self, context: &mut Context, swap: &Swapping, dirs: &[(usize, &String)]) {
         for (directory, path) in
-            folders.iter().filter(|(directory, _)| self.is_online(*directory)).copied().collect::<Vec<_>>()
+            dirs.iter().filter(|(directory, _)| self.is_online(*directory)).copied().collect::<Vec<_>>()
         {
-            self.remove_folder(context, directory, path, swap.partition);
+            self.remove_replica_dir(context, directory, path, swap.partition);
         }
     }
 
-    /// The future replica is the replica.
-    fn take_place(&mut self, context: &mut Context, swap: &Swapping, log: Log, synced: Synced) {
+    /// Makes the future replica the current one.
+    fn replace_with_future(&mut self, context: &mut Context, swap: &Swapping, log: Log, synced: Synced) {
         let (partition, now) = (swap.partition, context.now);
         if self.partitions.peek(partition).is_some() {
             self.partitions.set_directory(partition, swap.to);
         }
         let Some(replica) = self.partitions.replica(partition) else { return };
         // The end of a sync may write to the log's directory, so the log must know its new name first.
-        replica.replace_log(now.at, log, &swap.folder);
+        replica.replace_log(now.at, log, &swap.dir_name);
         replica.sync_done(now, synced);
         if replica.has_disk_failed() && self.is_online(swap.from) {
             return self.note_offline(context, partition);
@@ -403,35 +403,35 @@ impl Replicas {
         let text = format!("moved {} to log directory {}", context.title(partition), self.directories[swap.to].path);
         context.log_about(context.about(partition), Level::Info, text);
         if !self.is_online(swap.from) {
-            // Its replica went offline with the directory that it was about to leave; the copy has all that it had.
+            // The replica went offline with the source directory, but the copy is complete.
             self.reopen.insert(partition);
         }
-        self.remove_swapped(context, swap, &[(swap.from, &swap.doomed)]);
-        // What a start would need to know of its log is in the files of the other directory.
+        self.remove_swapped(context, swap, &[(swap.from, &swap.deleted_name)]);
+        // The log's checkpointed offsets are still in the source directory's files.
         self.checkpoint_soon(context);
     }
 
-    /// Moves whose time has come go on.
+    /// Resumes throttled moves.
     pub(crate) fn retry_moves(&mut self, context: &mut Context) {
         let all: Vec<TopicPartition> = self.moves.keys().copied().collect();
         all.into_iter().for_each(|partition| self.step_move(context, partition));
     }
 
-    /// A directory has failed: moves to it and from it end.
+    /// Cancels the moves to and from a failed directory.
     pub(crate) fn end_moves_of(&mut self, context: &mut Context, directory: usize) {
-        let concerns = |(partition, known): (&TopicPartition, &Move)| {
+        let concerns = |(partition, entry): (&TopicPartition, &Move)| {
             let hosted = self.partitions.hosted.get(partition);
             let is_there = hosted.is_some_and(|hosted| hosted.directory == directory);
-            (known.held.is_none() && (known.directory == directory || is_there)).then_some(*partition)
+            (entry.held.is_none() && (entry.directory == directory || is_there)).then_some(*partition)
         };
         let ended: Vec<TopicPartition> = self.moves.iter().filter_map(concerns).collect();
-        // A copy whose original cannot be read stays, and is gone on with when both are there again.
+        // Keep a copy whose source is unreadable. The move resumes when both directories are online again.
         ended.into_iter().for_each(|partition| self.cancel_move(context, partition, false));
     }
 
-    /// What an earlier run left behind is gone on with, or goes where it is of no use.
+    /// Resumes a move that an earlier run left unfinished, or deletes a copy that is of no use.
     pub(crate) fn resume_move(&mut self, context: &mut Context, partition: TopicPartition) {
-        let Some(Found { directory, folder }) = self.futures.remove(&partition) else {
+        let Some(Found { directory, dir_name }) = self.futures.remove(&partition) else {
             return;
         };
         let Some(Hosted { directory: current, state: State::Open(replica), .. }) =
@@ -441,15 +441,15 @@ impl Replicas {
         };
         let Some(config) = replica.log().filter(|_| *current != directory).map(|log| log.config().clone()) else {
             if *current == directory {
-                self.remove_folder(context, directory, &folder, partition);
+                self.remove_replica_dir(context, directory, &dir_name, partition);
             }
             return;
         };
         let topic = self.partitions.hosted[&partition].topic.clone();
-        let identity = Identity { folder: folder.as_str().into(), topic: partition.topic };
+        let identity = Identity { folder: dir_name.as_str().into(), topic: partition.topic };
         let row = self.directories[directory].last_run.row(directory, &topic, partition);
         let recovery = self.recovery(context, &row, identity, config);
-        let id = self.insert_move(context, partition, directory, folder, None);
+        let id = self.insert_move(context, partition, directory, dir_name, None);
         context.start_job(JobFor::Move { partition, id }, Job::Recover(Box::new(recovery)));
     }
 
@@ -478,21 +478,21 @@ impl Replicas {
         }
     }
 
-    /// The name of a folder until it is removed.
-    pub(crate) fn doomed_folder(&mut self, context: &mut Context, partition: TopicPartition) -> String {
+    /// The name of a partition directory that awaits deletion.
+    pub(crate) fn deleted_dir_name(&mut self, context: &mut Context, partition: TopicPartition) -> String {
         let unique = context.rng.next_u64();
         format!("{}-{}.{unique:016x}{}", partition.topic, partition.partition, log::DELETED_FOLDER)
     }
 
     pub(crate) fn future_sizes(&self) -> Vec<ReplicaSize> {
-        let size = |(partition, known): (&TopicPartition, &Move)| {
-            let (log, hosted) = (known.log.as_ref()?, self.partitions.hosted.get(partition)?);
+        let size = |(partition, entry): (&TopicPartition, &Move)| {
+            let (log, hosted) = (entry.log.as_ref()?, self.partitions.hosted.get(partition)?);
             let State::Open(replica) = &hosted.state else { return None };
             let end = replica.log().map_or(Offset::ZERO, Log::end_offset);
             Some(ReplicaSize {
                 topic: hosted.topic.clone(),
                 partition: partition.partition,
-                directory: known.directory,
+                directory: entry.directory,
                 size_bytes: log.size_bytes(),
                 lag: end.minus(log.end_offset()).max(0),
                 is_future: true,
@@ -503,18 +503,18 @@ impl Replicas {
 
     /// The logs of future replicas, with their directories.
     pub(crate) fn future_logs(&mut self) -> impl Iterator<Item = (usize, &mut Log)> {
-        self.moves.values_mut().filter_map(|known| Some((known.directory, known.log.as_mut()?)))
+        self.moves.values_mut().filter_map(|entry| Some((entry.directory, entry.log.as_mut()?)))
     }
 
     pub(crate) fn future_rows(&self) -> Vec<CheckpointRow> {
-        let row = |(partition, known): (&TopicPartition, &Move)| {
-            let (log, hosted) = (known.log.as_ref()?, self.partitions.hosted.get(partition)?);
+        let row = |(partition, entry): (&TopicPartition, &Move)| {
+            let (log, hosted) = (entry.log.as_ref()?, self.partitions.hosted.get(partition)?);
             let State::Open(replica) = &hosted.state else { return None };
             let (topic, high_watermark) = (hosted.topic.clone(), replica.high_watermark());
             Some(CheckpointRow::of(
                 replica::CheckpointOffsets::of(log),
                 high_watermark,
-                known.directory,
+                entry.directory,
                 topic,
                 *partition,
             ))
@@ -522,14 +522,14 @@ impl Replicas {
         self.moves.iter().filter_map(row).collect()
     }
 
-    /// Whether a last step is under way, whose end nobody will hear of.
+    /// Whether a swap is running. At shutdown its result is never processed.
     pub(crate) fn is_swapping(&self) -> bool {
         self.moves.values().any(Move::is_held)
     }
 }
 
 /// Appends `suffix` to a topic name, which is shortened as far as the file system requires.
-pub(super) fn suffixed_folder(topic: &str, suffix: &str) -> String {
-    let name = &topic[..topic.floor_char_boundary(FOLDER_NAME_BYTES_MAX.saturating_sub(suffix.len()))];
+pub(super) fn suffixed_dir_name(topic: &str, suffix: &str) -> String {
+    let name = &topic[..topic.floor_char_boundary(DIR_NAME_BYTES_MAX.saturating_sub(suffix.len()))];
     format!("{name}{suffix}")
 }

@@ -8,8 +8,8 @@ use log::Disk;
 use std::collections::BTreeMap;
 use types::{Instant, Text, TopicPartition, Uuid};
 
-/// How often the disks are looked at.
-const LOOK_MS: u64 = 1000;
+/// The interval between checks.
+const CHECK_INTERVAL_MS: u64 = 1000;
 const SETTING: &str = "vltava.log.free.bytes.min";
 
 /// With this much free space a directory no longer counts as full: about one batch of the default maximum size.
@@ -18,30 +18,30 @@ const FREE_BYTES_MIN: u64 = 1 << 20;
 /// The result of the last check.
 #[derive(Default)]
 pub(crate) struct DiskSpace {
-    next_look: Instant,
-    /// The directories that have too little room, by their ids.
-    tight: BTreeMap<Uuid, Text>,
+    next_check: Instant,
+    /// The paths of the directories that are low on space, by id.
+    low_space: BTreeMap<Uuid, Text>,
 }
 
 impl Replicas {
     pub(crate) fn check_min_free_bytes(&mut self, context: &mut Context) {
-        if context.now.at < self.space.next_look {
+        if context.now.at < self.space.next_check {
             return;
         }
-        self.space.next_look = context.now.at.plus_ms(LOOK_MS);
-        let least = context.settings.unsigned(SETTING);
-        let tight = if least > 0 { self.tight_directories(least) } else { BTreeMap::new() };
-        let before = std::mem::replace(&mut self.space.tight, tight);
-        for (id, path) in &self.space.tight {
+        self.space.next_check = context.now.at.plus_ms(CHECK_INTERVAL_MS);
+        let min_free = context.settings.unsigned(SETTING);
+        let low_space = if min_free > 0 { self.low_space_directories(min_free) } else { BTreeMap::new() };
+        let before = std::mem::replace(&mut self.space.low_space, low_space);
+        for (id, path) in &self.space.low_space {
             if !before.contains_key(id) {
                 let text = format!(
-                    "log directory {path} has less than {least} bytes free ({SETTING}); rejecting produce \
+                    "log directory {path} has less than {min_free} bytes free ({SETTING}); rejecting produce \
                      requests for its partitions"
                 );
                 context.out.log(Level::Warn, text);
             }
         }
-        for path in before.iter().filter(|(id, _)| !self.space.tight.contains_key(*id)).map(|(_, path)| path) {
+        for path in before.iter().filter(|(id, _)| !self.space.low_space.contains_key(*id)).map(|(_, path)| path) {
             context.out.log(
                 Level::Info,
                 format!("log directory {path} has enough free space again; accepting produce requests"),
@@ -49,21 +49,21 @@ impl Replicas {
         }
     }
 
-    fn tight_directories(&self, least: u64) -> BTreeMap<Uuid, Text> {
+    fn low_space_directories(&self, min_free: u64) -> BTreeMap<Uuid, Text> {
         let all = self.directories.iter().zip(self.directory_metrics());
-        all.filter(|(directory, space)| directory.takes_replicas && !space.failed && space.usable_bytes < least)
+        all.filter(|(directory, space)| directory.takes_replicas && !space.failed && space.usable_bytes < min_free)
             .map(|(directory, space)| (directory.id, space.path))
             .collect()
     }
 
-    /// Why producers may not write to a partition now, if its disk has too little room.
+    /// The error message for producers, if the partition's directory is low on space.
     pub(crate) fn lacks_space(&self, context: &Context, partition: TopicPartition) -> Option<String> {
-        if self.space.tight.is_empty() {
+        if self.space.low_space.is_empty() {
             return None;
         }
-        let known = context.image.partition(partition)?;
-        let at = known.replicas.iter().position(|replica| *replica == context.node.id)?;
-        let path = self.space.tight.get(known.directories.get(at)?)?;
+        let state = context.image.partition(partition)?;
+        let at = state.replicas.iter().position(|replica| *replica == context.node.id)?;
+        let path = self.space.low_space.get(state.directories.get(at)?)?;
         Some(format!("log directory {path} is nearly full: delete data, add disk space, or lower {SETTING}"))
     }
 

@@ -19,11 +19,11 @@ impl Replicas {
         let replica = self.partitions.peek(partition);
         let leader = replica.filter(|replica| replica.is_leader());
         let is_full = replica.is_some_and(|replica| !replica.is_leader() && replica.was_full_recently(context.now.at));
-        let known = leader.and_then(|_| context.image.partition(partition));
+        let state = leader.and_then(|_| context.image.partition(partition));
         for (set, is_member) in [
             (&mut self.degraded.full_followers, is_full),
             (&mut self.degraded.under_min_isr, leader.is_some_and(|replica| replica.has_too_few_in_sync())),
-            (&mut self.degraded.under_replicated, known.is_some_and(|known| known.isr.len() < known.replicas.len())),
+            (&mut self.degraded.under_replicated, state.is_some_and(|state| state.isr.len() < state.replicas.len())),
         ] {
             if is_member {
                 set.insert(partition);
@@ -33,7 +33,7 @@ impl Replicas {
         }
     }
 
-    /// What keeps partitions of this shard from being served.
+    /// The health issues of this shard's replicas.
     pub(crate) fn health_issues(&mut self, context: &Context) -> Vec<HealthIssue> {
         if !self.partitions.schedule.exceeds_check_limit() {
             for partition in self.partitions.schedule.active().clone() {

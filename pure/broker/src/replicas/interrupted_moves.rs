@@ -3,9 +3,9 @@
 use crate::context::Context;
 use crate::interface::Level;
 use crate::interface::job::{Job, JobFor};
-use crate::replicas::metadata_updates::{Placed, folder};
-use crate::replicas::strays::parse_folder;
-use crate::replicas::{FUTURE_FOLDER, Replicas};
+use crate::replicas::metadata_updates::{Placed, dir_name};
+use crate::replicas::strays::parse_dir_name;
+use crate::replicas::{FUTURE_DIR_SUFFIX, Replicas};
 use log::Disk;
 use std::collections::BTreeMap;
 use types::TopicPartition;
@@ -13,12 +13,12 @@ use types::TopicPartition;
 /// A future replica that an earlier run left behind.
 pub(crate) struct Found {
     pub directory: usize,
-    pub folder: String,
+    pub dir_name: String,
 }
 
 /// The `TOPIC-PARTITION` part of a future replica's directory name.
 pub(super) fn original_name(future: &str) -> Option<&str> {
-    Some(future.strip_suffix(FUTURE_FOLDER)?.rsplit_once('.')?.0)
+    Some(future.strip_suffix(FUTURE_DIR_SUFFIX)?.rsplit_once('.')?.0)
 }
 
 impl Replicas {
@@ -31,7 +31,7 @@ impl Replicas {
                     let disk = self.disk(directory).clone();
                     context.start_job(JobFor::Nobody, Job::RemoveFolder { disk, path: name });
                 } else if let Some(partition) = self.identify_future(context, directory, &name) {
-                    found.entry(partition).or_default().push(Found { directory, folder: name });
+                    found.entry(partition).or_default().push(Found { directory, dir_name: name });
                 }
             }
         }
@@ -43,7 +43,7 @@ impl Replicas {
                 if is_only || self.is_copy_assigned(context, partition, &copy) && !usable.contains_key(&partition) {
                     usable.insert(partition, copy);
                 } else {
-                    self.put_aside(context, copy.directory, &copy.folder);
+                    self.rename_to_stray(context, copy.directory, &copy.dir_name);
                 }
             }
         }
@@ -52,8 +52,8 @@ impl Replicas {
 
     /// The partition of this shard that `name` is a future replica of. One without a topic id becomes a stray, as in Kafka.
     fn identify_future(&mut self, context: &mut Context, directory: usize, name: &str) -> Option<TopicPartition> {
-        let (topic, partition) = parse_folder(original_name(name)?)?;
-        let stored = self.topic_of_folder(directory, name).ok()?;
+        let (topic, partition) = parse_dir_name(original_name(name)?)?;
+        let stored = self.stored_topic_id(directory, name).ok()?;
         let id = stored.or_else(|| Some(context.image.topic_by_name(topic)?.id));
         let partition = id.map(|topic| TopicPartition { topic, partition });
         if partition.map_or(context.node.first_data_shard(), |it| context.node.shard_of(it)) != context.me {
@@ -61,7 +61,7 @@ impl Replicas {
         }
         // Another shard may have renamed it since it was listed.
         if stored.is_none() && self.disk(directory).exists(name) {
-            self.put_aside(context, directory, name);
+            self.rename_to_stray(context, directory, name);
         }
         stored.and(partition)
     }
@@ -82,15 +82,15 @@ impl Replicas {
         let partition = context.image.partition(place.partition);
         let has_peer = partition.is_some_and(|partition| partition.isr.iter().any(|id| *id != context.node.id));
         if has_peer && !self.is_copy_assigned(context, place.partition, &copy) {
-            self.put_aside(context, copy.directory, &copy.folder);
+            self.rename_to_stray(context, copy.directory, &copy.dir_name);
             return None;
         }
-        let path = folder(&place.topic, place.partition.partition);
-        match self.disk(copy.directory).rename(&copy.folder, &path) {
+        let path = dir_name(&place.topic, place.partition.partition);
+        match self.disk(copy.directory).rename(&copy.dir_name, &path) {
             Ok(()) => {
                 context.log(
                     Level::Warn,
-                    format!("{path} is missing; replaced it with {}, which may be incomplete", copy.folder),
+                    format!("{path} is missing; replaced it with {}, which may be incomplete", copy.dir_name),
                 );
                 Some(copy.directory)
             }
@@ -106,12 +106,12 @@ impl Replicas {
 
     /// Deletes the copies of replicas that are no longer hosted here, unless an offline log directory may hold the original.
     pub(super) fn forget_futures(&mut self, context: &mut Context) {
-        let is_whole = self.failed.is_empty();
-        let useless = |partition: &TopicPartition| is_whole && !self.partitions.hosted.contains_key(partition);
+        let all_online = self.failed.is_empty();
+        let useless = |partition: &TopicPartition| all_online && !self.partitions.hosted.contains_key(partition);
         let useless: Vec<TopicPartition> = self.futures.keys().copied().filter(useless).collect();
         for partition in useless {
-            let Found { directory, folder } = self.futures.remove(&partition).expect("it was just listed");
-            self.remove_folder(context, directory, &folder, partition);
+            let Found { directory, dir_name } = self.futures.remove(&partition).expect("it was just listed");
+            self.remove_replica_dir(context, directory, &dir_name, partition);
         }
     }
 }

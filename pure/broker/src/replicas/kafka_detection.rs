@@ -1,9 +1,9 @@
 //! Detects that Kafka has used a log directory since Vltava last did, and replaces the `.vltava_*` files, which Kafka
 //! neither updates nor removes.
 
-use crate::replicas::directory_moves::FUTURE_FOLDER;
+use crate::replicas::directory_moves::FUTURE_DIR_SUFFIX;
 use crate::replicas::metadata_updates::read_partition_metadata;
-use crate::replicas::strays::parse_folder;
+use crate::replicas::strays::parse_dir_name;
 use crate::replicas::{CLEAN_SHUTDOWN, LAST_BOOT, TOPICS, encode_ids, read_ids, was_kafka};
 use log::checkpoint::decode_partition_metadata;
 use log::kafka::{TAKEOVER_MARKER, has_padded_indexes, mark_inherited, trim_time_index};
@@ -49,11 +49,11 @@ pub(super) fn refresh(disk: &DynDisk) -> Result<Option<BTreeMap<Text, TopicId>>,
 /// would apply Vltava's checkpoints by name, also to a topic that was created again.
 fn begin_takeover(disk: &DynDisk, topics: &BTreeMap<Text, TopicId>) -> Result<(), DiskError> {
     let mut marked = Vec::new();
-    for folder in disk.list("")? {
-        if parse_folder(&folder).is_some() || folder.ends_with(FUTURE_FOLDER) {
-            match mark_inherited(disk, &folder) {
-                Ok(()) => marked.push(folder),
-                Err(error) => fail_if_padded(disk, &folder, error)?,
+    for dir in disk.list("")? {
+        if parse_dir_name(&dir).is_some() || dir.ends_with(FUTURE_DIR_SUFFIX) {
+            match mark_inherited(disk, &dir) {
+                Ok(()) => marked.push(dir),
+                Err(error) => fail_if_padded(disk, &dir, error)?,
             }
         }
     }
@@ -66,25 +66,25 @@ fn begin_takeover(disk: &DynDisk, topics: &BTreeMap<Text, TopicId>) -> Result<()
         }
     }
     if disk.exists(TAKEOVER_MARKER) {
-        for folder in &marked {
-            trim_time_index(disk, folder).or_else(|error| fail_if_padded(disk, folder, error))?;
+        for dir in &marked {
+            trim_time_index(disk, dir).or_else(|error| fail_if_padded(disk, dir, error))?;
         }
     }
     Ok(())
 }
 
 /// Any other error is left to the partition's recovery. A full disk has to start, so that retention can free it.
-fn fail_if_padded(disk: &DynDisk, folder: &str, error: DiskError) -> Result<(), DiskError> {
-    if error.kind != ErrorKind::Full && has_padded_indexes(disk, folder).unwrap_or(false) { Err(error) } else { Ok(()) }
+fn fail_if_padded(disk: &DynDisk, dir: &str, error: DiskError) -> Result<(), DiskError> {
+    if error.kind != ErrorKind::Full && has_padded_indexes(disk, dir).unwrap_or(false) { Err(error) } else { Ok(()) }
 }
 
 /// A partition that cannot be read is left to its own recovery, which reports the error.
 fn survey(disk: &DynDisk) -> Result<Survey, DiskError> {
     let mut survey = Survey::default();
-    for folder in disk.list("")? {
-        let Some((topic, _)) = parse_folder(&folder) else { continue };
-        survey.has_padded_indexes = survey.has_padded_indexes || has_padded_indexes(disk, &folder).unwrap_or(false);
-        let metadata = read_partition_metadata(disk, &folder).unwrap_or_default();
+    for dir in disk.list("")? {
+        let Some((topic, _)) = parse_dir_name(&dir) else { continue };
+        survey.has_padded_indexes = survey.has_padded_indexes || has_padded_indexes(disk, &dir).unwrap_or(false);
+        let metadata = read_partition_metadata(disk, &dir).unwrap_or_default();
         let Some(id) = decode_partition_metadata(&metadata) else { continue };
         survey.topics.entry(Text::from(topic)).or_insert(id);
         survey.all_ids.insert(id);

@@ -12,15 +12,15 @@ use metadata::names::CLUSTER_METADATA;
 use std::collections::BTreeMap;
 use types::{Offset, Text, TopicId, TopicPartition, Uuid};
 
-/// Whose a log directory is.
+/// Identifies the cluster and node that own a log directory.
 pub(crate) const META_PROPERTIES: &str = "meta.properties";
-/// There after a clean stop only.
+/// Exists only after a clean shutdown.
 pub(crate) const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
-/// What earlier versions of this broker wrote into it.
+/// The marker's content in earlier versions of Vltava.
 const CLEAN: &[u8] = b"{\"version\":0}";
-/// How it begins now. Kafka's has no space there, or nothing at all.
+/// The prefix of the current marker. Kafka's has no space there, or is empty.
 const CLEAN_SINCE: &[u8] = b"{\"version\":0, ";
-/// The run of the operating system that this directory was last used in.
+/// Holds the kernel's boot id from when this directory was last used.
 pub(crate) const LAST_BOOT: &str = ".vltava_boot";
 
 /// What the last run left behind in one directory.
@@ -33,12 +33,12 @@ pub(crate) struct LastRun {
     start_offsets: Offsets,
     cleaned: Offsets,
     high_watermarks: Offsets,
-    /// None where it was not this broker that wrote the checkpoints, but Kafka.
+    /// `None` if Kafka wrote the checkpoints.
     topics: Option<BTreeMap<Text, TopicId>>,
 }
 
 impl LastRun {
-    /// Of a directory that cannot be read.
+    /// For an unreadable directory.
     pub fn none() -> LastRun {
         let none = Offsets::new;
         let (recovery_points, start_offsets, cleaned, high_watermarks) = (none(), none(), none(), none());
@@ -53,7 +53,7 @@ impl LastRun {
         }
     }
 
-    /// What it knew of a partition in this directory.
+    /// The checkpointed offsets of a partition in this directory.
     pub fn row(&self, directory: usize, topic: &Text, partition: TopicPartition) -> CheckpointRow {
         let key = (topic.clone(), partition.partition);
         let is_its = self.topics.as_ref().is_none_or(|topics| topics.get(topic) == Some(&partition.topic));
@@ -79,23 +79,23 @@ pub(crate) fn read_properties(disk: &DynDisk) -> Result<String, log::DiskError> 
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// The mark of a clean stop. Kafka takes one without the epoch that the broker was registered under for that of a crash.
-pub(crate) fn clean_mark(broker_epoch: i64) -> Vec<u8> {
+/// Kafka treats a marker without the broker epoch as an unclean shutdown.
+pub(crate) fn clean_shutdown_marker(broker_epoch: i64) -> Vec<u8> {
     [CLEAN_SINCE, format!("\"brokerEpoch\":{broker_epoch}}}").as_bytes()].concat()
 }
 
-fn marked_epoch(mark: &[u8]) -> Option<i64> {
-    let (_, rest) = std::str::from_utf8(mark).ok()?.split_once("\"brokerEpoch\":")?;
+fn marked_epoch(marker: &[u8]) -> Option<i64> {
+    let (_, rest) = std::str::from_utf8(marker).ok()?.split_once("\"brokerEpoch\":")?;
     rest.split([',', '}']).next()?.trim().parse().ok().filter(|epoch| *epoch >= 0)
 }
 
-/// Whether Kafka has stopped here cleanly, and nobody has started since.
+/// Whether Kafka shut down cleanly here and no broker has started since.
 pub(crate) fn was_kafka(disk: &DynDisk) -> Result<bool, log::DiskError> {
     if !disk.exists(CLEAN_SHUTDOWN) {
         return Ok(false);
     }
-    let mark = disk.read_small(CLEAN_SHUTDOWN, SMALL_FILE_BYTES_MAX)?;
-    Ok(mark != CLEAN && !mark.starts_with(CLEAN_SINCE))
+    let marker = disk.read_small(CLEAN_SHUTDOWN, SMALL_FILE_BYTES_MAX)?;
+    Ok(marker != CLEAN && !marker.starts_with(CLEAN_SINCE))
 }
 
 pub(crate) fn last_run(disk: &DynDisk) -> Result<LastRun, log::DiskError> {
@@ -106,7 +106,7 @@ pub(crate) fn last_run(disk: &DynDisk) -> Result<LastRun, log::DiskError> {
     let topics = kafka_detection::refresh(disk)?;
     let boot = read(LAST_BOOT)?;
     let trust = if was_kafka(disk)? {
-        // It syncs everything before it says that it has stopped.
+        // Kafka syncs everything before it writes the marker.
         Trust::Stopped
     } else if boot != disk.boot_id().to_string().as_bytes() {
         Trust::PowerLost
@@ -115,7 +115,7 @@ pub(crate) fn last_run(disk: &DynDisk) -> Result<LastRun, log::DiskError> {
     } else {
         Trust::Killed
     };
-    // A checkpoint that cannot be read is as good as none: more is scanned.
+    // A malformed checkpoint counts as missing, so recovery scans more.
     let recovery_points = decode_offsets(&read(RECOVERY_POINTS)?).unwrap_or_default();
     let start_offsets = decode_offsets(&read(START_OFFSETS)?).unwrap_or_default();
     let cleaned = decode_offsets(&read(CLEANED)?).unwrap_or_default();
@@ -124,7 +124,7 @@ pub(crate) fn last_run(disk: &DynDisk) -> Result<LastRun, log::DiskError> {
     Ok(LastRun { trust, broker_epoch, recovery_points, start_offsets, cleaned, high_watermarks, topics })
 }
 
-/// From here on a crash is a crash: the mark of a clean stop goes before anything is written.
+/// Removes the clean shutdown marker. Must precede any write, so that a crash is detected.
 pub(crate) fn mark_running(disk: &DynDisk) -> Result<(), log::DiskError> {
     // Kafka's marker is trusted even after a reboot, so a power loss must not bring it back.
     let must_sync = was_kafka(disk)?;
@@ -132,9 +132,9 @@ pub(crate) fn mark_running(disk: &DynDisk) -> Result<(), log::DiskError> {
     if must_sync { disk.sync_folder("") } else { Ok(()) }
 }
 
-/// What a power loss left is recovered and durable: from here on the page cache is trusted. Before, a start that comes
-/// after this one must not trust it either. Durable only after a takeover: otherwise its loss just makes the next start
-/// trust less.
+/// Records that recovery is complete and durable, so that the next start may trust the page cache. Until then it must
+/// assume a power loss too. Synced only after a takeover: otherwise losing the file only makes the next start recover
+/// more.
 pub(crate) fn mark_recovered(disk: &DynDisk) -> Result<(), log::DiskError> {
     let ends_takeover = disk.exists(TAKEOVER_MARKER);
     let boot = disk.boot_id().to_string();
@@ -146,7 +146,7 @@ pub(crate) fn mark_recovered(disk: &DynDisk) -> Result<(), log::DiskError> {
     disk.write_small(LAST_BOOT, boot.as_bytes(), ends_takeover)
 }
 
-/// What a file says that has `ID NAME` in each line; none where it is not there.
+/// Parses a file of `ID NAME` lines. `None` if it is missing or unreadable.
 pub(crate) fn read_ids(disk: &DynDisk, name: &str) -> Option<BTreeMap<Text, Uuid>> {
     let bytes = disk.read_small(name, SMALL_FILE_BYTES_MAX).ok()?;
     let text = String::from_utf8_lossy(&bytes);
@@ -164,8 +164,8 @@ mod tests {
     #[test]
     fn the_broker_epoch_is_read_from_either_marker() {
         assert_eq!(marked_epoch(br#"{"version":0,"brokerEpoch":1207}"#), Some(1207));
-        assert_eq!(marked_epoch(&clean_mark(9)), Some(9));
-        assert_eq!([&clean_mark(-1)[..], CLEAN, b"", b"\"brokerEpoch\":"].map(marked_epoch), [None; 4]);
+        assert_eq!(marked_epoch(&clean_shutdown_marker(9)), Some(9));
+        assert_eq!([&clean_shutdown_marker(-1)[..], CLEAN, b"", b"\"brokerEpoch\":"].map(marked_epoch), [None; 4]);
     }
 
     #[test]

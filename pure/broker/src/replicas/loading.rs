@@ -4,7 +4,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::CheckpointRow;
 use crate::interface::{Level, LogFields, Message};
-use crate::replicas::metadata_updates::{Placed, folder};
+use crate::replicas::metadata_updates::{Placed, dir_name};
 use crate::replicas::partitions::{Hosted, State};
 use crate::replicas::{Replicas, mark_recovered};
 use log::{Disk, Identity, Log, Recovery, Report};
@@ -12,7 +12,7 @@ use replica::Replica;
 use std::sync::Arc;
 use types::{Offset, ShardId, TopicPartition};
 
-/// How long a folder of an earlier topic of the same name is waited for, and how often it is looked at.
+/// How long to wait for the directory of a deleted topic of the same name to disappear, and the polling interval.
 const NAME_WAIT_MS: u64 = 5_000;
 const NAME_RETRY_MS: u64 = 20;
 
@@ -38,9 +38,9 @@ impl Replicas {
         self.note_recovered(context);
     }
 
-    /// A partition that is not open yet: its log is here from an earlier run, or it is new.
+    /// Recovers the partition's log from an earlier run, or creates a new one.
     pub(super) fn open_partition(&mut self, context: &mut Context, place: Placed) {
-        let path = folder(&place.topic, place.partition.partition);
+        let path = dir_name(&place.topic, place.partition.partition);
         let mut found = Vec::new();
         if self.deleting.contains_key(&place.partition) {
             self.unnamed.entry(place.partition).or_insert(context.now.at);
@@ -50,12 +50,12 @@ impl Replicas {
             if !self.disk(directory).exists(&path) {
                 continue;
             }
-            // A disk that does not say is left to the opening, which says what is wrong with it and loses nothing.
-            let known = self.topic_of_folder(directory, &path).unwrap_or(Some(place.partition.topic));
+            // A read error is left to log recovery, which reports it and loses no data.
+            let known = self.stored_topic_id(directory, &path).unwrap_or(Some(place.partition.topic));
             if known.is_none_or(|topic| topic == place.partition.topic) {
                 found.push(directory);
             } else if self.is_opening || !self.waits_for_name(context, place.partition) {
-                self.put_aside(context, directory, &path);
+                self.rename_to_stray(context, directory, &path);
             } else {
                 return;
             }
@@ -64,7 +64,7 @@ impl Replicas {
         match self.choose_directory(context, place.partition, &found) {
             Some(directory) => {
                 for other in found.into_iter().filter(|other| *other != directory) {
-                    self.put_aside(context, other, &path);
+                    self.rename_to_stray(context, other, &path);
                 }
                 self.recover_partition(context, place, directory);
             }
@@ -75,8 +75,9 @@ impl Replicas {
         }
     }
 
-    /// Whether the folder of a new partition cannot be made yet: a deleted topic had that name, and the shard that had its
-    /// partition has not heard of that or still operations on its files. One that nobody removes is not waited for for long.
+    /// Whether a new partition must wait for its directory name: a deleted topic had it, and the shard that hosted that
+    /// partition has not applied the deletion or still has jobs on its files. The wait is bounded, in case nothing
+    /// removes the directory.
     fn waits_for_name(&mut self, context: &mut Context, partition: TopicPartition) -> bool {
         let since = *self.unnamed.entry(partition).or_insert(context.now.at);
         let waits = context.now.at < since.plus_ms(NAME_WAIT_MS);
@@ -97,9 +98,10 @@ impl Replicas {
         }
     }
 
-    /// A partition that is new here, unless it is where nothing can be read. Nothing is written before its first append.
+    /// Creates a replica, or an offline one if it may be in an offline directory. Nothing is written before the first
+    /// append.
     fn create_partition(&mut self, context: &mut Context, place: Placed) {
-        let path = folder(&place.topic, place.partition.partition);
+        let path = dir_name(&place.topic, place.partition.partition);
         let config = self.topic_config(context, place.partition.topic, &place.topic);
         let (directory, replica) = match self.place(context, place.partition) {
             Ok(directory) => {
@@ -139,7 +141,7 @@ impl Replicas {
     fn recover_partition(&mut self, context: &mut Context, place: Placed, directory: usize) {
         let index = place.partition.partition;
         let config = self.topic_config(context, place.partition.topic, &place.topic);
-        let identity = Identity { folder: folder(&place.topic, index).into(), topic: place.partition.topic };
+        let identity = Identity { folder: dir_name(&place.topic, index).into(), topic: place.partition.topic };
         let row = match self.partitions.hosted.get(&place.partition).filter(|hosted| hosted.directory == directory) {
             Some(reopened) => self.checkpoint_row(place.partition, reopened),
             None => self.directories[directory].last_run.row(directory, &place.topic, place.partition),
@@ -151,7 +153,7 @@ impl Replicas {
         context.start_job(JobFor::Partition(place.partition), Job::Recover(Box::new(recovery)));
     }
 
-    /// Opens again what could not be opened for want of space.
+    /// Retries the logs that failed to open on a full disk.
     pub(crate) fn reopen_partitions(&mut self, context: &mut Context) {
         for partition in std::mem::take(&mut self.reopen) {
             if let Some(Hosted { topic, directory, state: State::Open(_), .. }) = self.partitions.hosted.get(&partition)
@@ -245,7 +247,7 @@ impl Replicas {
         }
     }
 
-    /// Once nothing of the last run is left unread, what it left may be trusted.
+    /// Reports to shard 0 once all logs of the last run are recovered.
     pub(super) fn note_recovered(&mut self, context: &mut Context) {
         let is_loading = !self.has_image || self.is_opening || self.opening > 0 || !self.unrecovered.is_empty();
         self.recovered |= !is_loading;
@@ -260,7 +262,7 @@ impl Replicas {
         }
     }
 
-    /// A shard has recovered what it found; with the last one the page cache is trusted again.
+    /// Counts a recovered shard. After the last one, records that the next start may trust the page cache.
     pub(crate) fn shard_recovered(&mut self, context: &mut Context) {
         self.recovered_shards += 1;
         if self.recovered_shards < context.node.shards {

@@ -45,7 +45,7 @@ impl Replicas {
     }
 }
 
-/// The domain values of the log for a topic's configuration.
+/// Converts a topic's configuration to the log's.
 fn log_config(topic: &TopicConfig, live: &crate::interface::node::EffectiveSettings) -> log::Config {
     let ms = |value: i64| u64::try_from(value).unwrap_or(u64::MAX);
     let never = |value: i64| if value == i64::MAX { u64::MAX } else { ms(value) };

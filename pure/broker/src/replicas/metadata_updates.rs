@@ -15,7 +15,7 @@ use replica::{Following, Leadership};
 use std::collections::BTreeSet;
 use types::{ErrorCode, PartitionEpoch, PartitionIndex, Text, TopicId, TopicPartition};
 
-/// The file that ties a folder to its topic, and its size at the most.
+/// The file that holds a partition directory's topic id, and its maximum size.
 const PARTITION_METADATA: &str = "partition.metadata";
 const PARTITION_METADATA_BYTES_MAX: usize = 4 << 10;
 
@@ -30,14 +30,14 @@ pub(crate) struct Unapplied {
     updates: BTreeSet<TopicPartition>,
 }
 
-/// A partition of this shard as the image has it.
+/// A partition that the image assigns to this shard.
 pub(super) struct Placed {
     pub partition: TopicPartition,
     pub topic: Text,
 }
 
 impl Replicas {
-    /// Does what a change of the metadata asks of this shard's replicas; names the topics that are gone.
+    /// Applies a metadata delta to this shard's replicas. Returns the deleted topics.
     pub(crate) fn apply(&mut self, context: &mut Context, delta: &Delta) -> Vec<DeletedTopic> {
         if context.is_control_shard() {
             return Vec::new();
@@ -47,8 +47,8 @@ impl Replicas {
             let topics: Vec<TopicId> = self.partitions.configs.keys().copied().collect();
             topics.into_iter().for_each(|topic| self.configure_topic(context, topic));
         }
-        // Before the roles: a smaller ISR was decided by the `min.insync.replicas` of its time, and must not commit by an
-        // older one.
+        // Before the roles: a smaller ISR was decided under the `min.insync.replicas` of its time, and must not commit
+        // under an older value.
         for resource in delta.configs.iter().filter(|resource| resource.kind == ResourceKind::Topic) {
             if let Some(topic) = context.image.topic_by_name(&resource.name).map(|topic| topic.id) {
                 self.configure_topic(context, topic);
@@ -170,10 +170,10 @@ impl Replicas {
         }
     }
 
-    /// Leads or follows, as the image says.
+    /// Makes the replica leader or follower, according to the image.
     pub(crate) fn take_role(&mut self, context: &mut Context, partition: TopicPartition) {
         if self.is_held(partition) {
-            // It is taken when the replica is in its new place.
+            // The role is applied after the swap.
             return;
         }
         let must_catch_up = self.note_election(context, partition);
@@ -223,7 +223,7 @@ impl Replicas {
         self.consider_directory(context, partition);
     }
 
-    /// A coordinator lives where its partition is led.
+    /// A coordinator runs on the leader of its partition.
     fn coordinate(&mut self, context: &mut Context, partition: TopicPartition, led: bool, leads: bool) {
         let name = context.image.topic(partition.topic).map(|topic| &*topic.name);
         if led != leads && name.is_some_and(names::is_internal) {
@@ -231,8 +231,8 @@ impl Replicas {
         }
     }
 
-    pub(crate) fn topic_of_folder(&self, directory: usize, path: &str) -> Result<Option<TopicId>, DiskError> {
-        topic_of_folder(self.disk(directory), path)
+    pub(crate) fn stored_topic_id(&self, directory: usize, path: &str) -> Result<Option<TopicId>, DiskError> {
+        stored_topic_id(self.disk(directory), path)
     }
 }
 
@@ -240,13 +240,13 @@ fn has_replica(context: &Context, topic: &Topic, index: PartitionIndex) -> bool 
     topic.partition(index).is_some_and(|partition| partition.replicas.contains(&context.node.id))
 }
 
-/// A partition's folder, as Kafka names it.
-pub(crate) fn folder(topic: &str, index: PartitionIndex) -> String {
+/// Kafka's name for a partition's directory.
+pub(crate) fn dir_name(topic: &str, index: PartitionIndex) -> String {
     format!("{topic}-{index}")
 }
 
-/// The topic that a folder says it belongs to; none where it does not say. The error is a disk that could not be read.
-pub(crate) fn topic_of_folder(disk: &DynDisk, path: &str) -> Result<Option<TopicId>, DiskError> {
+/// The topic id in a directory's `partition.metadata`. `None` if the file is missing or malformed.
+pub(crate) fn stored_topic_id(disk: &DynDisk, path: &str) -> Result<Option<TopicId>, DiskError> {
     match read_partition_metadata(disk, path) {
         Ok(bytes) => Ok(decode_partition_metadata(&bytes)),
         Err(error) if error.kind == ErrorKind::NotFound => Ok(None),

@@ -13,10 +13,10 @@ use types::{Offset, Text, TopicPartition};
 impl Replicas {
     pub(crate) fn partition_metrics(&self, context: &Context) -> Vec<PartitionMetrics> {
         let led = |partition: TopicPartition, replica: &Replica| {
-            let known = context.image.partition(partition).filter(|_| replica.is_leader())?;
-            let least = replica.log().map_or(1, |log| log.config().min_insync_replicas as usize);
-            let (replicas, in_sync) = (known.replicas.len(), known.isr.len());
-            Some(LeaderMetrics { replicas, in_sync, min_in_sync: least.min(replicas) })
+            let state = context.image.partition(partition).filter(|_| replica.is_leader())?;
+            let min_isr = replica.log().map_or(1, |log| log.config().min_insync_replicas as usize);
+            let (replicas, in_sync) = (state.replicas.len(), state.isr.len());
+            Some(LeaderMetrics { replicas, in_sync, min_in_sync: min_isr.min(replicas) })
         };
         let metrics = |(partition, topic, replica): (TopicPartition, &Text, &Replica)| PartitionMetrics {
             topic: topic.clone(),
@@ -58,7 +58,7 @@ impl Replicas {
         self.directories.iter().enumerate().map(metrics).collect()
     }
 
-    /// How often replicas left or joined the ISR of what is led here.
+    /// Counts the ISR shrinks and expansions of the partitions that this shard leads.
     pub(crate) fn count_isr_changes(&self, context: &mut Context, last: &Image, delta: &Delta) {
         for (topic, change) in &delta.topics {
             let TopicChange::Changed(partitions) = change else { continue };

@@ -27,10 +27,10 @@ mod txn_verification;
 
 pub use directories::Missing;
 pub(crate) use directories::{Directory, METADATA_DIR};
-pub(crate) use directory_moves::FUTURE_FOLDER;
+pub(crate) use directory_moves::FUTURE_DIR_SUFFIX;
 pub(crate) use last_run::*;
-pub(crate) use metadata_updates::topic_of_folder;
-pub(crate) use strays::put_aside;
+pub(crate) use metadata_updates::stored_topic_id;
+pub(crate) use strays::rename_to_stray;
 
 use crate::context::Context;
 use backpressure::Backpressure;
@@ -54,21 +54,21 @@ use types::{ErrorCode, Instant, NodeId, ProducerId, Text, TopicPartition};
 
 pub(crate) struct Replicas {
     directories: Arc<Vec<Directory>>,
-    /// Those whose disk was not there at the start, or has failed since.
+    /// The log directories that were missing at startup or have failed since.
     failed: BTreeSet<usize>,
     assignments: Assignments,
-    /// Replicas on their way to another directory.
+    /// Moves between log directories.
     moves: BTreeMap<TopicPartition, Move>,
-    /// What an earlier run left of such, until its replica is open.
+    /// Future replicas from an earlier run, until their current replicas are open.
     futures: BTreeMap<TopicPartition, Found>,
-    /// Where replicas are to be made that are not here yet; partitions that are in the image.
+    /// The requested log directories of partitions that are in the image but not hosted here yet.
     preferred: BTreeMap<TopicPartition, usize>,
     partitions: Partitions,
     verifications: TxnVerifications,
     changes: Changes,
     pub follower_sessions: FollowerSessions,
     degraded: Degraded,
-    /// Led partitions whose followers were heard of.
+    /// Leaders whose ISR needs a check, usually because a follower fetched.
     followed: BTreeSet<TopicPartition>,
     throttles: Throttles,
     space: DiskSpace,
@@ -78,25 +78,25 @@ pub(crate) struct Replicas {
     has_image: bool,
     /// The partitions of the first image are being opened.
     is_opening: bool,
-    /// Logs that are being opened.
+    /// The number of logs that are being opened.
     opening: usize,
-    /// The disk has refused a write and has not taken one since.
+    /// The disk rejected a write and has not accepted one since.
     refusing_writes: bool,
-    /// Partitions whose going offline has been told.
+    /// Offline partitions whose failure has been logged.
     offline: BTreeSet<TopicPartition>,
     /// Partitions that could not be recovered.
     unrecovered: BTreeSet<TopicPartition>,
-    /// All that was found at the start has been recovered.
+    /// All logs found at startup are recovered.
     recovered: bool,
     /// Shard 0 knows that the next start need not assume a power loss for this shard's replicas.
     has_reported_recovery: bool,
-    /// On shard 0: how many shards have recovered all of theirs.
+    /// On shard 0: the number of shards that have finished recovery.
     recovered_shards: u16,
-    /// Partitions that a full disk kept from being opened.
+    /// Partitions that failed to open because the disk was full.
     reopen: BTreeSet<TopicPartition>,
-    /// Folders of partitions that are gone, which jobs still name.
+    /// The directories of dropped partitions that jobs still refer to.
     deleting: BTreeMap<TopicPartition, Found>,
-    /// Partitions whose folder's name another still has, and since when they wait for it.
+    /// Partitions whose directory name is still in use, and since when they have waited.
     unnamed: BTreeMap<TopicPartition, Instant>,
     /// When the last early checkpoint was or is due. It covers all changes before then.
     checkpoint_due: Option<Instant>,
@@ -114,17 +114,17 @@ pub(crate) struct Replicas {
 /// A change that other modules must react to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// It follows this leader from now on, or nobody.
+    /// The partition now follows this leader, or none.
     Follows { partition: TopicPartition, leader: Option<NodeId> },
     /// A follower may fetch again: it has synced what it must acknowledge, or its disk is no longer congested.
     MayFetch(TopicPartition),
-    /// This shard leads a partition of coordinators' records now, or no longer.
+    /// This shard gained or lost the leadership of an internal topic's partition.
     Coordinates { partition: TopicPartition, leads: bool },
-    /// A marker ended the transaction of a producer in a partition of groups' offsets.
+    /// A marker ended a producer's transaction in a partition of `__consumer_offsets`.
     Marked { partition: TopicPartition, producer: ProducerId, commit: bool },
-    /// A waiter that is none of these replicas' own has fired.
+    /// A waiter of another module has fired.
     Fired { waiter: u64, code: ErrorCode },
-    /// The disk of a log directory cannot be used any more.
+    /// A log directory went offline.
     DirectoryFailed,
 }
 
@@ -170,12 +170,12 @@ impl Replicas {
         }
     }
 
-    /// The replica, whatever its role, where its log is open.
+    /// The replica in any role, if its log is open.
     pub fn get(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
         self.partitions.replica(partition)
     }
 
-    /// The replica, where this shard leads the partition and its log is open.
+    /// The replica, if this shard leads the partition and its log is open.
     pub fn leader(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
         self.partitions.leader(partition)
     }
@@ -198,17 +198,17 @@ impl Replicas {
         Some(replica)
     }
 
-    /// Led partitions whose followers were heard of since this was asked last.
+    /// Takes the leaders whose ISR needs a check.
     pub fn take_followed(&mut self) -> BTreeSet<TopicPartition> {
         std::mem::take(&mut self.followed)
     }
 
-    /// All that was found at the start has been recovered.
+    /// Whether all logs found at startup are recovered.
     pub fn has_recovered(&self) -> bool {
         self.recovered
     }
 
-    /// Where the log directories are, by their numbers.
+    /// The paths of the log directories, in index order.
     pub fn paths(&self) -> impl ExactSizeIterator<Item = &Text> {
         self.directories.iter().map(|directory| &directory.path)
     }
@@ -217,7 +217,6 @@ impl Replicas {
         !self.events.is_empty()
     }
 
-    /// What happened since this was asked last.
     pub fn take_events(&mut self) -> Vec<Event> {
         std::mem::take(&mut self.events)
     }

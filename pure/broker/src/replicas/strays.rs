@@ -5,13 +5,13 @@ use crate::context::Context;
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
 use crate::replicas::Replicas;
-use crate::replicas::directory_moves::suffixed_folder;
+use crate::replicas::directory_moves::suffixed_dir_name;
 use crate::replicas::interrupted_moves::original_name;
 use log::{Disk, DynDisk};
 use metadata::names::CLUSTER_METADATA;
 use types::{PartitionIndex, ShardId, TopicPartition};
 
-const STRAY_FOLDER: &str = "-stray";
+const STRAY_DIR_SUFFIX: &str = "-stray";
 /// How many directories the health warning names.
 const NAMED_MAX: usize = 3;
 
@@ -24,13 +24,13 @@ impl Replicas {
         }
         for directory in self.online_directories().collect::<Vec<_>>() {
             for name in self.disk(directory).list("").unwrap_or_default() {
-                let original = name.strip_suffix(STRAY_FOLDER).and_then(|stem| Some(stem.rsplit_once('.')?.0));
-                let Some((topic, index)) = parse_folder(original.unwrap_or(&name)) else { continue };
+                let original = name.strip_suffix(STRAY_DIR_SUFFIX).and_then(|stem| Some(stem.rsplit_once('.')?.0));
+                let Some((topic, index)) = parse_dir_name(original.unwrap_or(&name)) else { continue };
                 // If the name is assigned here under another topic id, opening that partition renames the directory.
                 let partition = context.image.topic_by_name(topic).and_then(|topic| topic.partition(index));
                 let is_assigned = partition.is_some_and(|partition| partition.replicas.contains(&context.node.id));
                 let is_in_use = original.is_none() && (is_assigned || topic == CLUSTER_METADATA);
-                if is_in_use || self.shard_of_folder(context, directory, &name, index) != Some(context.me) {
+                if is_in_use || self.shard_of_dir(context, directory, &name, index) != Some(context.me) {
                     continue;
                 }
                 if original.is_some() {
@@ -38,21 +38,21 @@ impl Replicas {
                     context.log(Level::Warn, format!("found the stray replica {path}; delete it if it is not needed"));
                     self.strays.insert((directory, name));
                 } else {
-                    self.put_aside(context, directory, &name);
+                    self.rename_to_stray(context, directory, &name);
                 }
             }
         }
     }
 
     /// The shard that would host a directory; no other can be creating it. `None` if it is unreadable or holds no log.
-    fn shard_of_folder(
+    fn shard_of_dir(
         &self,
         context: &Context,
         directory: usize,
         name: &str,
         partition: PartitionIndex,
     ) -> Option<ShardId> {
-        match self.topic_of_folder(directory, name).ok()? {
+        match self.stored_topic_id(directory, name).ok()? {
             Some(topic) => Some(context.node.shard_of(TopicPartition { topic, partition })),
             None => self
                 .disk(directory)
@@ -64,11 +64,11 @@ impl Replicas {
         }
     }
 
-    pub(super) fn put_aside(&mut self, context: &mut Context, directory: usize, path: &str) {
+    pub(super) fn rename_to_stray(&mut self, context: &mut Context, directory: usize, path: &str) {
         let unique = context.rng.next_u64();
-        let (level, text) = put_aside(self.disk(directory), path, unique);
+        let (level, text) = rename_to_stray(self.disk(directory), path, unique);
         context.log(level, text);
-        self.strays.insert((directory, stray_folder(path, unique)));
+        self.strays.insert((directory, stray_dir_name(path, unique)));
     }
 
     /// A warning until the operator has removed the directories.
@@ -85,14 +85,14 @@ impl Replicas {
 }
 
 /// Splits a directory name of the form `TOPIC-PARTITION`.
-pub(super) fn parse_folder(name: &str) -> Option<(&str, PartitionIndex)> {
+pub(super) fn parse_dir_name(name: &str) -> Option<(&str, PartitionIndex)> {
     let (topic, index) = name.rsplit_once('-')?;
     Some((topic, PartitionIndex(index.parse().ok()?)))
 }
 
 /// Renames a partition directory to a stray. Returns the line to log.
-pub(crate) fn put_aside(disk: &DynDisk, path: &str, unique: u64) -> (Level, String) {
-    let stray = stray_folder(path, unique);
+pub(crate) fn rename_to_stray(disk: &DynDisk, path: &str, unique: u64) -> (Level, String) {
+    let stray = stray_dir_name(path, unique);
     match disk.rename(path, &stray) {
         Ok(()) => {
             let stray = disk.describe(&stray);
@@ -107,8 +107,8 @@ pub(crate) fn put_aside(disk: &DynDisk, path: &str, unique: u64) -> (Level, Stri
     }
 }
 
-fn stray_folder(path: &str, unique: u64) -> String {
+fn stray_dir_name(path: &str, unique: u64) -> String {
     let path = original_name(path).unwrap_or(path);
     let (topic, index) = path.rsplit_once('-').unwrap_or((path, "0"));
-    suffixed_folder(topic, &format!("-{index}.{unique:016x}{STRAY_FOLDER}"))
+    suffixed_dir_name(topic, &format!("-{index}.{unique:016x}{STRAY_DIR_SUFFIX}"))
 }

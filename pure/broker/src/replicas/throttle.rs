@@ -11,11 +11,11 @@ use metadata::{Image, Partition};
 use std::collections::{BTreeSet, VecDeque};
 use types::{Instant, NodeId, PartitionIndex, TopicPartition};
 
-/// The rate that is none, as Kafka's defaults have it.
+/// Kafka's default rate, which means no limit.
 const UNLIMITED: u64 = i64::MAX.unsigned_abs();
 const MOVES_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
-/// What one shard may send to followers, and take in from leaders.
+/// One shard's throttles.
 #[derive(Debug, Default)]
 pub(crate) struct Throttles {
     pub leader: Throttle,
@@ -23,10 +23,10 @@ pub(crate) struct Throttles {
     pub moves: MoveThrottle,
 }
 
-/// How fast replicas may move between log directories; each shard has an equal part of the broker's rate.
+/// Limits moves between log directories. Each shard has an equal share of the broker's rate.
 #[derive(Debug, Default)]
 pub(crate) struct MoveThrottle {
-    /// Bytes in a second; none where there is no limit.
+    /// Bytes per second. `None` if unlimited.
     rate: Option<u64>,
     window: Window,
 }
@@ -45,7 +45,7 @@ impl MoveThrottle {
 
 #[derive(Debug, Default)]
 pub(crate) struct Throttle {
-    /// Bytes in a second; none where nothing is throttled.
+    /// Bytes per second. `None` if nothing is throttled.
     rate: Option<u64>,
     replicas: BTreeSet<TopicPartition>,
     window: Window,
@@ -57,13 +57,13 @@ impl Throttle {
         self.rate.is_some()
     }
 
-    /// How many bytes of a partition may be copied now, if it is not in sync; none where it is not throttled.
+    /// How many bytes of an out-of-sync replica may be replicated now. `None` if it is not throttled.
     pub fn left(&self, now: Instant, partition: TopicPartition) -> Option<u64> {
         let rate = self.rate.filter(|_| self.replicas.contains(&partition))?;
         Some(self.window.left(now, rate))
     }
 
-    /// Bytes of a partition were copied.
+    /// Counts replicated bytes.
     pub fn record(&mut self, now: Instant, partition: TopicPartition, bytes: u64) {
         if bytes > 0 && self.rate.is_some() && self.replicas.contains(&partition) {
             self.window.add(now, bytes);
@@ -71,17 +71,17 @@ impl Throttle {
     }
 
     fn set(&mut self, rate: u64, candidates: Vec<Candidate>, all_lagging: u64) {
-        let lagging = candidates.iter().filter(|known| known.lags).count() as u64;
+        let lagging = candidates.iter().filter(|candidate| candidate.lags).count() as u64;
         let share = u128::from(rate) * u128::from(lagging) / u128::from(all_lagging.max(1));
         self.rate = Some(u64::try_from(share).expect("a part of a rate"));
-        self.replicas = candidates.into_iter().map(|known| known.partition).collect();
+        self.replicas = candidates.into_iter().map(|candidate| candidate.partition).collect();
     }
 }
 
-/// Bytes of the last moments, averaged as Kafka does: over the time since the oldest of them, but at least one sample.
+/// A sampled byte rate, averaged as in Kafka: over the time since the oldest sample, but at least one sample's length.
 #[derive(Debug)]
 struct Window {
-    /// When each began, and its bytes.
+    /// The start time and bytes of each sample.
     samples: VecDeque<(Instant, u64)>,
     sample_ms: u64,
     count: usize,
@@ -96,28 +96,28 @@ impl Default for Window {
 impl Window {
     fn left(&self, now: Instant, rate: u64) -> u64 {
         let lives = |sample: &&(Instant, u64)| self.lives(now, sample.0);
-        let oldest = self.samples.iter().find(lives).map_or(now, |(began, _)| *began);
+        let oldest = self.samples.iter().find(lives).map_or(now, |(start, _)| *start);
         let elapsed_ms = now.ms_since(oldest).max(self.sample_ms);
         let used: u64 = self.samples.iter().filter(lives).map(|(_, bytes)| bytes).sum();
         let allowed = u128::from(rate) * u128::from(elapsed_ms) / 1000;
         u64::try_from(allowed.saturating_sub(u128::from(used))).unwrap_or(u64::MAX)
     }
 
-    fn lives(&self, now: Instant, began: Instant) -> bool {
-        now.ms_since(began) < self.sample_ms.saturating_mul(self.count as u64)
+    fn lives(&self, now: Instant, start: Instant) -> bool {
+        now.ms_since(start) < self.sample_ms.saturating_mul(self.count as u64)
     }
 
     fn add(&mut self, now: Instant, bytes: u64) {
-        while self.samples.front().is_some_and(|(began, _)| !self.lives(now, *began)) {
+        while self.samples.front().is_some_and(|(start, _)| !self.lives(now, *start)) {
             self.samples.pop_front();
         }
-        match self.samples.back_mut().filter(|(began, _)| now.ms_since(*began) < self.sample_ms) {
+        match self.samples.back_mut().filter(|(start, _)| now.ms_since(*start) < self.sample_ms) {
             Some((_, sum)) => *sum += bytes,
             None => self.samples.push_back((now, bytes)),
         }
     }
 
-    /// Bytes that were counted did not leave after all.
+    /// Subtracts bytes that were counted but not sent.
     fn take_back(&mut self, mut bytes: u64) {
         for (_, sum) in self.samples.iter_mut().rev() {
             let part = bytes.min(*sum);
@@ -130,12 +130,12 @@ impl Window {
 /// A throttled replica.
 struct Candidate {
     partition: TopicPartition,
-    /// Somebody is not in sync, so that it is of use to give it a share.
+    /// A replica is out of sync, so the partition gets a share of the rate.
     lags: bool,
 }
 
 impl Replicas {
-    /// The image or the settings have changed.
+    /// Recomputes the throttles after a change of the image or the settings.
     pub(crate) fn set_throttles(&mut self, context: &mut Context) {
         let (me, image) = (context.node.id, context.image.clone());
         let sends = |of: &Partition| (of.leader == Some(me)).then(|| of.replicas.iter().any(|id| !of.isr.contains(id)));
@@ -146,9 +146,9 @@ impl Replicas {
         let moves =
             (context.settings.unsigned(MOVES_RATE), self.samples(context, "alter.log.dirs.replication.quota.window"));
         let shards = u64::from(context.node.data_shard_count());
-        let pace = &mut self.throttles.moves;
-        pace.rate = (moves.0 != UNLIMITED).then(|| moves.0.div_ceil(shards));
-        (pace.window.sample_ms, pace.window.count) = moves.1;
+        let move_throttle = &mut self.throttles.moves;
+        move_throttle.rate = (moves.0 != UNLIMITED).then(|| moves.0.div_ceil(shards));
+        (move_throttle.window.sample_ms, move_throttle.window.count) = moves.1;
         let throttles = &mut self.throttles;
         for (throttle, found) in [(&mut throttles.leader, leader), (&mut throttles.follower, follower)] {
             (throttle.window.sample_ms, throttle.window.count) = samples;
@@ -159,30 +159,30 @@ impl Replicas {
         }
     }
 
-    /// Whether anything is held back that this shard sends to followers.
+    /// Whether the leader throttle is active on this shard.
     pub(crate) fn is_sending_throttled(&self) -> bool {
         self.throttles.leader.is_on()
     }
 
-    /// How many bytes of a partition may be taken in now, if it is not in sync; none where it is not held back.
+    /// How many bytes an out-of-sync follower may fetch now. `None` if it is not throttled.
     pub(crate) fn may_take(&self, now: Instant, partition: TopicPartition) -> Option<u64> {
         self.throttles.follower.left(now, partition)
     }
 
-    /// Bytes of a partition were taken in.
+    /// Counts fetched bytes against the follower throttle.
     pub(crate) fn note_taken(&mut self, now: Instant, partition: TopicPartition, bytes: u64) {
         self.throttles.follower.record(now, partition, bytes);
     }
 
-    /// How long each sample of a rate is, and how many count.
+    /// The length and number of a rate's samples.
     fn samples(&self, context: &Context, prefix: &str) -> (u64, usize) {
         let size_ms = context.settings.unsigned(&format!("{prefix}.size.seconds")).saturating_mul(1000);
         let count = context.settings.unsigned(&format!("{prefix}.num"));
         (size_ms, usize::try_from(count).unwrap_or(usize::MAX))
     }
 
-    /// The rate of this broker, the throttled replicas of this shard, and how many of all shards lag; none where nothing is
-    /// throttled. `role` says whether a partition counts, and whether it lags.
+    /// The broker's rate, this shard's throttled replicas, and the number of lagging ones on all shards. `None` if
+    /// nothing is throttled. `role` returns whether a partition lags, or `None` if it does not count.
     fn throttled(
         &self,
         context: &Context,
@@ -200,8 +200,8 @@ impl Replicas {
             let Some(topic) = image.topic_by_name(&resource.name).filter(|_| listed != ThrottledReplicas::None) else {
                 continue;
             };
-            for (index, known) in (0..).map(PartitionIndex).zip(&topic.partitions) {
-                let Some(lags) = role(known).filter(|_| listed.contains(index, context.node.id)) else {
+            for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+                let Some(lags) = role(state).filter(|_| listed.contains(index, context.node.id)) else {
                     continue;
                 };
                 let partition = TopicPartition { topic: topic.id, partition: index };
@@ -214,7 +214,7 @@ impl Replicas {
         (!found.is_empty() || lagging > 0).then_some((rate, found, lagging))
     }
 
-    /// How many bytes a follower may be sent of a partition; none where it is not held back.
+    /// How many bytes of a partition may be sent to a follower. `None` if it is not throttled.
     pub(crate) fn may_send(
         &mut self,
         context: &mut Context,
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_is_averaged_over_the_samples_that_live() {
+    fn a_rate_is_averaged_over_unexpired_samples() {
         let mut window = Window { samples: VecDeque::new(), sample_ms: 1000, count: 3 };
         let left = |window: &Window, ms| window.left(at_ms(ms), 100);
         assert_eq!(left(&window, 0), 100, "one sample at least counts as time that has passed");
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_copied_at_every_chance_is_no_more_than_the_rate() {
+    fn a_greedy_sender_does_not_exceed_the_rate() {
         let mut window = Window::default();
         let mut sent = 0;
         for ms in (0..60_000).step_by(50) {

@@ -14,35 +14,35 @@ use replica::{IsrProposal, IsrState};
 use std::collections::BTreeMap;
 use types::{BrokerEpoch, ErrorCode, Instant, NodeId, PartitionEpoch, TopicPartition};
 
-/// How soon a proposal that could not be brought before a controller is brought again.
+/// The backoff after a failed proposal.
 const RETRY_MS: u64 = 100;
 
 #[derive(Default)]
 pub(crate) struct Proposals {
-    standing: BTreeMap<TopicPartition, IsrProposal>,
-    asking: bool,
+    pending: BTreeMap<TopicPartition, IsrProposal>,
+    in_flight: bool,
     /// When all ISRs are checked next.
     check_at: Option<Instant>,
 }
 
 impl Replication {
-    /// A leader's followers may have come or gone: asks it whether its ISR should change.
+    /// Queues a proposal if the leader's ISR should shrink or expand.
     pub(crate) fn consider_isr(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
         let now = context.now.at;
         let lag_max_ms = context.settings.unsigned("replica.lag.time.max.ms");
         let image = &context.image;
-        let Some(known) = image.partition(partition) else {
+        let Some(state) = image.partition(partition) else {
             return;
         };
-        let run_of = |id: NodeId| {
-            let eligible = image.broker(id).filter(|broker| broker.is_alive() && broker.has_directory(known));
+        let epoch_of = |id: NodeId| {
+            let eligible = image.broker(id).filter(|broker| broker.is_alive() && broker.has_directory(state));
             eligible.map(|broker| BrokerEpoch(broker.epoch))
         };
         let Some(replica) = replicas.for_isr_check(partition) else {
             return;
         };
-        if let Some(proposal) = replica.isr_proposal(now, lag_max_ms, run_of) {
-            self.proposals.standing.insert(partition, proposal);
+        if let Some(proposal) = replica.isr_proposal(now, lag_max_ms, epoch_of) {
+            self.proposals.pending.insert(partition, proposal);
         }
     }
 
@@ -57,35 +57,35 @@ impl Replication {
         context.reset_timer(&mut self.proposals.check_at, context.now.at.plus_ms(after_ms), Deadline::Isr);
     }
 
-    /// What is to be brought before the controller now.
+    /// The proposals for the next AlterPartition request.
     pub(crate) fn next_proposals(&mut self, context: &mut Context) -> Option<Vec<(TopicPartition, IsrProposal)>> {
-        if self.proposals.asking || self.proposals.standing.is_empty() || context.stopping {
+        if self.proposals.in_flight || self.proposals.pending.is_empty() || context.stopping {
             return None;
         }
-        self.proposals.asking = true;
-        Some(std::mem::take(&mut self.proposals.standing).into_iter().collect())
+        self.proposals.in_flight = true;
+        Some(std::mem::take(&mut self.proposals.pending).into_iter().collect())
     }
 
     pub(crate) fn proposed(
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        asked: Vec<(TopicPartition, IsrProposal)>,
+        sent: Vec<(TopicPartition, IsrProposal)>,
         outcome: Outcome,
     ) {
-        self.proposals.asking = false;
-        let mut answers: BTreeMap<TopicPartition, _> = match outcome {
-            Outcome::Controller(Reply::AlterPartition(Ok(answers))) => answers.into_iter().collect(),
+        self.proposals.in_flight = false;
+        let mut results: BTreeMap<TopicPartition, _> = match outcome {
+            Outcome::Controller(Reply::AlterPartition(Ok(results))) => results.into_iter().collect(),
             other => {
                 let code = other.into_failure().0;
-                asked.iter().map(|(partition, _)| (*partition, Err(code))).collect()
+                sent.iter().map(|(partition, _)| (*partition, Err(code))).collect()
             }
         };
         let mut again = false;
-        for (partition, proposal) in asked {
-            let answer = answers.remove(&partition).unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT));
-            again |= answer.is_err();
-            self.take_isr(context, replicas, partition, &proposal, answer);
+        for (partition, proposal) in sent {
+            let result = results.remove(&partition).unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT));
+            again |= result.is_err();
+            self.take_isr(context, replicas, partition, &proposal, result);
         }
         let retry_at = context.now.at.plus_ms(RETRY_MS);
         if again && self.proposals.check_at.is_none_or(|at| at > retry_at) {
@@ -99,17 +99,17 @@ impl Replication {
         replicas: &mut Replicas,
         partition: TopicPartition,
         proposal: &IsrProposal,
-        answer: Result<PartitionState, ErrorCode>,
+        result: Result<PartitionState, ErrorCode>,
     ) {
         let now = context.now.at;
-        if let Err(code) = &answer {
+        if let Err(code) = &result {
             let text = format!("{}: ISR change failed: {code}", context.title(partition));
             context.log_about(context.about(partition), Level::Debug, text);
         }
         let Some(replica) = replicas.get(partition) else {
             return;
         };
-        let state = answer.map(|state| IsrState {
+        let state = result.map(|state| IsrState {
             isr: state.isr,
             leader_epoch: state.leader_epoch,
             partition_epoch: PartitionEpoch(state.partition_epoch),

@@ -15,13 +15,13 @@ use types::{Instant, NodeId};
 
 #[derive(Default)]
 pub(crate) struct Replication {
-    /// Replicas that follow, by the broker of their leaders.
+    /// By leader.
     fetchers: BTreeMap<NodeId, Fetcher>,
     wake_fetchers: BTreeSet<NodeId>,
     ranges: Vec<Range>,
     proposals: Proposals,
-    /// Brokers that may be gone, and until when they are not named as leaders; at most one entry for each broker.
+    /// Brokers that may be down, and until when they are not reported as leaders.
     suspected: BTreeMap<NodeId, Instant>,
-    /// Brokers that were alive a moment ago, and until when clients are told of them all the same.
+    /// Brokers that were just fenced or began to shut down, and until when Metadata responses still list them.
     left: BTreeMap<NodeId, Instant>,
 }

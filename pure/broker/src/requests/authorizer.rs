@@ -14,17 +14,17 @@ use std::sync::Arc;
 use types::Text;
 use types::codec::{Reader, Writer};
 
-/// Refusals that are told of one by one; of more at once only their number is.
-const TOLD_AT_ONCE: usize = 20;
+/// The most denials that are logged per input. Further ones are only counted.
+const LOGGED_DENIALS_MAX: usize = 20;
 
 /// The principal and host that ACLs are matched against.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Requester {
     /// `User:alice`.
     pub principal: Text,
-    /// The address that they come from, as Java writes it.
+    /// The client's address, in Java's format.
     pub host: Text,
-    /// It has logged in with a delegation token.
+    /// It authenticated with a delegation token.
     pub by_token: bool,
 }
 
@@ -37,7 +37,7 @@ impl Requester {
         Requester { principal, host: Text::from(host), by_token: false }
     }
 
-    /// The principal as Kafka's brokers tell it each other: its type and its name, behind the version of that format.
+    /// Serializes the principal as Kafka does for an Envelope: the format version, then its type and name.
     pub fn encode_principal(&self) -> Bytes {
         let (kind, name) = self.principal.split_once(':').unwrap_or_default();
         let mut writer = Writer::default();
@@ -45,12 +45,12 @@ impl Requester {
         writer.text(true, kind);
         writer.text(true, name);
         writer.bool(self.by_token);
-        // Nothing else is said.
+        // No tagged fields.
         writer.uvarint(0);
         writer.buffer.freeze()
     }
 
-    /// Who asked another node, from where, by what that node has written.
+    /// The original requester, from the principal and address in an Envelope.
     pub fn from_envelope(principal: Bytes, address: &[u8]) -> Option<Requester> {
         let mut reader = Reader::new(principal);
         if reader.i16().ok()? != 0 {
@@ -65,7 +65,7 @@ impl Requester {
     }
 }
 
-/// Something that may be allowed or not. Without a name it is about any resource of the type.
+/// An operation to authorize. Without a name it covers any resource of the type.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Action {
     pub operation: Operation,
@@ -78,14 +78,14 @@ type Check = (Arc<Requester>, Action, bool);
 
 #[derive(Default)]
 pub(crate) struct AuthorizationCache {
-    /// None where everybody may do everything.
+    /// `None` if authorization is disabled.
     authorizer: Option<Authorizer>,
-    /// Which events an operator wants to read of.
+    /// The events to audit.
     pub wanted: Option<AuditFilter>,
     events: RefCell<Vec<AuditEvent>>,
     known: RefCell<Cache<Check, bool>>,
     refused: RefCell<Vec<String>>,
-    untold: RefCell<usize>,
+    unlogged_denials: RefCell<usize>,
 }
 
 impl AuthorizationCache {
@@ -93,12 +93,12 @@ impl AuthorizationCache {
         AuthorizationCache { authorizer, wanted, ..AuthorizationCache::default() }
     }
 
-    /// Whether it matters who asks.
+    /// Whether authorization or auditing is enabled.
     pub fn is_enabled(&self) -> bool {
         self.authorizer.is_some() || self.wanted.is_some()
     }
 
-    /// Something happened that an operator may want to read of.
+    /// Queues an audit event.
     pub fn note_event(&self, event: AuditEvent) {
         self.events.borrow_mut().push(event);
     }
@@ -117,7 +117,7 @@ impl AuthorizationCache {
         Some(AuditEvent { principal, host, client: None, deed })
     }
 
-    /// Whether they may do everything, whatever the rules are.
+    /// Whether the principal is allowed everything, regardless of ACLs.
     pub fn trusts(&self, principal: &Text) -> bool {
         self.authorizer.as_ref().is_none_or(|known| known.super_users.contains(principal))
     }
@@ -126,59 +126,59 @@ impl AuthorizationCache {
         self.authorizer.as_ref()
     }
 
-    /// The rules have changed.
+    /// Clears the cache after an ACL change.
     pub fn forget(&mut self) {
         self.known.get_mut().clear();
     }
 
-    /// Whether they may, and whether that had to be found out. A refusal is told of once, unless nobody asked for this very
-    /// thing (`quietly`).
-    pub fn allows(&self, image: &Image, requester: &Arc<Requester>, act: Action, quietly: bool) -> (bool, bool) {
+    /// Returns whether the action is allowed, and whether that was a cache miss. A denial is logged once, unless the
+    /// client did not name the resource itself (`quietly`).
+    pub fn allows(&self, image: &Image, requester: &Arc<Requester>, action: Action, quietly: bool) -> (bool, bool) {
         if !self.is_enabled() {
             return (true, false);
         }
-        let asked = (requester.clone(), act, quietly);
-        if let Some(known) = self.known.borrow().get(&asked) {
+        let key = (requester.clone(), action, quietly);
+        if let Some(known) = self.known.borrow().get(&key) {
             return (known, false);
         }
-        let (requester, act, _) = asked;
+        let (requester, action, _) = key;
         let question = |name| Question {
             principal: &requester.principal,
             host: &requester.host,
-            operation: act.operation,
-            resource: act.resource,
+            operation: action.operation,
+            resource: action.resource,
             name,
         };
-        let allowed = match (&self.authorizer, &act.name) {
+        let allowed = match (&self.authorizer, &action.name) {
             (None, _) => true,
             (Some(authorizer), Some(name)) => authorizer.decide(image.rules(), &question(name)).is_allowed(),
             (Some(authorizer), None) => authorizer.allows_any(image.rules(), &question("")),
         };
         if !allowed && !quietly {
-            self.note(&requester, &act);
+            self.note(&requester, &action);
         }
-        let name_bytes = requester.principal.len() + act.name.as_ref().map_or(0, |name| name.len());
-        // A name that is a part of a request would keep all of it.
-        let act = Action { name: act.name.as_ref().map(Text::detached), ..act };
-        self.known.borrow_mut().insert((requester, act, quietly), allowed, name_bytes);
+        let name_bytes = requester.principal.len() + action.name.as_ref().map_or(0, |name| name.len());
+        // A name that is a slice of a request would keep the whole request in memory.
+        let action = Action { name: action.name.as_ref().map(Text::detached), ..action };
+        self.known.borrow_mut().insert((requester, action, quietly), allowed, name_bytes);
         (allowed, true)
     }
 
-    fn note(&self, requester: &Requester, act: &Action) {
+    fn note(&self, requester: &Requester, action: &Action) {
         let mut refused = self.refused.borrow_mut();
-        if refused.len() >= TOLD_AT_ONCE {
-            *self.untold.borrow_mut() += 1;
+        if refused.len() >= LOGGED_DENIALS_MAX {
+            *self.unlogged_denials.borrow_mut() += 1;
             return;
         }
-        let name = act.name.as_deref().unwrap_or("(any)");
-        let (operation, resource) = (act.operation.name(), act.resource.name());
+        let name = action.name.as_deref().unwrap_or("(any)");
+        let (operation, resource) = (action.operation.name(), action.resource.name());
         refused.push(format!(
             "authorization failed: {} at {} is denied {operation} on {resource} {name}",
             requester.principal, requester.host
         ));
     }
 
-    /// Has the log say who was refused what, since an operator will be asked.
+    /// Writes the queued denials and audit events.
     pub fn flush_logs(&mut self, context: &mut Context) {
         for text in self.refused.get_mut().drain(..) {
             context.log_about(LogFields::default(), Level::Info, text);
@@ -186,9 +186,9 @@ impl AuthorizationCache {
         for event in self.events.get_mut().drain(..) {
             context.out.push(Output::Audit(Box::new(event)));
         }
-        let untold = std::mem::take(self.untold.get_mut());
-        if untold > 0 {
-            context.log(Level::Info, format!("{untold} more authorization failures were not logged"));
+        let unlogged_denials = std::mem::take(self.unlogged_denials.get_mut());
+        if unlogged_denials > 0 {
+            context.log(Level::Info, format!("{unlogged_denials} more authorization failures were not logged"));
         }
     }
 }
@@ -198,14 +198,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_node_hears_who_asks() {
+    fn a_requester_round_trips_through_an_envelope() {
         let requester = Requester::new(Text::from("User:CN=a:b"), IpAddr::from([10, 1, 2, 3]));
         assert_eq!(Requester::from_envelope(requester.encode_principal(), &[10, 1, 2, 3]), Some(requester));
         assert_eq!(Requester::from_envelope(Bytes::new(), &[10, 1, 2, 3]), None);
     }
 
     #[test]
-    fn a_host_is_written_as_java_writes_it() {
+    fn a_host_is_formatted_as_in_java() {
         let host = |ip: &str| Requester::new(Text::default(), ip.parse().expect("an address")).host.to_string();
         assert_eq!(
             ["10.1.2.3", "::ffff:10.1.2.3", "::1", "2001:db8::a0"].map(host),

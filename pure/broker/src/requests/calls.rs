@@ -10,14 +10,14 @@ use crate::requests::SlotId;
 use types::limits::{LARGE_CALL_WORKS, LARGE_CALL_WORKS_PER_SHARD_MAX};
 use types::{HashMap, Instant, ShardId};
 
-/// What is next for a request.
+/// The next step of a request.
 pub(crate) enum Step<S> {
     Reply(Frame),
-    /// Done, and the client expects no answer (acks=0).
+    /// Done, and the client expects no response (acks=0).
     Silent,
-    /// The answer, and then the connection is closed for this reason.
+    /// Send the response, then close the connection for this reason.
     Last(Frame, String),
-    /// The request cannot be answered: close the connection, for this reason.
+    /// Close the connection for this reason, without a response.
     Close(String),
     Call(Call<S>),
 }
@@ -35,14 +35,14 @@ pub(crate) struct Call<S> {
 pub(crate) enum Until {
     /// Every operation has its outcome.
     All,
-    /// One operation has its outcome, or the time has come.
+    /// One operation has its outcome, or the deadline has passed.
     First(Instant),
-    /// The time has come; there are no operations.
+    /// The deadline has passed. There are no operations.
     Time(Instant),
 }
 
 impl<S> Step<S> {
-    /// Waits for all operations, then goes on.
+    /// Waits for all operations, then continues.
     pub fn all(
         shard_ops: Vec<ShardOp>,
         then: impl FnOnce(&mut S, Vec<Outcome>) -> Step<S> + Send + 'static,
@@ -50,7 +50,7 @@ impl<S> Step<S> {
         Step::Call(Call { shard_ops, until: Until::All, then: Box::new(then) })
     }
 
-    /// Waits for one operation, then goes on.
+    /// Waits for one operation, then continues.
     pub fn one(shard_op: ShardOp, then: impl FnOnce(&mut S, Outcome) -> Step<S> + Send + 'static) -> Step<S> {
         Step::all(vec![shard_op], move |shard, outcomes| {
             then(shard, outcomes.into_iter().next().expect("one work has one outcome"))
@@ -69,7 +69,7 @@ pub(crate) struct Pending<S> {
     pub remote: Vec<ShardId>,
 }
 
-/// The calls of one shard that wait.
+/// The pending calls of one shard.
 pub(crate) struct Calls<S> {
     pending: HashMap<CallId, Pending<S>>,
     /// The operations of the large calls among them.
@@ -104,7 +104,7 @@ impl<S> Calls<S> {
         self.pending.insert(id, pending);
     }
 
-    /// Takes an outcome that was waited for; true where the call has all that it waits for.
+    /// Stores an outcome. Returns whether the call is complete.
     pub fn take(&mut self, to: ReplyTo, outcome: Outcome) -> bool {
         let Some(pending) = self.pending.get_mut(&to.call) else {
             return false;
@@ -117,8 +117,8 @@ impl<S> Calls<S> {
         pending.missing == 0 || pending.until != Until::All
     }
 
-    /// Ends a call and tells other shards that nobody waits for their operations any longer. This shard's own are the caller's
-    /// to forget, where some are missing.
+    /// Ends a call and cancels its operations on other shards. The caller must cancel those that are pending on this
+    /// one.
     pub fn end(&mut self, context: &mut Context, id: CallId) -> Option<Pending<S>> {
         let pending = self.pending.remove(&id)?;
         self.large_ops -= if_large(pending.outcomes.len());

@@ -17,34 +17,35 @@ use std::sync::Arc;
 use types::{HashMap, Instant, NodeId, Text, limits};
 use wire::ApiKey;
 
-/// What the client said of itself and where it is.
+/// A client's addresses, software and principal.
 #[derive(Clone, Debug)]
 pub struct Peer {
     pub address: SocketAddr,
-    /// Our address as this client reached it.
+    /// The local address that the client connected to.
     pub local: SocketAddr,
     pub software_name: Text,
     pub software_version: Text,
-    /// Who it is, as rules name it.
+    /// The identity that ACLs are matched against.
     pub requester: Arc<Requester>,
 }
 
 /// The connections of one shard.
 pub(crate) struct Connections {
     sessions: HashMap<ConnId, Session>,
-    /// Those whose next request may start.
+    /// Connections whose next request may start.
     ready: Vec<ConnId>,
-    /// Those whose next request waits for the cluster's metadata.
+    /// Connections whose next request waits for the cluster's metadata.
     early: Vec<ConnId>,
-    /// Those from which nothing is taken for a while, for their clients have used too much.
+    /// Connections that are muted because their clients exceeded a quota.
     muted: BTreeSet<(Instant, ConnId)>,
 }
 
 struct Session {
     peer: Peer,
-    /// The brokers whose heartbeats come this way, with their epochs: more than one where a node passes others' on.
+    /// The brokers whose heartbeats arrive on this connection, with their epochs. There are several if a node forwards
+    /// them.
     heartbeats: BTreeMap<NodeId, i64>,
-    /// Requests that have not started, and when they came.
+    /// Requests that have not started, with their arrival times.
     queue: VecDeque<(Instant, Bytes)>,
     /// Requests that have started, oldest first.
     slots: VecDeque<Slot>,
@@ -53,11 +54,11 @@ struct Session {
     muted: Option<Mute>,
 }
 
-/// For how long nothing is taken from a connection.
+/// A period in which no requests are read from a connection.
 #[derive(Clone, Copy)]
 struct Mute {
     until: Instant,
-    /// It has waited in vain.
+    /// The connection is closed at the end.
     then_close: bool,
 }
 
@@ -66,30 +67,30 @@ struct Slot {
     key: ApiKey,
     received: Instant,
     started: Instant,
-    /// Who asks and in which version, where each request is logged.
+    /// The client id and API version, if request logging is enabled.
     client: Option<(Text, i16)>,
     waits_for: Option<CallId>,
     /// A controller request, retained in case the active controller changes before it completes.
     frame: Option<Bytes>,
-    /// When the answer was there, and the answer where there is one.
+    /// When the request completed, and its response if it has one.
     done: Option<(Instant, Option<Frame>)>,
 }
 
-/// A request whose turn has come.
+/// A request that may start.
 pub(crate) struct Next {
     pub slot: SlotId,
     pub received: Instant,
     pub frame: Bytes,
 }
 
-/// What a request for the controller said, and since when it waits for an answer.
+/// The frame and start time of a pending controller request.
 pub(crate) struct RetainedRequest {
     pub key: ApiKey,
     pub frame: Bytes,
     pub started: Instant,
 }
 
-/// What a connection leaves behind.
+/// The state to clean up after a connection closes.
 pub(crate) struct ClosedConnection {
     pub calls: Vec<CallId>,
     pub heartbeats: BTreeMap<NodeId, i64>,
@@ -114,7 +115,7 @@ impl Default for Connections {
 }
 
 impl Connections {
-    /// `certified` is who the client's certificate says it is.
+    /// `certified` is the principal name of the client certificate.
     pub fn open(&mut self, connection: ConnId, address: SocketAddr, local: SocketAddr, certified: Option<Text>) {
         let peer = Peer {
             address,
@@ -137,7 +138,7 @@ impl Connections {
         self.name_principal(connection, principal.unwrap_or(Text::from_static(ANONYMOUS)), false);
     }
 
-    /// Whoever this is counts as `principal` (`User:alice`) from now on, perhaps by a delegation token.
+    /// Sets the connection's principal, such as `User:alice`.
     pub fn name_principal(&mut self, connection: ConnId, principal: Text, by_token: bool) {
         if let Some(session) = self.sessions.get_mut(&connection) {
             session.peer.requester =
@@ -145,7 +146,6 @@ impl Connections {
         }
     }
 
-    /// The connection is gone.
     pub fn close(&mut self, connection: ConnId) -> Option<ClosedConnection> {
         let session = self.sessions.remove(&connection)?;
         if let Some(Mute { until, .. }) = session.muted {
@@ -167,7 +167,7 @@ impl Connections {
         self.sessions.get(&connection).map(|session| &session.peer)
     }
 
-    /// What the client's software calls itself.
+    /// Records the client's software name and version.
     pub fn name_software(&mut self, connection: ConnId, name: Text, version: Text) {
         if let Some(session) = self.sessions.get_mut(&connection) {
             (session.peer.software_name, session.peer.software_version) = (name, version);
@@ -181,7 +181,7 @@ impl Connections {
         }
     }
 
-    /// A request has come in.
+    /// Queues a request.
     pub fn receive(&mut self, context: &mut Context, connection: ConnId, frame: Bytes) {
         let Some(session) = self.sessions.get_mut(&connection) else {
             return;
@@ -193,7 +193,7 @@ impl Connections {
         }
     }
 
-    /// The connection's next request, if it may start now. `is_served` says of a key whether it need not wait for the
+    /// The connection's next request, if it may start now. `is_served` returns whether an API key need not wait for the
     /// cluster's metadata.
     pub fn next(&mut self, connection: ConnId, is_served: impl Fn(i16) -> bool) -> Option<Next> {
         let session = self.sessions.get_mut(&connection).filter(|session| session.muted.is_none())?;
@@ -212,7 +212,7 @@ impl Connections {
         Some(Next { slot, received, frame })
     }
 
-    /// A request starts. Its frame is kept where another node may have to carry it out.
+    /// Starts a request. `frame` is retained if the request may have to be forwarded.
     pub fn start(&mut self, slot: SlotId, key: ApiKey, (received, started): (Instant, Instant), frame: Option<Bytes>) {
         if let Some(session) = self.sessions.get_mut(&slot.connection) {
             let number = slot.number;
@@ -221,7 +221,7 @@ impl Connections {
         }
     }
 
-    /// Has a line of the log say how long this request took, and whose it was.
+    /// Marks a request to be logged with its client and latency when it completes.
     pub fn log_request(&mut self, request: &Request) {
         let session = self.sessions.get_mut(&request.slot.connection);
         if let Some(slot) = session.and_then(|session| session.slots.back_mut()) {
@@ -239,14 +239,14 @@ impl Connections {
         }
     }
 
-    /// What a request for the controller said, where it waits for an answer.
+    /// The retained frame of a pending controller request.
     pub fn kept(&self, slot: SlotId) -> Option<RetainedRequest> {
         let session = self.sessions.get(&slot.connection)?;
         let entry = session.slots.iter().find(|entry| entry.number == slot.number)?;
         Some(RetainedRequest { key: entry.key, frame: entry.frame.clone()?, started: entry.started })
     }
 
-    /// A request is done: its answer leaves as soon as those before it have.
+    /// Completes a request. Its response is sent as soon as all earlier ones have been.
     pub fn answer(&mut self, context: &mut Context, slot: SlotId, frame: Option<Frame>) {
         let connection = slot.connection;
         let Some(session) = self.sessions.get_mut(&connection) else {
@@ -256,16 +256,16 @@ impl Connections {
             return;
         };
         entry.done = Some((context.now.at, frame));
-        let mut told = Vec::new();
+        let mut log_lines = Vec::new();
         while session.slots.front().is_some_and(|first| first.done.is_some()) {
             let first = session.slots.pop_front().expect("it was just looked at");
             let (done, frame) = first.done.expect("it was just looked at");
             let bytes = frame.as_ref().map_or(0, Frame::length);
-            let moments = [first.received, first.started, done, context.now.at];
-            context.metrics.answered(first.key, moments, bytes);
+            let times = [first.received, first.started, done, context.now.at];
+            context.metrics.responded(first.key, times, bytes);
             if let Some((client, version)) = first.client {
                 let took_ms = context.now.at.0.saturating_sub(first.received.0) as f64 / 1000.0;
-                told.push((
+                log_lines.push((
                     client,
                     format!("{:?} v{version} completed in {took_ms:.3} ms, response of {bytes} bytes", first.key),
                 ));
@@ -277,13 +277,13 @@ impl Connections {
         if !session.queue.is_empty() || session.paused {
             self.ready.push(connection);
         }
-        for (client, what) in told {
+        for (client, what) in log_lines {
             let text = format!("client {client:?} at {}: {what}", self.client_host(connection));
             context.log_about(LogFields { client: Some(client), ..LogFields::default() }, Level::Info, text);
         }
     }
 
-    /// A connection whose turn came while another request was being carried out.
+    /// A connection that became ready while another request was being handled.
     pub fn next_ready(&mut self) -> Option<ConnId> {
         self.ready.pop()
     }
@@ -292,12 +292,12 @@ impl Connections {
         !self.ready.is_empty()
     }
 
-    /// The cluster's metadata is here: those that waited for it go on.
-    pub fn let_early_start(&mut self) {
+    /// Resumes the connections that waited for the cluster's metadata.
+    pub fn resume_early_requests(&mut self) {
         self.ready.append(&mut self.early);
     }
 
-    /// Reads on where enough was answered.
+    /// Resumes reading once enough requests have completed.
     pub fn resume_reading(&mut self, context: &mut Context, connection: ConnId) {
         if let Some(session) = self.sessions.get_mut(&connection)
             && session.paused
@@ -309,7 +309,8 @@ impl Connections {
         }
     }
 
-    /// Takes nothing from a connection for so many microseconds; what was begun is answered. Then it goes on, or is closed.
+    /// Mutes a connection for `us` microseconds, after which it resumes or is closed. Requests that have started still
+    /// complete.
     pub fn mute(&mut self, context: &mut Context, connection: ConnId, us: u64, then_close: bool) {
         let until = Instant(context.now.at.0.saturating_add(us));
         let Some(session) = self.sessions.get_mut(&connection) else { return };
@@ -326,18 +327,19 @@ impl Connections {
         }
     }
 
-    /// For how many more milliseconds nothing is taken from a connection, as its client is told.
+    /// The remaining mute time, for the response's `throttle_time_ms`.
     pub fn muted_ms(&self, now: Instant, connection: ConnId) -> i32 {
         let muted = self.sessions.get(&connection).and_then(|session| session.muted);
         muted.map_or(0, |muted| i32::try_from((muted.until.0.saturating_sub(now.0)).div_ceil(1000)).unwrap_or(i32::MAX))
     }
 
-    /// When the next of them goes on.
+    /// When the next mute ends.
     pub fn next_unmuted(&self) -> Option<Instant> {
         self.muted.first().map(|(until, _)| *until)
     }
 
-    /// Lets those go on whose time has come. Returns one that is to be closed instead, until there is none.
+    /// Resumes the connections whose mute has ended. Returns one that must be closed instead; call it until there is
+    /// none.
     pub fn end_mutes(&mut self, now: Instant) -> Option<ConnId> {
         while self.next_unmuted().is_some_and(|until| until <= now) {
             let (_, connection) = self.muted.pop_first()?;
@@ -359,12 +361,12 @@ impl Connections {
         }
     }
 
-    /// Who the peer is, as an Envelope carries it.
+    /// The peer's principal as an Envelope carries it.
     pub fn client_principal(&self, connection: ConnId) -> Option<Bytes> {
         self.peer(connection).map(|peer| peer.requester.encode_principal())
     }
 
-    /// The peer's address as Kafka shows it to people.
+    /// The peer's address as Kafka displays it.
     pub fn client_host(&self, connection: ConnId) -> Text {
         let peer = self.peer(connection).map(|peer| peer.address.ip().to_canonical());
         peer.map_or_else(Text::default, |ip| Text::from(format!("/{ip}")))

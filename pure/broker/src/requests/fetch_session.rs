@@ -10,10 +10,10 @@ use types::{
     TopicPartition,
 };
 
-/// A session that was not used for so long may make room for a new one.
+/// A session that was idle for this long may be evicted.
 const EVICT_AFTER_MS: u64 = 120_000;
 
-/// What a session is asked for by: the topic's id from version 13 on, before that its name.
+/// Identifies a topic in a session: by id from version 13 on, by name before.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum TopicKey {
     Id(TopicId),
@@ -22,7 +22,7 @@ pub(crate) enum TopicKey {
 
 pub(crate) type PartKey = (TopicKey, PartitionIndex);
 
-/// One partition as the client asks for it.
+/// One partition of a Fetch request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PartitionRequest {
     pub fetch_offset: Offset,
@@ -31,18 +31,18 @@ pub(crate) struct PartitionRequest {
     pub last_fetched_epoch: LeaderEpoch,
     /// Where a follower's log starts; -1 for consumers.
     pub log_start_offset: Offset,
-    /// A follower's, where it says so.
+    /// A follower's high watermark, if it sends one.
     pub high_watermark: Option<Offset>,
-    /// A follower's disk takes no more.
+    /// A follower's disk is full.
     pub is_full: bool,
 }
 
 #[derive(Clone, Debug)]
 struct Entry {
     wanted: PartitionRequest,
-    /// What the client was last told; `NONE` where it must be told again.
-    told_high_watermark: Offset,
-    told_log_start_offset: Offset,
+    /// The last value sent to the client. `NONE` if it must be sent again.
+    sent_high_watermark: Offset,
+    sent_log_start_offset: Offset,
 }
 
 #[derive(Debug)]
@@ -53,15 +53,15 @@ struct Session {
     parts: BTreeMap<PartKey, Entry>,
     /// An estimate of the memory that `parts` and `stale` take.
     bytes: usize,
-    /// Those that another look may find something at.
+    /// The partitions that must be read again.
     stale: BTreeSet<PartKey>,
-    /// Up to where the changes of each shard are known.
+    /// For each shard, the number of the first change that the session has not seen.
     seen: BTreeMap<ShardId, u64>,
     /// The follower of the last read. Each partition must learn of a new broker epoch.
     follower: Option<(NodeId, BrokerEpoch)>,
     /// The next read covers every partition.
     is_invalid: bool,
-    /// Behind it the next answer begins, so that every partition has its turn at the front.
+    /// The next response begins after this partition, so that each partition is first in turn.
     cursor: Option<PartKey>,
     used: Instant,
 }
@@ -74,25 +74,25 @@ pub(crate) struct Sessions {
     sessions: BTreeMap<i32, Session>,
 }
 
-/// What a fetch request turns out to be.
+/// A Fetch request, resolved against its session.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Opened {
-    /// The session's id for the answer, 0 where there is none.
+    /// The session id for the response, or 0 without a session.
     pub id: i32,
-    /// Leave out of the answer what has not changed.
+    /// The response omits unchanged partitions.
     pub incremental: bool,
-    /// How many partitions there are.
+    /// The number of partitions.
     pub count: usize,
-    /// All of them where the answer is not incremental.
+    /// All partitions, unless the response is incremental.
     pub parts: Vec<(PartKey, PartitionRequest)>,
 }
 
-/// The parts of a request that sessions are about.
+/// The session fields of a Fetch request.
 #[derive(Debug)]
 pub(crate) struct SessionRequest {
     pub id: i32,
     pub epoch: i32,
-    /// A replica asks: it gets a session where consumers have them all.
+    /// A follower may evict a consumer's session if the cache is full.
     pub is_of_follower: bool,
     pub uses_ids: bool,
     pub parts: Vec<(PartKey, PartitionRequest)>,
@@ -113,24 +113,24 @@ impl Sessions {
         Sessions { shard, slots_max, sessions: BTreeMap::new() }
     }
 
-    /// Opens, continues or ends a session as the request asks.
-    pub fn open(&mut self, now: Instant, rng: &mut Rng, ask: SessionRequest) -> Result<Opened, ErrorCode> {
-        if ask.epoch <= 0 {
-            self.sessions.remove(&ask.id);
-            let id = if ask.epoch == 0 { self.create(now, rng, &ask) } else { 0 };
-            return Ok(Opened { id, incremental: false, count: ask.parts.len(), parts: ask.parts });
+    /// Creates, continues or closes a session, according to the request.
+    pub fn open(&mut self, now: Instant, rng: &mut Rng, request: SessionRequest) -> Result<Opened, ErrorCode> {
+        if request.epoch <= 0 {
+            self.sessions.remove(&request.id);
+            let id = if request.epoch == 0 { self.create(now, rng, &request) } else { 0 };
+            return Ok(Opened { id, incremental: false, count: request.parts.len(), parts: request.parts });
         }
-        let session = self.sessions.get_mut(&ask.id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
-        if session.epoch != ask.epoch {
+        let session = self.sessions.get_mut(&request.id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
+        if session.epoch != request.epoch {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         }
-        if session.uses_ids != ask.uses_ids {
+        if session.uses_ids != request.uses_ids {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
         session.epoch = if session.epoch == i32::MAX { 1 } else { session.epoch + 1 };
         session.used = now;
         let bytes_before = session.bytes;
-        for (key, wanted) in ask.parts {
+        for (key, wanted) in request.parts {
             session.stale.insert(detached(key.clone()));
             match session.parts.get_mut(&key) {
                 Some(entry) => entry.wanted = wanted,
@@ -140,17 +140,17 @@ impl Sessions {
                 }
             }
         }
-        // What one request both asks for and forgets is forgotten.
-        for key in &ask.forgotten {
+        // A partition that one request both lists and forgets is forgotten.
+        for key in &request.forgotten {
             session.bytes -= session.parts.remove(key).map_or(0, |_| entry_bytes(key));
             session.stale.remove(key);
         }
         let (count, is_of_follower) = (session.parts.len(), session.is_of_follower);
         if session.bytes > bytes_before && !self.make_room(now, is_of_follower, 0) {
-            self.sessions.remove(&ask.id);
+            self.sessions.remove(&request.id);
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
-        Ok(Opened { id: ask.id, incremental: true, count, parts: Vec::new() })
+        Ok(Opened { id: request.id, incremental: true, count, parts: Vec::new() })
     }
 
     /// Whether `bytes` more fit, after evicting idle sessions if necessary. Consumers cannot take the followers' share.
@@ -166,12 +166,12 @@ impl Sessions {
         fits(&self.sessions)
     }
 
-    /// All partitions of a session, in their turn.
+    /// All partitions of a session, in rotation order.
     pub fn all(&self, id: i32) -> Vec<(PartKey, PartitionRequest)> {
         self.sessions.get(&id).map_or_else(Vec::new, |session| session.in_turn(session.parts.keys()))
     }
 
-    /// Up to where a session knows what has changed on a shard.
+    /// The number of the first change on a shard that the session has not seen.
     pub fn seen(&self, id: i32, shard: ShardId) -> Option<u64> {
         self.sessions.get(&id).and_then(|session| session.seen.get(&shard).copied())
     }
@@ -181,7 +181,7 @@ impl Sessions {
         self.sessions.values_mut().for_each(|session| session.is_invalid = true);
     }
 
-    /// The partitions of a session that must be read again, in their turn.
+    /// The partitions of a session that must be read again, in rotation order.
     pub fn stale(
         &mut self,
         id: i32,
@@ -209,27 +209,27 @@ impl Sessions {
         session.in_turn(session.stale.iter())
     }
 
-    fn create(&mut self, now: Instant, rng: &mut Rng, ask: &SessionRequest) -> i32 {
-        let bytes = ask.parts.iter().map(|(key, _)| entry_bytes(key)).sum();
-        if !self.make_room(now, ask.is_of_follower, bytes) {
+    fn create(&mut self, now: Instant, rng: &mut Rng, request: &SessionRequest) -> i32 {
+        let bytes = request.parts.iter().map(|(key, _)| entry_bytes(key)).sum();
+        if !self.make_room(now, request.is_of_follower, bytes) {
             return 0;
         }
         if self.sessions.len() >= self.slots_max {
-            let may_go = |session: &Session| {
-                now.ms_since(session.used) >= EVICT_AFTER_MS || (ask.is_of_follower && !session.is_of_follower)
+            let is_evictable = |session: &Session| {
+                now.ms_since(session.used) >= EVICT_AFTER_MS || (request.is_of_follower && !session.is_of_follower)
             };
-            let evictable = self.sessions.iter().filter(|(_, session)| may_go(session));
+            let evictable = self.sessions.iter().filter(|(_, session)| is_evictable(session));
             match evictable.min_by_key(|(_, session)| session.used).map(|(id, _)| *id) {
                 Some(id) => self.sessions.remove(&id),
                 None => return 0,
             };
         }
         let id = self.unused_id(rng);
-        let parts = ask.parts.iter().map(|(key, wanted)| (detached(key.clone()), Entry::new(*wanted))).collect();
+        let parts = request.parts.iter().map(|(key, wanted)| (detached(key.clone()), Entry::new(*wanted))).collect();
         let session = Session {
             epoch: 1,
-            is_of_follower: ask.is_of_follower,
-            uses_ids: ask.uses_ids,
+            is_of_follower: request.is_of_follower,
+            uses_ids: request.uses_ids,
             parts,
             bytes,
             stale: BTreeSet::new(),
@@ -254,27 +254,26 @@ impl Sessions {
         }
     }
 
-    /// Whether a partition without records and error must be told of, because its offsets have moved; remembers what
-    /// the client is told.
-    pub fn tell(&mut self, id: i32, key: &PartKey, told: PartitionResponse) -> bool {
+    /// Records a partition's offsets as sent. Returns whether the response must include it.
+    pub fn record_sent(&mut self, id: i32, key: &PartKey, response: PartitionResponse) -> bool {
         let Some(session) = self.sessions.get_mut(&id) else {
             return true;
         };
         let Some(entry) = session.parts.get_mut(key) else {
             return true;
         };
-        if told.all {
+        if response.all {
             session.stale.remove(key);
         }
-        let changed = told.must
-            || entry.told_high_watermark != told.high_watermark
-            || entry.told_log_start_offset != told.log_start_offset;
-        entry.told_high_watermark = if told.error { Offset::NONE } else { told.high_watermark };
-        entry.told_log_start_offset = told.log_start_offset;
+        let changed = response.must
+            || entry.sent_high_watermark != response.high_watermark
+            || entry.sent_log_start_offset != response.log_start_offset;
+        entry.sent_high_watermark = if response.error { Offset::NONE } else { response.high_watermark };
+        entry.sent_log_start_offset = response.log_start_offset;
         changed
     }
 
-    /// The next answer of this session begins behind this partition.
+    /// Makes the session's next response begin after this partition.
     pub fn turn(&mut self, id: i32, last: PartKey) {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.cursor = Some(detached(last));
@@ -282,31 +281,31 @@ impl Sessions {
     }
 }
 
-/// What a client is about to be told of one partition.
+/// A summary of one partition's response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PartitionResponse {
     /// It has records, an error or anything else that cannot be left out.
     pub must: bool,
-    /// An error or a diverging epoch, with which the client does not take note of the offsets.
+    /// An error or a diverging epoch, with which the client ignores the offsets.
     pub error: bool,
-    /// Nothing is left at it: only a change makes another look worth while.
+    /// Everything was returned, so the partition need not be read again until it changes.
     pub all: bool,
     pub high_watermark: Offset,
     pub log_start_offset: Offset,
 }
 
-/// What has changed on a shard since a session asked last.
+/// The changes on a shard since a session's last query.
 #[derive(Debug)]
 pub(crate) struct SessionChanges {
     pub shard: ShardId,
-    /// From where on to ask the next time.
+    /// Where the next query starts.
     pub next: u64,
-    /// None where all may have changed.
+    /// `None` if any may have changed.
     pub partitions: Option<Vec<TopicPartition>>,
 }
 
 impl Session {
-    /// These of its partitions, beginning where the last answer was full.
+    /// The given partitions, beginning where the last response was full.
     fn in_turn<'a>(&'a self, keys: impl Iterator<Item = &'a PartKey>) -> Vec<(PartKey, PartitionRequest)> {
         let pair = |key: &PartKey| self.parts.get(key).map(|entry| (key.clone(), entry.wanted));
         let mut parts: Vec<(PartKey, PartitionRequest)> = keys.filter_map(pair).collect();
@@ -320,11 +319,11 @@ impl Session {
 
 impl Entry {
     fn new(wanted: PartitionRequest) -> Entry {
-        Entry { wanted, told_high_watermark: Offset::NONE, told_log_start_offset: Offset::NONE }
+        Entry { wanted, sent_high_watermark: Offset::NONE, sent_log_start_offset: Offset::NONE }
     }
 }
 
-/// A key that does not hold the request it came in.
+/// A key that does not keep its request in memory.
 fn detached((topic, partition): PartKey) -> PartKey {
     match topic {
         TopicKey::Name(name) => (TopicKey::Name(name.detached()), partition),
@@ -353,7 +352,7 @@ mod tests {
         (TopicKey::Name(Text::from_static("t")), PartitionIndex(partition))
     }
 
-    fn ask(id: i32, epoch: i32, parts: &[(i32, i64)], forgotten: &[i32]) -> SessionRequest {
+    fn request(id: i32, epoch: i32, parts: &[(i32, i64)], forgotten: &[i32]) -> SessionRequest {
         SessionRequest {
             id,
             epoch,
@@ -371,57 +370,59 @@ mod tests {
     #[test]
     fn a_session_remembers_changes_and_forgets() {
         let (mut sessions, mut rng, now) = (Sessions::new(ShardId(3), 2), Rng::new(1), Instant(0));
-        let opened = sessions.open(now, &mut rng, ask(0, 0, &[(0, 0), (1, 0), (2, 0)], &[])).expect("a new session");
+        let opened =
+            sessions.open(now, &mut rng, request(0, 0, &[(0, 0), (1, 0), (2, 0)], &[])).expect("a new session");
         assert!(opened.id & 0xff == 3 && !opened.incremental);
-        let next = sessions.open(now, &mut rng, ask(opened.id, 1, &[(1, 7), (2, 1)], &[2])).expect("the next epoch");
+        let next =
+            sessions.open(now, &mut rng, request(opened.id, 1, &[(1, 7), (2, 1)], &[2])).expect("the next epoch");
         assert_eq!(offsets(&sessions, opened.id), [(0, 0), (1, 7)]);
         assert!(next.incremental);
-        let wrong = sessions.open(now, &mut rng, ask(opened.id, 1, &[], &[]));
+        let wrong = sessions.open(now, &mut rng, request(opened.id, 1, &[], &[]));
         assert_eq!(wrong, Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH));
         sessions.turn(opened.id, key(0));
-        let turned = sessions.open(now, &mut rng, ask(opened.id, 2, &[], &[])).expect("the next epoch");
+        let turned = sessions.open(now, &mut rng, request(opened.id, 2, &[], &[])).expect("the next epoch");
         assert_eq!(offsets(&sessions, opened.id), [(1, 7), (0, 0)]);
         assert_eq!(turned.count, 2);
-        let ended = sessions.open(now, &mut rng, ask(opened.id, -1, &[(0, 1)], &[])).expect("the last one");
+        let ended = sessions.open(now, &mut rng, request(opened.id, -1, &[(0, 1)], &[])).expect("the last one");
         assert_eq!(ended.id, 0);
-        let gone = sessions.open(now, &mut rng, ask(opened.id, 3, &[], &[]));
+        let gone = sessions.open(now, &mut rng, request(opened.id, 3, &[], &[]));
         assert_eq!(gone, Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
     }
 
     #[test]
-    fn only_news_is_told() {
+    fn only_changed_partitions_are_sent() {
         let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2), Rng::new(1));
-        let id = sessions.open(Instant(0), &mut rng, ask(0, 0, &[(0, 0)], &[])).expect("a new session").id;
-        let told = PartitionResponse {
+        let id = sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
+        let response = PartitionResponse {
             must: false,
             error: false,
             all: true,
             high_watermark: Offset(5),
             log_start_offset: Offset(0),
         };
-        assert!(sessions.tell(id, &key(0), told));
-        assert!(!sessions.tell(id, &key(0), told));
-        assert!(sessions.tell(id, &key(0), PartitionResponse { high_watermark: Offset(6), ..told }));
-        assert!(sessions.tell(id, &key(0), PartitionResponse { must: true, error: true, ..told }));
-        assert!(sessions.tell(id, &key(0), told));
+        assert!(sessions.record_sent(id, &key(0), response));
+        assert!(!sessions.record_sent(id, &key(0), response));
+        assert!(sessions.record_sent(id, &key(0), PartitionResponse { high_watermark: Offset(6), ..response }));
+        assert!(sessions.record_sent(id, &key(0), PartitionResponse { must: true, error: true, ..response }));
+        assert!(sessions.record_sent(id, &key(0), response));
     }
 
     #[test]
-    fn only_what_may_have_news_is_looked_at() {
+    fn only_stale_partitions_are_read() {
         let (mut sessions, mut rng, shard) = (Sessions::new(ShardId(0), 2), Rng::new(1), ShardId(0));
         let id_key = |partition| (TopicKey::Id(Uuid::ZERO), PartitionIndex(partition));
         let parts = (0..3).map(|partition| (id_key(partition), wanted(0))).collect();
-        let ask =
+        let request =
             SessionRequest { id: 0, epoch: 0, is_of_follower: false, uses_ids: true, parts, forgotten: Vec::new() };
-        let id = sessions.open(Instant(0), &mut rng, ask).expect("a new session").id;
-        let told = PartitionResponse {
+        let id = sessions.open(Instant(0), &mut rng, request).expect("a new session").id;
+        let response = PartitionResponse {
             must: false,
             error: false,
             all: true,
             high_watermark: Offset(5),
             log_start_offset: Offset(0),
         };
-        let look = |sessions: &mut Sessions, broker_epoch: i64, changed: Option<&[i32]>| -> Vec<i32> {
+        let read_stale = |sessions: &mut Sessions, broker_epoch: i64, changed: Option<&[i32]>| -> Vec<i32> {
             let partitions = changed.map(|changed| {
                 let named = |index: &i32| TopicPartition { topic: Uuid::ZERO, partition: PartitionIndex(*index) };
                 changed.iter().map(named).collect()
@@ -430,39 +431,39 @@ mod tests {
             let parts = sessions.stale(id, follower, vec![SessionChanges { shard, next: 7, partitions }]);
             parts.iter().map(|((_, partition), _)| partition.0).collect()
         };
-        assert_eq!(look(&mut sessions, 0, None), [0, 1, 2]);
+        assert_eq!(read_stale(&mut sessions, 0, None), [0, 1, 2]);
         assert_eq!(sessions.seen(id, shard), Some(7));
-        sessions.tell(id, &id_key(0), told);
-        sessions.tell(id, &id_key(1), PartitionResponse { all: false, ..told });
-        sessions.tell(id, &id_key(2), told);
-        assert_eq!(look(&mut sessions, 0, Some(&[])), [1], "more was there than was sent");
-        assert_eq!(look(&mut sessions, 0, Some(&[2, 9])), [1, 2], "and what changed, where it is asked for");
+        sessions.record_sent(id, &id_key(0), response);
+        sessions.record_sent(id, &id_key(1), PartitionResponse { all: false, ..response });
+        sessions.record_sent(id, &id_key(2), response);
+        assert_eq!(read_stale(&mut sessions, 0, Some(&[])), [1], "more was there than was sent");
+        assert_eq!(read_stale(&mut sessions, 0, Some(&[2, 9])), [1, 2], "and what changed, where it is asked for");
         let parts = vec![(id_key(0), wanted(3))];
         let again =
             SessionRequest { id, epoch: 1, is_of_follower: false, uses_ids: true, parts, forgotten: vec![id_key(1)] };
         sessions.open(Instant(0), &mut rng, again).expect("the next epoch");
-        assert_eq!(look(&mut sessions, 0, Some(&[])), [0, 2], "and what is asked for anew");
+        assert_eq!(read_stale(&mut sessions, 0, Some(&[])), [0, 2], "and what is asked for anew");
         let settle = |sessions: &mut Sessions, broker_epoch| {
-            sessions.tell(id, &id_key(0), told);
-            sessions.tell(id, &id_key(2), told);
-            assert_eq!(look(sessions, broker_epoch, Some(&[])), [0; 0], "idle partitions are not read");
+            sessions.record_sent(id, &id_key(0), response);
+            sessions.record_sent(id, &id_key(2), response);
+            assert_eq!(read_stale(sessions, broker_epoch, Some(&[])), [0; 0], "idle partitions are not read");
         };
         settle(&mut sessions, 0);
-        assert_eq!(look(&mut sessions, 1, Some(&[])), [0, 2], "all after the follower has registered again");
+        assert_eq!(read_stale(&mut sessions, 1, Some(&[])), [0, 2], "all after the follower has registered again");
         settle(&mut sessions, 1);
         sessions.invalidate();
-        assert_eq!(look(&mut sessions, 1, Some(&[])), [0, 2], "and after an ACL change");
+        assert_eq!(read_stale(&mut sessions, 1, Some(&[])), [0, 2], "and after an ACL change");
     }
 
     #[test]
     fn a_full_cache_keeps_what_is_in_use() {
         let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1), Rng::new(1));
-        let first = sessions.open(Instant(0), &mut rng, ask(0, 0, &[(0, 0)], &[])).expect("a new session").id;
-        assert_eq!(sessions.open(Instant(0), &mut rng, ask(0, 0, &[(0, 0)], &[])).expect("no session").id, 0);
+        let first = sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
+        assert_eq!(sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("no session").id, 0);
         let later = Instant(0).plus_ms(EVICT_AFTER_MS);
-        let second = sessions.open(later, &mut rng, ask(0, 0, &[(0, 0)], &[])).expect("a new session").id;
+        let second = sessions.open(later, &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
         assert!(second != 0 && second != first);
-        let follower = || SessionRequest { is_of_follower: true, ..ask(0, 0, &[(0, 0)], &[]) };
+        let follower = || SessionRequest { is_of_follower: true, ..request(0, 0, &[(0, 0)], &[]) };
         let third = sessions.open(later, &mut rng, follower()).expect("a new session").id;
         assert!(third != 0, "a follower takes a consumer's place");
         assert_eq!(sessions.open(later, &mut rng, follower()).expect("no session").id, 0, "but no follower's");

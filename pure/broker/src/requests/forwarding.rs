@@ -10,9 +10,9 @@ use types::codec::DecodeError;
 use types::{Instant, NodeId};
 use wire::ApiKey;
 
-/// How long a request waits for a controller before its client is told that there is none.
-pub(crate) const PATIENCE_MS: u64 = 15_000;
-/// How soon a request is tried again.
+/// How long a request waits for a controller before it fails.
+pub(crate) const CONTROLLER_WAIT_MS: u64 = 15_000;
+/// The retry interval.
 const RETRY_MS: u64 = 50;
 
 /// A request for the controller.
@@ -37,7 +37,7 @@ pub(crate) struct Remainder {
     pub merge: Box<dyn FnOnce(Bytes) -> Result<Bytes, DecodeError> + Send>,
 }
 
-/// Those that wait for one.
+/// The requests that wait for a controller.
 #[derive(Default)]
 pub(crate) struct Forwardings {
     waiting: Vec<Forwarding>,
@@ -56,7 +56,7 @@ impl Forwardings {
     }
 }
 
-/// Whether only the active controller can answer requests of this key.
+/// Whether only the active controller can handle this API.
 pub(crate) fn is_for_controller(key: ApiKey) -> bool {
     matches!(
         key,

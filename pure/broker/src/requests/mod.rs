@@ -26,7 +26,7 @@ use types::Text;
 use types::codec::Reader;
 use wire::ApiKey;
 
-/// The place of one request in its connection's order of answers.
+/// A request's position in its connection's response order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SlotId {
     pub connection: ConnId,
@@ -42,14 +42,14 @@ pub(crate) struct Request {
     pub correlation_id: i32,
     pub client_id: Option<Text>,
     pub bytes: usize,
-    /// It came in an envelope, and so must its answer go.
+    /// Set for a forwarded request, whose response is wrapped too.
     pub envelope: Option<Envelope>,
 }
 
 /// The Envelope request that carried a forwarded request.
 #[derive(Clone, Debug)]
 pub(crate) struct Envelope {
-    /// Who asked the node that sent it on.
+    /// The client that sent the request to the forwarding node.
     pub requester: Arc<Requester>,
     pub correlation_id: i32,
     pub version: i16,
@@ -58,7 +58,7 @@ pub(crate) struct Envelope {
 /// Why a request does not start.
 pub(crate) enum Refused {
     Close(String),
-    /// It is answered without being decoded.
+    /// The response is sent without decoding the request.
     Answer {
         key: ApiKey,
         frame: Bytes,

@@ -6,9 +6,9 @@ use sasl::{Credentials, Exchange, SaslMechanism};
 use types::Text;
 use wire::{Body, Call, SaslAuthenticateRequest, SaslHandshakeRequest};
 
-/// With this version, what follows comes as requests.
+/// From this version on, SASL tokens are wrapped in SaslAuthenticate requests.
 const HANDSHAKE: i16 = 1;
-/// With this version, the answer says how long the login is good.
+/// From this version on, the response has the session lifetime.
 const AUTHENTICATE: i16 = 1;
 
 pub(crate) struct PeerAuthentication {
@@ -18,17 +18,17 @@ pub(crate) struct PeerAuthentication {
     exchange: Option<Exchange>,
 }
 
-/// What follows an answer.
+/// The next step after a response.
 pub(crate) enum AuthStep {
     Send(Bytes),
-    /// The other node knows who this is, for so long where it says so.
+    /// Authentication succeeded, with the session lifetime if there is one.
     Authenticated {
         lifetime_ms: Option<u64>,
     },
 }
 
 impl PeerAuthentication {
-    /// With its first request.
+    /// Also returns the first request.
     pub fn begin(
         mechanism: SaslMechanism,
         credentials: Result<Credentials, String>,
@@ -42,29 +42,29 @@ impl PeerAuthentication {
     pub fn on_response(&mut self, frame: Bytes, sender: &Text) -> Result<AuthStep, String> {
         let name = self.mechanism.name();
         let Some(exchange) = &mut self.exchange else {
-            let answer = read::<SaslHandshakeRequest>(frame, HANDSHAKE)?;
-            if !answer.error_code.is_ok() {
-                let enabled: Vec<&str> = answer.mechanisms.iter().map(Text::as_str).collect();
+            let response = read::<SaslHandshakeRequest>(frame, HANDSHAKE)?;
+            if !response.error_code.is_ok() {
+                let enabled: Vec<&str> = response.mechanisms.iter().map(Text::as_str).collect();
                 let enabled = enabled.join(", ");
                 return Err(format!(
                     "the peer does not enable SASL mechanism {name}; its sasl.enabled.mechanisms are: \
                      {enabled} ({})",
-                    answer.error_code
+                    response.error_code
                 ));
             }
             let (exchange, first) = Exchange::begin(self.mechanism, self.credentials.clone()?)?;
             self.exchange = Some(exchange);
             return Ok(AuthStep::Send(authenticate_request(sender, first)));
         };
-        let answer = read::<SaslAuthenticateRequest>(frame, AUTHENTICATE)?;
-        if !answer.error_code.is_ok() {
-            let said = answer.error_message.unwrap_or_default();
-            return Err(format!("the peer rejected this node's {name} credentials: {said}"));
+        let response = read::<SaslAuthenticateRequest>(frame, AUTHENTICATE)?;
+        if !response.error_code.is_ok() {
+            let reason = response.error_message.unwrap_or_default();
+            return Err(format!("the peer rejected this node's {name} credentials: {reason}"));
         }
-        match exchange.next(&answer.auth_bytes)? {
+        match exchange.next(&response.auth_bytes)? {
             Some(message) => Ok(AuthStep::Send(authenticate_request(sender, message))),
             None => {
-                let lifetime_ms = u64::try_from(answer.session_lifetime_ms).ok().filter(|lifetime| *lifetime > 0);
+                let lifetime_ms = u64::try_from(response.session_lifetime_ms).ok().filter(|lifetime| *lifetime > 0);
                 Ok(AuthStep::Authenticated { lifetime_ms })
             }
         }
@@ -81,5 +81,5 @@ fn encoded(sender: &Text, version: i16, request: &dyn Body) -> Bytes {
 }
 
 fn read<C: Call>(frame: Bytes, version: i16) -> Result<C::Response, String> {
-    decode_response::<C>(Ok(frame), version).map_err(|why: RpcError| why.to_string())
+    decode_response::<C>(Ok(frame), version).map_err(|error: RpcError| error.to_string())
 }

@@ -14,11 +14,11 @@ use sasl::Credentials;
 use std::collections::{BTreeMap, VecDeque};
 use types::Instant;
 
-const REFUSAL_TOLD_MS: u64 = 10_000;
+const AUTH_FAILURE_LOG_INTERVAL_MS: u64 = 10_000;
 
 pub(crate) type Then<S> = Box<dyn FnOnce(&mut S, RpcResult) + Send>;
 
-/// Who is to be told what, now.
+/// Callbacks to run now, with their results.
 pub(crate) type Completions<S> = Vec<(Then<S>, RpcResult)>;
 
 struct InFlight<S> {
@@ -41,8 +41,8 @@ struct Link<S> {
     versions: Option<PeerVersions>,
     /// From the shell, until the link opens.
     credentials: Option<Result<Credentials, String>>,
-    /// When the other node wants to know again who this is; another link is dialled before.
-    good_until: Option<Instant>,
+    /// Shortly before the SASL session expires. From then on, a new link replaces this one once it is idle.
+    renew_at: Option<Instant>,
 }
 
 /// Whether a link can carry requests.
@@ -92,7 +92,7 @@ pub(crate) struct Peers<S> {
     links: BTreeMap<LinkId, Link<S>>,
     by_channel: BTreeMap<(RpcChannel, Address), LinkId>,
     next_link: u64,
-    /// Until when it is not told again that a node does not let this one in, which is tried many times a second.
+    /// Rate-limits the logging of authentication failures, which are retried many times a second.
     muted_until: BTreeMap<Address, Instant>,
 }
 
@@ -103,7 +103,7 @@ impl<S> Default for Peers<S> {
 }
 
 impl<S> Peers<S> {
-    /// Asks another node. `then` is called once: with the answer, or with why there is none.
+    /// Sends a request to another node. `then` is called once, with the response or the error.
     pub fn send_rpc(&mut self, context: &mut Context, encoded: EncodedRpc, then: Then<S>) {
         let until = context.now.at.plus_ms(encoded.timeout_ms);
         let id = self.link_to(context, encoded.channel, &encoded.to);
@@ -120,18 +120,18 @@ impl<S> Peers<S> {
         let key = (channel, to.clone());
         if let Some(id) = self.by_channel.get(&key).copied() {
             let now = context.now.at;
-            let has_ended =
-                |link: &Link<S>| link.in_flight.is_empty() && link.good_until.is_some_and(|until| until <= now);
-            if !self.links.get(&id).is_some_and(has_ended) {
+            let is_expiring =
+                |link: &Link<S>| link.in_flight.is_empty() && link.renew_at.is_some_and(|until| until <= now);
+            if !self.links.get(&id).is_some_and(is_expiring) {
                 return id;
             }
-            // Nobody waits for an answer.
+            // No request is in flight, so there are no callbacks.
             self.drop_link(context, id, "the SASL session is about to expire", true);
         }
         self.next_link += 1;
         let id = LinkId(self.next_link);
-        let is_asked = context.node.security.badges.contains_key(&to.side);
-        let state = if is_asked { LinkState::Authenticating(None) } else { LinkState::Ready };
+        let needs_authentication = context.node.security.badges.contains_key(&to.side);
+        let state = if needs_authentication { LinkState::Authenticating(None) } else { LinkState::Ready };
         let link = Link {
             channel,
             to: to.clone(),
@@ -141,7 +141,7 @@ impl<S> Peers<S> {
             state,
             versions: None,
             credentials: None,
-            good_until: None,
+            renew_at: None,
         };
         self.links.insert(id, link);
         self.by_channel.insert(key, id);
@@ -155,7 +155,7 @@ impl<S> Peers<S> {
         }
     }
 
-    /// A link stands: the other node is told who this is, unless it asks nobody (`is_open`).
+    /// Starts authentication on an established link, unless the other node requires none (`is_open`).
     pub fn opened(&mut self, context: &mut Context, id: LinkId, is_open: bool) {
         let Some(link) = self.links.get_mut(&id) else { return };
         if is_open {
@@ -165,10 +165,10 @@ impl<S> Peers<S> {
             }
             return;
         }
-        let badge = context.node.security.badges.get(&link.to.side);
-        if let (LinkState::Authenticating(authentication), Some(badge)) = (&mut link.state, badge) {
-            let credentials = link.credentials.take().unwrap_or_else(|| Ok(badge.credentials(context.nonces.text())));
-            let (begun, frame) = PeerAuthentication::begin(badge.mechanism, credentials, &context.node.peer_name);
+        let own = context.node.security.badges.get(&link.to.side);
+        if let (LinkState::Authenticating(authentication), Some(own)) = (&mut link.state, own) {
+            let credentials = link.credentials.take().unwrap_or_else(|| Ok(own.credentials(context.nonces.text())));
+            let (begun, frame) = PeerAuthentication::begin(own.mechanism, credentials, &context.node.peer_name);
             *authentication = Some(begun);
             context.out.push(Output::SendLink { link: id, frame });
         }
@@ -182,18 +182,18 @@ impl<S> Peers<S> {
             match authentication.on_response(frame, &context.node.peer_name) {
                 Ok(AuthStep::Send(frame)) => context.out.push(Output::SendLink { link: id, frame }),
                 Ok(AuthStep::Authenticated { lifetime_ms }) => {
-                    // A tenth is left for requests that are on their way.
-                    link.good_until = lifetime_ms.map(|lifetime_ms| context.now.at.plus_ms(lifetime_ms / 10 * 9));
+                    // A tenth of the lifetime is left for requests in flight.
+                    link.renew_at = lifetime_ms.map(|lifetime_ms| context.now.at.plus_ms(lifetime_ms / 10 * 9));
                     link.state = LinkState::Ready;
                     link.flush(context, id);
                 }
-                Err(why) => {
+                Err(error) => {
                     let is_new = self.muted_until.get(&link.to).is_none_or(|until| *until <= context.now.at);
                     if is_new {
-                        self.muted_until.insert(link.to.clone(), context.now.at.plus_ms(REFUSAL_TOLD_MS));
-                        context.log(Level::Error, format!("failed to authenticate to {}: {why}", link.to));
+                        self.muted_until.insert(link.to.clone(), context.now.at.plus_ms(AUTH_FAILURE_LOG_INTERVAL_MS));
+                        context.log(Level::Error, format!("failed to authenticate to {}: {error}", link.to));
                     }
-                    return self.drop_link(context, id, &why, true);
+                    return self.drop_link(context, id, &error, true);
                 }
             }
             return Vec::new();
@@ -206,7 +206,7 @@ impl<S> Peers<S> {
                         link.flush(context, id);
                         Vec::new()
                     }
-                    Err(why) => self.drop_link(context, id, &why, true),
+                    Err(error) => self.drop_link(context, id, &error, true),
                 };
             }
             LinkState::Negotiating { unanswered } => *unanswered -= 1,
@@ -216,18 +216,18 @@ impl<S> Peers<S> {
         let mut sent = link.in_flight.iter().take(link.in_flight.len() - link.held.len());
         let at = sent.position(|in_flight| Some(in_flight.correlation_id) == correlation_id);
         let Some(in_flight) = at.and_then(|at| link.in_flight.remove(at)) else {
-            // The peer speaks of something that was never asked: nothing it says can be trusted to be what it seems.
+            // After a response to an unknown request, no other response on this link can be trusted.
             return self.drop_link(context, id, "received a response with an unknown correlation id", true);
         };
-        // Another request may have the same last moment.
+        // Another request may have the same deadline.
         if !link.in_flight.iter().any(|other| other.until == in_flight.until) {
             context.cancel_timer(in_flight.until, Deadline::Link(id));
         }
         vec![(in_flight.then, Ok(RawResponse { frame, version: in_flight.version }))]
     }
 
-    /// Where a link leads.
-    pub fn whose(&self, id: LinkId) -> Option<&Address> {
+    /// The address of a link's peer.
+    pub fn address_of(&self, id: LinkId) -> Option<&Address> {
         self.links.get(&id).map(|link| &link.to)
     }
 
@@ -235,7 +235,7 @@ impl<S> Peers<S> {
         self.drop_link(context, id, reason, false)
     }
 
-    /// A request's time is up: the link is given up with it, for what comes behind it would come late as well.
+    /// Handles a link's timer. A timeout closes the link, because the responses behind it would be late too.
     pub fn check(&mut self, context: &mut Context, id: LinkId) -> Completions<S> {
         let now = context.now.at;
         let Some(link) = self.links.get_mut(&id) else { return Vec::new() };
@@ -252,7 +252,7 @@ impl<S> Peers<S> {
         unsent
     }
 
-    /// Closes the link of a channel, so that the next request dials anew.
+    /// Closes the link of a channel, so that the next request reconnects.
     pub fn hang_up(&mut self, context: &mut Context, channel: RpcChannel, to: &Address) -> Completions<S> {
         match self.by_channel.get(&(channel, to.clone())).copied() {
             Some(id) => self.drop_link(context, id, "the connection is no longer needed", true),
@@ -260,7 +260,7 @@ impl<S> Peers<S> {
         }
     }
 
-    /// Ends a link that owes an answer.
+    /// Closes the link of a channel if it has a request in flight.
     pub fn give_up_on(&mut self, context: &mut Context, channel: RpcChannel, to: &Address) -> Completions<S> {
         let id = self.by_channel.get(&(channel, to.clone())).copied();
         match id.filter(|id| self.links.get(id).is_some_and(|link| !link.in_flight.is_empty())) {
@@ -278,14 +278,14 @@ impl<S> Peers<S> {
             context.out.push(Output::Hangup { link: id });
         }
         let (now, to) = (context.now.at, link.to);
-        let why = |in_flight: &InFlight<S>| match in_flight.until <= now {
+        let error = |in_flight: &InFlight<S>| match in_flight.until <= now {
             true => RpcError::TimedOut,
             false => RpcError::Closed(format!("{to}: {reason}")),
         };
         link.in_flight
             .into_iter()
-            .map(|in_flight| (Err(why(&in_flight)), in_flight.then))
-            .map(|(why, then)| (then, why))
+            .map(|in_flight| (Err(error(&in_flight)), in_flight.then))
+            .map(|(error, then)| (then, error))
             .collect()
     }
 }

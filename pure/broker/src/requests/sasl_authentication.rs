@@ -14,12 +14,12 @@ use std::sync::Arc;
 use types::{HashMap, Instant, Text};
 use wire::ApiKey;
 
-/// Nobody logs in again sooner than this.
-const AGAIN_MS: u64 = 1000;
-/// Most delegation tokens of which it is remembered what SCRAM goes by: to compute it takes milliseconds.
+/// The minimum interval between re-authentications.
+const REAUTHENTICATION_MIN_MS: u64 = 1000;
+/// The most delegation tokens whose SCRAM credential is cached. Deriving one takes milliseconds.
 const TOKENS_REMEMBERED_MAX: usize = 1000;
 
-/// What tokens' secrets are made with; who knows it can make any.
+/// The key from which token secrets are derived. Anyone who knows it can forge a token.
 pub(crate) const TOKEN_KEY: &str = "delegation.token.secret.key";
 
 #[derive(Default)]
@@ -31,7 +31,7 @@ pub(crate) struct SaslSessions {
 pub(crate) struct SaslSession {
     pub security: Arc<ListenerSecurity>,
     pub stage: Stage,
-    /// As whom it was let in before.
+    /// The result of the last successful authentication.
     pub known: Option<Identity>,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct SaslSession {
 pub(crate) struct Identity {
     pub principal: Text,
     pub mechanism: SaslMechanism,
-    /// When it has to log in again.
+    /// When it must re-authenticate.
     pub until: Option<Instant>,
     since: Instant,
 }
@@ -49,13 +49,13 @@ pub(crate) enum Stage {
     AwaitingHandshake,
     Authenticating {
         login: Login,
-        /// Its messages come as they are, not as requests (handshake 0).
+        /// The tokens are not wrapped in requests (SaslHandshake version 0).
         is_raw: bool,
     },
     Authenticated,
-    /// It came to a listener for controllers, which asks nobody who it is.
+    /// It connected to a controller listener that requires no authentication.
     ControllerListener,
-    /// It was refused, and hears so in a moment.
+    /// Authentication failed, and the delayed response is pending.
     Refused,
 }
 
@@ -85,7 +85,7 @@ impl SaslSessions {
         !self.sessions.is_empty() && self.sessions.get(&connection).is_some_and(stage)
     }
 
-    /// Whether the next message of this connection is one of a login as it is.
+    /// Whether the connection's next frame is a raw SASL token.
     pub fn expects_raw_token(&self, connection: ConnId) -> bool {
         !self.sessions.is_empty()
             && self
@@ -94,7 +94,7 @@ impl SaslSessions {
                 .is_some_and(|session| matches!(session.stage, Stage::Authenticating { is_raw: true, .. }))
     }
 
-    /// Whether a request may be asked on this connection now; the error says why it is closed.
+    /// Checks that the connection may send this request now. The error is the reason for closing it.
     pub fn admits(&self, now: Instant, connection: ConnId, key: ApiKey) -> Result<(), String> {
         if self.sessions.is_empty() {
             return Ok(());
@@ -102,14 +102,14 @@ impl SaslSessions {
         let Some(session) = self.sessions.get(&connection) else { return Ok(()) };
         let is_admitted = match &session.stage {
             Stage::Authenticated => {
-                let has_ended = |known: &Identity| known.until.is_some_and(|until| until <= now);
-                if key != ApiKey::SaslHandshake && session.known.as_ref().is_some_and(has_ended) {
+                let has_expired = |known: &Identity| known.until.is_some_and(|until| until <= now);
+                if key != ApiKey::SaslHandshake && session.known.as_ref().is_some_and(has_expired) {
                     return Err("the SASL session expired and the client did not re-authenticate".to_owned());
                 }
                 true
             }
             Stage::AwaitingHandshake => matches!(key, ApiKey::ApiVersions | ApiKey::SaslHandshake),
-            // The others are answered with an error.
+            // The last two get an error response.
             Stage::Authenticating { .. } => {
                 matches!(key, ApiKey::SaslAuthenticate | ApiKey::SaslHandshake | ApiKey::ApiVersions)
             }
@@ -132,16 +132,19 @@ impl SaslSessions {
 }
 
 impl SaslSession {
-    /// Whether a login may begin: the first, or another one where the last is not good for ever.
+    /// Whether authentication may begin: the first, or a re-authentication of a session that expires.
     pub fn may_begin(&self, now: Instant) -> bool {
         match (&self.stage, &self.known) {
             (Stage::AwaitingHandshake, _) => true,
-            (Stage::Authenticated, Some(known)) => known.until.is_some() && known.since.plus_ms(AGAIN_MS) <= now,
+            (Stage::Authenticated, Some(known)) => {
+                known.until.is_some() && known.since.plus_ms(REAUTHENTICATION_MIN_MS) <= now
+            }
             _ => false,
         }
     }
 
-    /// It is let in, for as long as both its credentials and the listener say; how long that is.
+    /// Completes an authentication. Returns the session lifetime: the shorter of the credentials' and the listener's,
+    /// or 0 if unlimited.
     pub fn complete(
         &mut self,
         now: types::Now,
@@ -160,7 +163,7 @@ impl SaslSession {
     }
 }
 
-/// What Kafka's controllers answer at a listener of their own.
+/// The APIs that Kafka serves on a controller listener.
 fn is_for_controllers(key: ApiKey) -> bool {
     !matches!(
         key,
@@ -195,14 +198,14 @@ fn is_for_controllers(key: ApiKey) -> bool {
     )
 }
 
-/// The users that a listener knows: its own, nodes', and those of the cluster.
+/// The users that a listener accepts: its own, the nodes', and those in the metadata.
 pub(crate) struct KnownUsers<'a> {
     pub context: &'a Context,
     pub security: &'a ListenerSecurity,
     pub sasl_sessions: &'a SaslSessions,
 }
 
-/// The secret that goes with a delegation token, as its owner is given it.
+/// The HMAC of a delegation token, which its owner receives as the password.
 pub(crate) fn token_secret(key: &str, id: &str) -> Vec<u8> {
     Digest::Sha512.mac(key.as_bytes(), id.as_bytes())
 }
@@ -217,13 +220,13 @@ impl Directory for KnownUsers<'_> {
             Digest::Sha256 => metadata::users::SCRAM_SHA_256,
             Digest::Sha512 => metadata::users::SCRAM_SHA_512,
         };
-        let colleague = || {
+        let node_credential = || {
             let mut node_credentials = self.context.node.node_credentials.iter();
             node_credentials
                 .find(|(known, name, _)| *known == digest && name == user)
                 .map(|(.., credential)| credential.clone())
         };
-        let Some(record) = self.context.image.users().credential(user, mechanism) else { return colleague() };
+        let Some(record) = self.context.image.users().credential(user, mechanism) else { return node_credential() };
         Some(Credential {
             salt: record.salt.to_vec(),
             iterations: u32::try_from(record.iterations).ok()?,
@@ -258,7 +261,7 @@ impl Directory for KnownUsers<'_> {
         self.security.acceptor.as_deref()
     }
 
-    /// The same on every node, and another for each cluster.
+    /// The same on every node, and different for each cluster.
     fn decoy_salt(&self, user: &str) -> Vec<u8> {
         Digest::Sha256.mac(self.context.node.cluster_id.as_bytes(), user.as_bytes())[..16].to_vec()
     }

@@ -4,7 +4,7 @@ use crate::interface::Frame;
 use bytes::{Bytes, BytesMut};
 use wire::{ApiKey, LENGTH_BYTES};
 
-/// The first version of a request whose answer begins with it; none where it stands elsewhere or is not said.
+/// The first version whose response begins with the field. `None` if it is elsewhere or absent.
 fn first_version(key: ApiKey) -> Option<i16> {
     use ApiKey::*;
     match key {
@@ -35,7 +35,7 @@ fn first_version(key: ApiKey) -> Option<i16> {
 pub(crate) struct ThrottleTimeField {
     pub key: ApiKey,
     pub version: i16,
-    /// It is in an Envelope's answer.
+    /// The response is inside an Envelope response.
     pub is_enveloped: bool,
 }
 
@@ -43,12 +43,12 @@ impl ThrottleTimeField {
     fn place(self, head: &[u8]) -> Option<usize> {
         let tags = usize::from(self.key.response_header_version(self.version) > 0);
         if self.key == ApiKey::Produce {
-            // It is the last there, before what is seldom said.
+            // The field comes last, before the tagged fields, which are usually empty.
             let ends = tags == 0 || head.last() == Some(&0);
             return head.len().checked_sub(4 + tags).filter(|_| ends);
         }
         first_version(self.key).filter(|first| self.version >= *first)?;
-        // The envelope has a header with tags, and says how long the answer is in it.
+        // The Envelope response has a header with tagged fields, and then the inner response's length.
         let envelope = LENGTH_BYTES + 5;
         let lengths = head.get(envelope..)?.iter().take_while(|byte| **byte & 0x80 != 0).count() + 1;
         let start = if self.is_enveloped { envelope + lengths } else { LENGTH_BYTES };
@@ -56,11 +56,11 @@ impl ThrottleTimeField {
     }
 
     pub fn wait_ms(self, head: &[u8]) -> i32 {
-        let said = self.place(head).and_then(|at| head.get(at..at + 4)?.try_into().ok());
-        said.map_or(0, i32::from_be_bytes)
+        let field = self.place(head).and_then(|at| head.get(at..at + 4)?.try_into().ok());
+        field.map_or(0, i32::from_be_bytes)
     }
 
-    /// Says it, unless more is said already.
+    /// Sets the field, unless it is already higher.
     pub fn raise_to<F>(self, frame: &mut Frame<F>, wait_ms: i32) {
         let Some(at) = self.place(&frame.head).filter(|at| at + 4 <= frame.head.len()) else { return };
         if wait_ms > self.wait_ms(&frame.head) {
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_say_how_long_to_wait() {
+    fn the_throttle_time_is_found_in_every_response() {
         macro_rules! each {
             ($($response:ident)*) => {
                 $(check(&wire::$response { throttle_time_ms: 1234, ..Default::default() }, 1234);)*
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_in_an_envelope_says_it_too() {
+    fn the_throttle_time_is_found_inside_an_envelope() {
         let inner = wire::CreateTopicsResponse { throttle_time_ms: 77, ..Default::default() };
         let inner = wire::encode_response(7, 7, &inner).buffer.freeze().slice(LENGTH_BYTES..);
         let envelope = EnvelopeResponse { response_data: Some(inner), ..Default::default() };

@@ -75,7 +75,7 @@ impl PartitionReport {
 pub struct Restore {
     pub cluster_id: String,
     pub backed_up_at: Timestamp,
-    /// What the operator should know, such as a damaged backup that was passed over.
+    /// What the operator should know, such as a damaged backup that was skipped.
     pub notes: Vec<String>,
     bucket: Arc<dyn Bucket>,
     image: Image,

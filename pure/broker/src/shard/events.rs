@@ -15,7 +15,7 @@ use types::{NodeId, ShardId, TopicPartition};
 use wire::Call;
 
 impl Shard {
-    /// Tells the other parts what happened to replicas.
+    /// Routes the replicas' events to the other modules.
     pub(crate) fn route_replica_events(&mut self) {
         for events in self.replicas.take_events() {
             match events {
@@ -44,10 +44,10 @@ impl Shard {
         }
     }
 
-    /// A coordinator lives where its partition is led.
+    /// A coordinator runs on the leader of its partition.
     fn coordinate(&mut self, partition: TopicPartition, leads: bool) {
         let (context, replicas) = (&mut self.context, &mut self.replicas);
-        // Of a topic that is deleted nothing is known but its id.
+        // Only the id of a deleted topic is known.
         let topic = context.image.topic(partition.topic).map(|topic| topic.name.clone());
         match (topic.as_deref(), leads) {
             (Some(CONSUMER_OFFSETS), true) => self.groups.begin(context, replicas, partition),
@@ -62,7 +62,7 @@ impl Shard {
         }
     }
 
-    /// Does what coordinators of transactions want from others.
+    /// Runs the operations and RPCs of the transaction coordinators.
     pub(crate) fn route_transaction_events(&mut self) {
         while let Some(events) = self.transactions.next_event() {
             match events {
@@ -74,8 +74,8 @@ impl Shard {
                     self.run(INTERNAL, step);
                 }
                 coordinators::Event::SendRpc { encoded, then } => {
-                    let then = Box::new(|shard: &mut Shard, answer| {
-                        then(&mut shard.transactions, &mut shard.context, &mut shard.replicas, answer)
+                    let then = Box::new(|shard: &mut Shard, result| {
+                        then(&mut shard.transactions, &mut shard.context, &mut shard.replicas, result)
                     });
                     self.peers.send_rpc(&mut self.context, encoded, then);
                 }
@@ -83,35 +83,36 @@ impl Shard {
         }
     }
 
-    /// Does what follows from this node's place in its cluster.
+    /// Routes the events of cluster membership.
     pub(crate) fn route_membership_events(&mut self) {
         while let Some(events) = self.membership.next_event() {
             match events {
                 membership::Event::Image { image, delta } => self.apply_image(image, &delta),
                 membership::Event::ActiveController { last } => {
-                    // A machine that lost power closed nothing: for seconds an answer of its last run would be waited for.
+                    // A machine that lost power did not close its connections, so requests would wait seconds for their
+                    // timeouts.
                     for channel in [RpcChannel::Heartbeat, RpcChannel::Controller, RpcChannel::Forward] {
-                        let answers = last.as_ref().map(|to| self.peers.give_up_on(&mut self.context, channel, to));
-                        self.answered(answers.unwrap_or_default());
+                        let completions = last.as_ref().map(|to| self.peers.give_up_on(&mut self.context, channel, to));
+                        self.complete_rpcs(completions.unwrap_or_default());
                     }
                     self.retry_forwarding();
-                    self.membership.producer_ids.may_ask_again();
+                    self.membership.producer_ids.allow_retry();
                 }
                 membership::Event::Decide(shard_op) => {
                     let step = Step::one(ShardOp::Controller(Box::new(shard_op)), |shard: &mut Shard, outcome| {
-                        shard.membership.lifecycle_answered(&mut shard.context, outcome);
+                        shard.membership.on_lifecycle_response(&mut shard.context, outcome);
                         Step::Silent
                     });
                     self.run(INTERNAL, step);
                 }
                 membership::Event::SendRpc { encoded, then } => {
                     let then =
-                        Box::new(|shard: &mut Shard, answer| then(&mut shard.membership, &mut shard.context, answer));
+                        Box::new(|shard: &mut Shard, result| then(&mut shard.membership, &mut shard.context, result));
                     self.peers.send_rpc(&mut self.context, encoded, then);
                 }
                 membership::Event::HangUp { channel, to } => {
-                    let answers = self.peers.hang_up(&mut self.context, channel, &to);
-                    self.answered(answers);
+                    let completions = self.peers.hang_up(&mut self.context, channel, &to);
+                    self.complete_rpcs(completions);
                 }
                 membership::Event::Leave => self.leave(),
             }
@@ -135,21 +136,21 @@ impl Shard {
         self.membership.heartbeats_lost(&mut self.context, broker, epoch);
     }
 
-    /// Asks another node. `then` is called once: with the answer, or with why there is none.
+    /// Sends a request to another node. `then` is called once, with the response or the error.
     pub(crate) fn send_rpc<C: Call>(
         &mut self,
         rpc: &Rpc<'_, C>,
         then: impl FnOnce(&mut Shard, Result<C::Response, RpcError>) + Send + 'static,
     ) {
         let encoded = rpc.encode(&self.context.node.peer_name);
-        let then = Box::new(move |shard: &mut Shard, answer| then(shard, decode_result::<C>(answer)));
+        let then = Box::new(move |shard: &mut Shard, result| then(shard, decode_result::<C>(result)));
         self.peers.send_rpc(&mut self.context, encoded, then);
     }
 
-    /// Tells who asked other nodes what came back.
-    pub(crate) fn answered(&mut self, answers: Completions<Shard>) {
-        for (then, answer) in answers {
-            then(self, answer);
+    /// Runs the callbacks of completed RPCs.
+    pub(crate) fn complete_rpcs(&mut self, completions: Completions<Shard>) {
+        for (then, result) in completions {
+            then(self, result);
         }
     }
 }

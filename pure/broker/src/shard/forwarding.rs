@@ -4,20 +4,20 @@ use crate::interface::Frame;
 use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
 use crate::requests::SlotId;
 use crate::requests::connections::RetainedRequest;
-use crate::requests::forwarding::{Forwarding, PATIENCE_MS, Remainder, Route, required_by};
+use crate::requests::forwarding::{CONTROLLER_WAIT_MS, Forwarding, Remainder, Route, required_by};
 use crate::shard::Shard;
 use bytes::{BufMut, Bytes, BytesMut};
 use types::ErrorCode;
 use wire::{ApiKey, EnvelopeRequest, EnvelopeResponse};
 
-/// How long the controller may take for one request.
-const ANSWER_MS: u64 = 30_000;
+/// The timeout of a forwarded request.
+const TIMEOUT_MS: u64 = 30_000;
 const VERSION: i16 = 0;
 
 impl Shard {
-    /// Sends a request on to the controller, now or as soon as there is one.
+    /// Forwards a request to the controller, now or as soon as there is one.
     pub(crate) fn forward(&mut self, slot: SlotId, frame: Bytes, remainder: Option<Remainder>) {
-        let until = self.context.now.at.plus_ms(PATIENCE_MS);
+        let until = self.context.now.at.plus_ms(CONTROLLER_WAIT_MS);
         self.try_forward(Forwarding { slot, frame, until, remainder });
     }
 
@@ -25,7 +25,7 @@ impl Shard {
         // An older controller does not serve these requests at all, so this node refuses them itself.
         let is_gated = required_by(&forwarding.frame).is_some_and(|needed| self.context.image.require(needed).is_err());
         if is_gated || self.membership.is_active_controller(&self.context) || self.context.now.at >= forwarding.until {
-            return self.answer_here(forwarding);
+            return self.handle_locally(forwarding);
         }
         let Some(to) = self.membership.controller_address() else {
             return self.forwardings.try_later(&mut self.context, forwarding);
@@ -37,15 +37,15 @@ impl Shard {
             ..Default::default()
         };
         let rpc =
-            Rpc { to: &to, channel: RpcChannel::Forward, version: VERSION, request: &request, timeout_ms: ANSWER_MS };
-        self.send_rpc(&rpc, move |shard, answer| shard.forwarded(forwarding, answer));
+            Rpc { to: &to, channel: RpcChannel::Forward, version: VERSION, request: &request, timeout_ms: TIMEOUT_MS };
+        self.send_rpc(&rpc, move |shard, result| shard.forwarded(forwarding, result));
     }
 
     /// Redirects a request that was pending when this node lost controller leadership. Returns false if it is not a
     /// controller request, or has timed out.
-    pub(crate) fn ask_next_controller(&mut self, slot: SlotId) -> bool {
+    pub(crate) fn redirect_to_new_controller(&mut self, slot: SlotId) -> bool {
         match self.connections.kept(slot) {
-            Some(RetainedRequest { started, .. }) if self.context.now.at >= started.plus_ms(PATIENCE_MS) => {
+            Some(RetainedRequest { started, .. }) if self.context.now.at >= started.plus_ms(CONTROLLER_WAIT_MS) => {
                 return false;
             }
             Some(RetainedRequest { key: ApiKey::Envelope, frame, .. }) => {
@@ -67,8 +67,8 @@ impl Shard {
         true
     }
 
-    fn forwarded(&mut self, forwarding: Forwarding, answer: Result<EnvelopeResponse, RpcError>) {
-        match answer {
+    fn forwarded(&mut self, forwarding: Forwarding, result: Result<EnvelopeResponse, RpcError>) {
+        match result {
             Ok(EnvelopeResponse { error_code: ErrorCode::NONE, response_data: Some(data), .. }) => {
                 let frame = match forwarding.remainder {
                     Some(remainder) => (remainder.merge)(data),
@@ -87,9 +87,11 @@ impl Shard {
                 let reason = "the active controller does not support the version of a forwarded request";
                 self.drop_client(forwarding.slot, reason.to_owned());
             }
-            // It was not carried out, or nobody knows: asking again is what the client would do.
+            // The request was not executed, or its fate is unknown. Retry, as the client would.
             Ok(_) | Err(RpcError::Closed(_)) => self.forwardings.try_later(&mut self.context, forwarding),
-            Err(RpcError::TimedOut | RpcError::Malformed(_) | RpcError::Unsupported(_)) => self.answer_here(forwarding),
+            Err(RpcError::TimedOut | RpcError::Malformed(_) | RpcError::Unsupported(_)) => {
+                self.handle_locally(forwarding)
+            }
         }
     }
 
@@ -99,15 +101,16 @@ impl Shard {
         }
     }
 
-    /// Tries again what waits for a controller.
+    /// Retries the requests that wait for a controller.
     pub(crate) fn retry_forwarding(&mut self) {
         for forwarding in self.forwardings.take() {
             self.try_forward(forwarding);
         }
     }
 
-    /// Carries the request out on this node: as its controller, or to say in the request's own terms that there is none.
-    fn answer_here(&mut self, forwarding: Forwarding) {
+    /// Handles the request on this node: as the controller, or to return NOT_CONTROLLER in the request's own response
+    /// format.
+    fn handle_locally(&mut self, forwarding: Forwarding) {
         if !self.connections.is_open(forwarding.slot.connection) {
             return;
         }

@@ -41,7 +41,7 @@ impl Shard {
 
     pub(crate) fn observe(&mut self) -> MetricsSnapshot {
         let image = self.context.image.clone();
-        // Of topics that are gone nobody asks.
+        // Drop the metrics of deleted topics.
         self.context.metrics.traffic.retain(|topic, _| image.topic(*topic).is_some());
         let ailments = self.health_issues();
         let metrics = &self.context.metrics;

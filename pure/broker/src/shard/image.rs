@@ -10,7 +10,7 @@ use std::sync::Arc;
 use types::ShardId;
 
 impl Shard {
-    /// The first image is here: everything that it has for this shard is opened.
+    /// Opens this shard's partitions, on the first image.
     pub(crate) fn open(&mut self) {
         self.membership.know_image();
         if self.context.me == ShardId(0) {
@@ -19,7 +19,6 @@ impl Shard {
         self.replicas.open_partitions(&mut self.context);
     }
 
-    /// The metadata has changed.
     pub(crate) fn apply_image(&mut self, image: Arc<Image>, delta: &Delta) {
         let last = std::mem::replace(&mut self.context.image, image);
         if !delta.acls.is_empty() {
@@ -27,12 +26,12 @@ impl Shard {
             self.fetch_sessions.invalidate();
         }
         if delta.brokers.contains(&self.context.node.id) {
-            self.membership.producer_ids.may_ask_again();
+            self.membership.producer_ids.allow_retry();
         }
         if !self.membership.knows_image() {
             self.take_settings();
             self.policies.connections().into_iter().for_each(|connection| self.drop_if_outdated(connection));
-            self.connections.let_early_start();
+            self.connections.resume_early_requests();
             return self.open();
         }
         if delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker) {
@@ -57,11 +56,11 @@ impl Shard {
             {
                 self.membership.tick_lifecycle_in(&mut self.context, 0);
             }
-            let run_of = |image: &Image| image.broker(*broker).map(|broker| broker.epoch);
-            let is_reborn = run_of(&last) != run_of(&self.context.image);
-            if let Some(address) = self.replication.refetch_from(&mut self.context, *broker, is_reborn) {
-                let answers = self.peers.hang_up(&mut self.context, RpcChannel::Replica, &address);
-                self.answered(answers);
+            let epoch_of = |image: &Image| image.broker(*broker).map(|broker| broker.epoch);
+            let has_restarted = epoch_of(&last) != epoch_of(&self.context.image);
+            if let Some(address) = self.replication.refetch_from(&mut self.context, *broker, has_restarted) {
+                let completions = self.peers.hang_up(&mut self.context, RpcChannel::Replica, &address);
+                self.complete_rpcs(completions);
             }
         }
         if !deleted.is_empty() {
@@ -98,7 +97,7 @@ impl Shard {
         }
     }
 
-    /// The settings under the dynamic configurations of the image.
+    /// Applies the image's dynamic configs to the settings.
     fn take_settings(&mut self) {
         self.context.settings.values = self.context.given.with_dynamic(&self.context.image);
         self.groups.configure(&self.context);

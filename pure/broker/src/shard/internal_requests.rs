@@ -15,7 +15,7 @@ use types::{Offset, TopicPartition};
 pub(crate) const INTERNAL: SlotId = SlotId { connection: ConnId(u64::MAX), number: 0 };
 
 impl Shard {
-    /// Gathers the offsets of all shards and writes them down.
+    /// Gathers the offsets of all shards and checkpoints them.
     pub(crate) fn checkpoint(&mut self) {
         let at = self.context.now.at.plus_ms(self.context.settings.checkpoint_ms());
         self.context.set_timer(at, Deadline::Checkpoint);
@@ -41,7 +41,7 @@ impl Shard {
         self.run(INTERNAL, step);
     }
 
-    /// Nothing holds this broker any longer.
+    /// Stops all shards, once membership allows it.
     pub(crate) fn leave(&mut self) {
         if !self.context.stopping && self.membership.may_leave(&mut self.context) {
             self.context.broadcast(|| Message::Stop);
@@ -49,7 +49,7 @@ impl Shard {
         }
     }
 
-    /// Writes down what a quick start needs, then says that this shard has stopped.
+    /// Persists the state that lets the next start skip recovery, then reports that this shard has stopped.
     pub(crate) fn stop(&mut self) {
         if std::mem::replace(&mut self.context.stopping, true) {
             return;
@@ -61,7 +61,7 @@ impl Shard {
         self.replicas.close(&mut self.context);
     }
 
-    /// An answer to a follower had no room for these bytes, which their partitions' shards have counted as sent.
+    /// Refunds bytes that the leader throttle counted but that did not fit in the response to a follower.
     pub(crate) fn count_as_unsent(&mut self, unsent: Vec<(TopicPartition, u64)>) {
         if unsent.is_empty() {
             return;
@@ -76,7 +76,7 @@ impl Shard {
         self.run(INTERNAL, Step::all(partitions.into_iter().map(shard_op).collect(), |_, _| Step::Silent));
     }
 
-    /// Has the controller told where replicas are.
+    /// Sends pending directory assignments to the controller.
     pub(crate) fn send_assignments(&mut self) {
         if let Some(command) = self.replicas.next_assignments(&mut self.context) {
             let step = Step::one(ShardOp::controller(command), |shard: &mut Shard, outcome| {
@@ -87,9 +87,9 @@ impl Shard {
         }
     }
 
-    /// Has ids for producers at hand before one asks.
+    /// Requests producer ids before they run out.
     pub(crate) fn prefetch_producer_ids(&mut self) {
-        if self.context.stopping || self.context.is_control_shard() || !self.membership.producer_ids.begin_to_ask() {
+        if self.context.stopping || self.context.is_control_shard() || !self.membership.producer_ids.begin_request() {
             return;
         }
         let step = Step::one(producer_ids::allocate(&self.context), |shard: &mut Shard, outcome| {
@@ -97,51 +97,59 @@ impl Shard {
                 Outcome::Controller(Reply::AllocateProducerIds(ids)) => ids.ok(),
                 _ => None,
             };
-            shard.membership.producer_ids.answered(ids.as_ref());
+            shard.membership.producer_ids.on_response(ids.as_ref());
             Step::Silent
         });
         self.run(INTERNAL, step);
     }
 
-    /// Brings before the controller who is in sync, where that has changed.
+    /// Sends pending ISR changes to the controller.
     pub(crate) fn send_proposals(&mut self) {
-        let Some(asked) = self.replication.next_proposals(&mut self.context) else {
+        let Some(proposals) = self.replication.next_proposals(&mut self.context) else {
             return;
         };
-        let shard_op = ShardOp::Controller(Box::new(ControllerOp::AlterPartition(asked.clone())));
+        let shard_op = ShardOp::Controller(Box::new(ControllerOp::AlterPartition(proposals.clone())));
         let step = Step::one(shard_op, move |shard: &mut Shard, outcome| {
-            shard.replication.proposed(&mut shard.context, &mut shard.replicas, asked, outcome);
+            shard.replication.proposed(&mut shard.context, &mut shard.replicas, proposals, outcome);
             Step::Silent
         });
         self.run(INTERNAL, step);
     }
 
-    /// Lets fetchers ask that have something to ask and do not wait for an answer.
+    /// Sends the next request of each fetcher that is ready.
     pub(crate) fn run_fetchers(&mut self) {
         while let Some(fetch) = self.replication.next_fetch(&mut self.context, &mut self.replicas) {
             let leader = fetch.leader;
-            self.send_rpc(&fetch.rpc(), move |shard, answer| {
-                shard.replication.fetch_answered(&mut shard.context, &mut shard.replicas, leader, answer);
-                shard.ask_ranges();
+            self.send_rpc(&fetch.rpc(), move |shard, result| {
+                shard.replication.on_fetch_response(&mut shard.context, &mut shard.replicas, leader, result);
+                shard.send_range_requests();
             });
         }
     }
 
-    fn ask_ranges(&mut self) {
+    fn send_range_requests(&mut self) {
         for range in self.replication.take_ranges() {
-            // All at once: where segments are deleted fast, a beginning that is told late is gone, too. The log start comes after
-            // the local start, so that a deletion between the two cannot look like remote records.
-            self.ask_bound(&range, Range::EARLIEST_LOCAL, |shard, range, start| {
+            // All at once: if segments are deleted quickly, a start offset that arrives late is already outdated. The
+            // log start comes after the local start, so that a deletion between the two cannot look like remote
+            // records.
+            self.request_bound(&range, Range::EARLIEST_LOCAL, |shard, range, start| {
                 shard.replication.range_starts_locally(range, start)
             });
-            self.ask_bound(&range, Range::EARLIEST, |shard, range, start| shard.replication.range_starts(range, start));
-            self.ask_bound(&range, Range::LATEST, |shard, range, end| {
+            self.request_bound(&range, Range::EARLIEST, |shard, range, start| {
+                shard.replication.range_starts(range, start)
+            });
+            self.request_bound(&range, Range::LATEST, |shard, range, end| {
                 shard.replication.range_ends(&mut shard.context, &mut shard.replicas, range, end);
             });
         }
     }
 
-    fn ask_bound(&mut self, range: &Range, bound: i64, then: impl FnOnce(&mut Shard, &Range, Offset) + Send + 'static) {
+    fn request_bound(
+        &mut self,
+        range: &Range,
+        bound: i64,
+        then: impl FnOnce(&mut Shard, &Range, Offset) + Send + 'static,
+    ) {
         let (request, pending) = (range.request(self.context.node.id, bound), range.clone());
         self.send_rpc(&range.rpc(&request), move |shard, response| {
             if let Some(offset) = response.ok().and_then(Range::listed_offset) {

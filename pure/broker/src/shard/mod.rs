@@ -47,7 +47,7 @@ use types::{ErrorCode, Instant, Now, PartitionIndex, Rng, ShardId, TopicPartitio
 
 pub(crate) struct Shard {
     pub(crate) context: Context,
-    /// What requests mean.
+    /// The request handlers.
     pub(crate) api: Api,
     pub(crate) connections: Connections,
     pub(crate) sasl_sessions: SaslSessions,
@@ -68,12 +68,12 @@ pub(crate) struct Shard {
     pub(crate) membership: Membership,
     pub(crate) health: Health,
     backups: Backups,
-    /// The images that shard 0 is told of once all their slices are applied.
+    /// The images to acknowledge to shard 0 once all their slices are applied.
     unacknowledged_images: Vec<u64>,
     is_slice_planned: bool,
 }
 
-/// What a shard is made of.
+/// The arguments of `Shard::new`.
 pub(crate) struct Parts {
     pub api: Api,
     pub me: ShardId,
@@ -121,7 +121,7 @@ impl Shard {
         }
     }
 
-    /// Takes one input and leaves in `out` what is to be done, in order.
+    /// Handles one input, and appends its outputs to `out` in order.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         self.context.now = now;
         std::mem::swap(&mut self.context.out, out);
@@ -137,8 +137,8 @@ impl Shard {
                 if entrance.is_stranger {
                     self.health.unauthenticated.opened(connection);
                 }
-                if let Some(gate) = entrance.gate {
-                    self.sasl_sessions.open(connection, gate);
+                if let Some(security) = entrance.gate {
+                    self.sasl_sessions.open(connection, security);
                 }
                 self.throttler().limit_connections(connection);
                 if let Some(policy) = entrance.policy {
@@ -154,18 +154,18 @@ impl Shard {
             Input::LinkCredentials { link, credentials } => self.peers.set_credentials(link, credentials),
             Input::LinkOpened { link, is_open, .. } => self.peers.opened(&mut self.context, link, is_open),
             Input::LinkReceived { link, frame } => {
-                let answers = self.peers.receive(&mut self.context, link, frame);
-                self.answered(answers);
+                let completions = self.peers.receive(&mut self.context, link, frame);
+                self.complete_rpcs(completions);
             }
             Input::LinkClosed { link, reason } => {
-                let whose = self.peers.whose(link).cloned();
-                let answers = self.peers.closed(&mut self.context, link, &reason);
-                if let Some(whose) = whose {
-                    self.membership.link_closed(&mut self.context, &whose);
+                let address = self.peers.address_of(link).cloned();
+                let completions = self.peers.closed(&mut self.context, link, &reason);
+                if let Some(address) = address {
+                    self.membership.link_closed(&mut self.context, &address);
                 }
-                self.answered(answers);
+                self.complete_rpcs(completions);
             }
-            Input::ZooKeeper(heard) => self.membership.on_zookeeper_input(&mut self.context, heard),
+            Input::ZooKeeper(zookeeper_input) => self.membership.on_zookeeper_input(&mut self.context, zookeeper_input),
             Input::Wake => {}
             Input::JobDone { ticket, done } => self.job_done(ticket, done),
             Input::FromShard { from, message } => self.take_message(from, message),
@@ -177,7 +177,7 @@ impl Shard {
                 let observation = Box::new(MetricsSnapshot { ailments: self.health_issues(), ..Default::default() });
                 self.context.out.push(Output::Observed { ticket, observation });
             }
-            Input::Stop => self.membership.stop_asked(&mut self.context),
+            Input::Stop => self.membership.begin_shutdown(&mut self.context),
         }
         self.settle();
         self.replicas.flush_remote(&mut self.context);
@@ -194,7 +194,7 @@ impl Shard {
         self.context.next_wake().into_iter().chain(self.connections.next_unmuted()).min()
     }
 
-    /// Follows up until nothing more can go on now.
+    /// Processes follow-up work until nothing more can progress.
     fn settle(&mut self) {
         self.expire();
         loop {
@@ -241,11 +241,11 @@ impl Shard {
                 Deadline::ShareState(timer) => self.share_state_timer(timer),
                 Deadline::Share(timer) => self.shares.on_timer(&mut self.context, &mut self.replicas, timer),
                 Deadline::Transactions => self.transactions.tick(&mut self.context, &mut self.replicas),
-                Deadline::TransactionsAgain => self.transactions.ask_again(&mut self.context),
+                Deadline::TransactionsAgain => self.transactions.retry_requests(&mut self.context),
                 Deadline::Markers => self.transactions.mark_again(&mut self.context, &mut self.replicas),
                 Deadline::Link(link) => {
-                    let answers = self.peers.check(&mut self.context, link);
-                    self.answered(answers);
+                    let completions = self.peers.check(&mut self.context, link);
+                    self.complete_rpcs(completions);
                 }
                 Deadline::Forward => self.retry_forwarding(),
                 Deadline::Fetchers => self.replication.retry_fetchers(),
@@ -355,7 +355,7 @@ impl Shard {
         }
     }
 
-    /// Does an operation of this shard; `None` where its outcome comes later.
+    /// Performs an operation of this shard. `None` if its outcome comes later.
     pub(crate) fn perform(&mut self, shard_op: ShardOp, to: ReplyTo) -> Option<Outcome> {
         match shard_op {
             ShardOp::Partition { partition, op } => self.replicas.submit(&mut self.context, partition, op, to),
@@ -386,7 +386,7 @@ impl Shard {
         }
     }
 
-    /// Brings what followers and leaders of this shard want to those it concerns.
+    /// Sends ISR changes, directory assignments and replica fetches.
     fn drive_replication(&mut self) {
         for partition in self.replicas.take_followed() {
             self.replication.consider_isr(&mut self.context, &mut self.replicas, partition);

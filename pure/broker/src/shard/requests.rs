@@ -19,7 +19,7 @@ use wire::ApiKey;
 pub(crate) type Step = calls::Step<Shard>;
 pub(crate) type Call = calls::Call<Shard>;
 
-/// The first step of a request, or what is wrong with its bytes.
+/// The first step of a request, or its decoding error.
 pub(crate) type Started = Result<Step, DecodeError>;
 
 /// The entry points of `api`, passed in at startup so that the shard does not depend on it.
@@ -27,14 +27,14 @@ pub(crate) type Started = Result<Step, DecodeError>;
 pub(crate) struct Api {
     pub open: ReadHeader,
     pub start: fn(&mut Shard, Request, Reader) -> Started,
-    /// Whether a request of this key is answered before this node has seen the cluster's metadata; it depends on whether
-    /// another node asks.
+    /// Whether a request of this API key is served before this node has the cluster's metadata. That depends on whether
+    /// it comes from another node.
     pub is_served_early: fn(i16, bool) -> bool,
     /// Decides how much of a request for the controller is forwarded. It runs the local part of a split request.
     pub route: fn(&mut Shard, &Request, &Reader) -> Route,
-    /// The answer to who sent a request on to a controller that is none any more.
+    /// The response to an Envelope on a node that is no longer the active controller.
     pub refuse_envelope: fn(&Request) -> Step,
-    /// Takes a message of a login that is no request.
+    /// Handles a raw SASL token, which is not framed as a request.
     pub on_raw_sasl: fn(&mut Shard, ConnId, Bytes) -> Step,
 }
 
@@ -56,7 +56,6 @@ impl Shard {
         }
     }
 
-    /// A request has come in.
     pub(crate) fn received(&mut self, connection: ConnId, frame: Bytes) {
         self.connections.receive(&mut self.context, connection, frame);
         self.start_requests(connection);
@@ -75,12 +74,12 @@ impl Shard {
         self.connections.resume_reading(&mut self.context, connection);
     }
 
-    /// Whether who is at the other end may be another node, as far as can be told without the cluster's rules.
+    /// Whether the peer may be another node, as far as can be determined without the ACLs.
     fn is_node(&self, connection: ConnId) -> bool {
         self.connections.peer(connection).is_some_and(|peer| self.authorization.trusts(&peer.requester.principal))
     }
 
-    /// Goes on with connections whose turn came while another request was being carried out.
+    /// Continues the connections that became ready while another request was being handled.
     pub(crate) fn start_ready(&mut self) {
         while let Some(connection) = self.connections.next_ready() {
             self.start_requests(connection);
@@ -88,10 +87,10 @@ impl Shard {
     }
 
     fn start_request(&mut self, Next { slot, received, frame }: Next) {
-        let moments = (received, self.context.now.at);
+        let times = (received, self.context.now.at);
         if self.sasl_sessions.expects_raw_token(slot.connection) {
             // It takes a slot like a request, so that later frames wait behind a delayed failure.
-            self.connections.start(slot, ApiKey::SaslAuthenticate, moments, None);
+            self.connections.start(slot, ApiKey::SaslAuthenticate, times, None);
             self.context.metrics.request(ApiKey::SaslAuthenticate, frame.len());
             let step = (self.api.on_raw_sasl)(self, slot.connection, frame);
             return self.run(slot, step);
@@ -100,7 +99,7 @@ impl Shard {
             Ok(opened) => opened,
             Err(Refused::Close(reason)) => return self.drop_connection(slot.connection, Some(reason)),
             Err(Refused::Answer { key, frame }) => {
-                self.connections.start(slot, key, moments, None);
+                self.connections.start(slot, key, times, None);
                 return self.answer(slot, Some(Frame::of(frame)));
             }
         };
@@ -109,15 +108,15 @@ impl Shard {
             return self.drop_connection(slot.connection, Some(reason));
         }
         let kept = (is_for_controller(key) || key == ApiKey::Envelope).then(|| frame.clone());
-        self.connections.start(slot, key, moments, kept);
+        self.connections.start(slot, key, times, kept);
         if self.context.node.loggers.logs_requests() {
             self.connections.log_request(&request);
         }
         self.context.metrics.request(key, request.bytes);
         self.throttler().count_time_of(&request);
-        let is_here = self.membership.is_active_controller(&self.context);
+        let is_controller = self.membership.is_active_controller(&self.context);
         if is_for_controller(key)
-            && !is_here
+            && !is_controller
             && let Route::Controller(remainder) = (self.api.route)(self, &request, &reader)
         {
             return self.forward(slot, frame, remainder);
@@ -142,13 +141,13 @@ impl Shard {
         }
     }
 
-    /// Closes a connection from our side.
+    /// Closes a connection from this side.
     pub(crate) fn drop_connection(&mut self, connection: ConnId, reason: Option<String>) {
         self.closed(connection);
         self.context.out.push(Output::Close { connection, reason });
     }
 
-    /// The connection is gone: nothing waits for its requests any longer.
+    /// Cleans up after a closed connection, and cancels its requests.
     pub(crate) fn closed(&mut self, connection: ConnId) {
         self.sasl_sessions.close(connection);
         self.policies.close(connection);
@@ -165,7 +164,7 @@ impl Shard {
         }
     }
 
-    /// Carries a request on until it is answered or must wait.
+    /// Runs a request's steps until it has a response or must wait.
     pub(crate) fn run(&mut self, slot: SlotId, mut step: Step) {
         loop {
             match step {
@@ -184,7 +183,7 @@ impl Shard {
         }
     }
 
-    /// Starts the operations of a call; the next step where none of them has to wait.
+    /// Starts the operations of a call. Returns the next step if the call need not wait.
     fn begin(&mut self, slot: SlotId, call: Call) -> Option<Step> {
         let call = self.throttler().limit_mutations(slot, call);
         let id = CallId(self.context.next_id());
@@ -223,7 +222,7 @@ impl Shard {
         None
     }
 
-    /// An outcome of an operation that this shard waited for, or did for another.
+    /// Delivers an outcome to its call, on this shard or another.
     pub(crate) fn deliver(&mut self, to: ReplyTo, outcome: Outcome) {
         if to.shard != self.context.me {
             let outcomes = vec![(to.index, outcome)];
@@ -233,19 +232,19 @@ impl Shard {
         }
     }
 
-    /// The time of a call that waited for its first outcome has come, or it has all it waited for.
+    /// Completes a call that has the outcomes it waited for, or has reached its deadline.
     pub(crate) fn finish(&mut self, id: CallId) {
         let Some(pending) = self.end_call(id) else {
             return;
         };
-        if pending.outcomes.iter().any(Outcome::lost_controller) && self.ask_next_controller(pending.slot) {
+        if pending.outcomes.iter().any(Outcome::lost_controller) && self.redirect_to_new_controller(pending.slot) {
             return;
         }
         let step = (pending.then)(self, pending.outcomes);
         self.run(pending.slot, step);
     }
 
-    /// Ends a call: nothing that it still waited for is done for it.
+    /// Ends a call and cancels its pending operations.
     fn end_call(&mut self, id: CallId) -> Option<calls::Pending<Shard>> {
         let pending = self.calls.end(&mut self.context, id)?;
         if pending.missing > 0 {
@@ -259,7 +258,7 @@ impl Shard {
         self.replicas.forget_waits_of(&mut self.context, me, call);
     }
 
-    /// Another shard asks for operations of this one.
+    /// Performs operations for another shard.
     pub(crate) fn serve(&mut self, from: ShardId, call: CallId, shard_ops: Vec<(u32, ShardOp)>) {
         let mut outcomes = Vec::with_capacity(shard_ops.len());
         for (index, shard_op) in shard_ops {
@@ -272,7 +271,7 @@ impl Shard {
         }
     }
 
-    /// Another shard has done operations for a call of this one.
+    /// Receives outcomes from another shard.
     pub(crate) fn returned(&mut self, call: CallId, outcomes: Vec<(u32, Outcome)>) {
         for (index, outcome) in outcomes {
             self.deliver(ReplyTo { shard: self.context.me, call, index }, outcome);

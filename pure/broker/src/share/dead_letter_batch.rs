@@ -15,7 +15,7 @@ const HEADER_OVERHEAD_BYTES: usize = 10;
 pub(super) struct Source {
     pub group: Text,
     pub topic: Text,
-    /// Tells the source from a later topic of the same name.
+    /// Distinguishes the source from a later topic of the same name.
     pub topic_id: String,
     pub partition: String,
 }

@@ -99,7 +99,7 @@ impl Shares {
         result.map_err(|failure| Refused::new(failure.code, failure.message))
     }
 
-    /// An error counts as enough, so that the fetch goes on and reports it.
+    /// An error counts as enough, so that the fetch continues and reports it.
     ///
     /// The fetch keeps its turn. Otherwise two fetches would pass it back and forth, and neither would acquire.
     pub(super) fn measure(
@@ -173,7 +173,7 @@ impl Hosted {
 }
 
 impl Scan<'_> {
-    /// Offers the batches of a read at `from` while they hold available records. Returns the offset to go on from.
+    /// Offers the batches of a read at `from` while they hold available records. Returns the offset to continue from.
     fn offer(
         &mut self,
         state: &mut SharePartition,

@@ -9,16 +9,16 @@ use metadata::zookeeper::{self, Cluster, Tree, is_encrypted};
 use metadata::{Record, wire_version};
 use types::{Rng, Uuid};
 
-/// A cluster as its ZooKeeper has it, none of whose brokers run.
+/// Reads a cluster's metadata from a ZooKeeper tree. None of its brokers may be running.
 pub fn read_zookeeper(tree: &Tree) -> Result<Cluster, String> {
     let mut cluster = zookeeper::read(tree)?;
-    // What brokers of ours have there is of before Kafka went on.
+    // Vltava's log there is outdated if Kafka has run since.
     cluster.is_kept &= !zookeeper_log::is_overtaken(tree);
     Ok(cluster)
 }
 
-/// Puts what a cluster had in ZooKeeper into the first of a node's directories, from where it goes on without one. Every node of
-/// the cluster must be given the same.
+/// Imports a cluster's ZooKeeper metadata into a metadata log in the node's first directory, after which it runs
+/// without ZooKeeper. Every node must import the same metadata.
 pub fn begin_from<D: Disk>(disks: &[D], cluster: &Cluster, rng: &mut Rng) -> Result<(), String> {
     let disks = &DynDisk::all(disks);
     check_import(disks, cluster, false)?;
@@ -29,7 +29,8 @@ pub fn begin_from<D: Disk>(disks: &[D], cluster: &Cluster, rng: &mut Rng) -> Res
     quorum::begin_with(metadata_dir, records.map(|record| record.encode(wire_version(record))))
 }
 
-/// The same for a cluster whose metadata stays there: the nodes to be made, of which the last makes them count.
+/// As `begin_from`, for metadata that stays in ZooKeeper. Returns the znodes to create, of which the last commits the
+/// import.
 pub fn begin_in_zookeeper<D: Disk>(
     disks: &[D],
     cluster: &Cluster,
@@ -45,7 +46,7 @@ pub fn begin_in_zookeeper<D: Disk>(
 pub fn check_import<D: Disk>(disks: &[D], cluster: &Cluster, stays: bool) -> Result<(), String> {
     let disks = &DynDisk::all(disks);
     if !stays && cluster.is_kept && last_user(disks)? != LastUser::Kafka {
-        // What the tree shows to others may be older than the log beside it.
+        // The znodes in Kafka's layout may be older than Vltava's log beside them.
         let text = "Vltava already stores this cluster's metadata in ZooKeeper: start the cluster, then run \
              `vltava cluster move-metadata` to migrate to a quorum";
         return Err(text.to_owned());
@@ -67,7 +68,7 @@ pub(super) fn encoded(cluster: &Cluster) -> impl Iterator<Item = Bytes> {
     cluster.records.iter().map(|record| record.encode(wire_version(record)))
 }
 
-/// Gives each directory of a node of this cluster the id that it has from now on; returns the first.
+/// Assigns a directory id to each log directory that has none. Returns the first directory.
 fn identify<'a>(disks: &'a [DynDisk], rng: &mut Rng) -> Result<&'a DynDisk, String> {
     let Some(metadata_dir) = disks.first() else { return Err("log.dirs is empty".to_owned()) };
     if last_user(disks)? == LastUser::Kafka {
@@ -77,9 +78,9 @@ fn identify<'a>(disks: &'a [DynDisk], rng: &mut Rng) -> Result<&'a DynDisk, Stri
         return Err(format!("{}: this node already has a metadata log", metadata_dir.describe("")));
     }
     for disk in disks {
-        let known = read_properties(disk)?;
-        if !known.contains("directory.id=") {
-            let text = format!("{}\ndirectory.id={}\n", known.trim_end(), Uuid::random(rng));
+        let properties = read_properties(disk)?;
+        if !properties.contains("directory.id=") {
+            let text = format!("{}\ndirectory.id={}\n", properties.trim_end(), Uuid::random(rng));
             disk.write_small(META_PROPERTIES, text.as_bytes(), true).map_err(|error| error.to_string())?;
         }
     }

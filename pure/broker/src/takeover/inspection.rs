@@ -1,6 +1,6 @@
 //! Reports what a stopped node's log directories contain, and what would block a migration. Writes nothing.
 
-use crate::replicas::{FUTURE_FOLDER, META_PROPERTIES, has_metadata_log};
+use crate::replicas::{FUTURE_DIR_SUFFIX, META_PROPERTIES, has_metadata_log};
 use crate::takeover::log_scan::{note_groups, partitions, segments};
 use crate::takeover::rollback::{older_properties, oldest_kafka};
 use crate::takeover::{LastUser, dead_letters, last_user, read_image, read_properties, tiered};
@@ -18,11 +18,11 @@ pub struct Found {
     pub cluster_id: String,
     pub node_id: String,
     pub last_user: LastUser,
-    /// Whether brokers of ours keep the cluster's metadata in ZooKeeper.
+    /// Whether Vltava stores the cluster's metadata in ZooKeeper.
     pub is_kept: bool,
-    /// How many nodes there Kafka would find older than the cluster.
+    /// The number of znodes in Kafka's layout that lag behind the metadata log.
     pub behind: usize,
-    /// Where Kafka with ZooKeeper does not know whose a directory is: Vltava has begun it in a quorum.
+    /// The `meta.properties` files that Vltava wrote in KRaft format, which Kafka in ZooKeeper mode does not accept.
     pub begun_here: Vec<String>,
     /// Of the cluster.
     pub topics: usize,
@@ -34,9 +34,9 @@ pub struct Found {
     /// Of this node, without the metadata log.
     pub replicas: usize,
     pub bytes: u64,
-    /// Rules of access.
+    /// ACLs.
     pub rules: usize,
-    /// Of users, for SCRAM.
+    /// SCRAM credentials.
     pub passwords: usize,
     /// Delegation tokens.
     pub tokens: usize,
@@ -48,7 +48,7 @@ pub struct Found {
     pub archiving: BTreeMap<Text, i64>,
     /// Dynamic configs that only Vltava has, as `NAME of RESOURCE`.
     pub own_configs: Vec<String>,
-    /// Topics with records in a format of before Kafka 0.11.
+    /// Topics with a message format from before Kafka 0.11.
     pub old_formats: BTreeSet<String>,
     /// Topics that may have records in Kafka's remote tier.
     pub tiered: BTreeSet<String>,
@@ -94,14 +94,14 @@ impl Found {
     }
 }
 
-/// Looks at all log directories of a node.
+/// Inspects all log directories of a node.
 pub fn inspect<D: Disk>(disks: &[D]) -> Result<Found, String> {
     let disks = &DynDisk::all(disks);
     let Some(metadata_dir) = disks.iter().find(|disk| has_metadata_log(*disk)) else {
         return Err(without_metadata(disks));
     };
     let image = read_image(metadata_dir)?;
-    look(disks, &read_properties(metadata_dir)?, &image)
+    inspect_image(disks, &read_properties(metadata_dir)?, &image)
 }
 
 /// As `inspect`, for a node whose cluster has its metadata elsewhere.
@@ -110,7 +110,7 @@ pub fn inspect_with<D: Disk>(disks: &[D], cluster: &Cluster) -> Result<Found, St
     let mut image = Image::default();
     image.apply_all(&cluster.records).map_err(|error| error.to_string())?;
     let Some(metadata_dir) = disks.first() else { return Err("log.dirs is empty".to_owned()) };
-    let mut found = look(disks, &read_properties(metadata_dir)?, &image)?;
+    let mut found = inspect_image(disks, &read_properties(metadata_dir)?, &image)?;
     found.is_kept = cluster.is_kept;
     for disk in disks.iter().filter(|disk| disk.exists(META_PROPERTIES)) {
         if older_properties(&read_properties(disk)?).is_some() {
@@ -120,7 +120,7 @@ pub fn inspect_with<D: Disk>(disks: &[D], cluster: &Cluster) -> Result<Found, St
     Ok(found)
 }
 
-fn look(disks: &[DynDisk], properties: &str, image: &Image) -> Result<Found, String> {
+fn inspect_image(disks: &[DynDisk], properties: &str, image: &Image) -> Result<Found, String> {
     let property = |name: &str| {
         let line = properties.lines().find_map(|line| line.strip_prefix(name)?.trim_start().strip_prefix('='));
         line.map(|value| value.trim().to_owned()).unwrap_or_default()
@@ -156,14 +156,14 @@ fn look(disks: &[DynDisk], properties: &str, image: &Image) -> Result<Found, Str
     };
     for disk in disks {
         let names = disk.list("").map_err(|error| error.to_string())?;
-        let futures = names.iter().filter(|name| name.ends_with(FUTURE_FOLDER));
+        let futures = names.iter().filter(|name| name.ends_with(FUTURE_DIR_SUFFIX));
         found.future_replicas.extend(futures.map(|name| disk.describe(name)));
-        for (topic, folder) in partitions(disk)? {
+        for (topic, dir) in partitions(disk)? {
             found.replicas += 1;
-            if log::has_remote_records(disk, &folder).map_err(|error| error.to_string())? {
+            if log::has_remote_records(disk, &dir).map_err(|error| error.to_string())? {
                 found.remote.insert(topic.clone());
             }
-            let segments = segments(disk, &folder)?;
+            let segments = segments(disk, &dir)?;
             found.bytes += segments.iter().map(|segment| segment.bytes).sum::<u64>();
             if segments.iter().any(|segment| segment.is_old) {
                 found.old_formats.insert(topic.clone());
@@ -204,13 +204,13 @@ pub(super) fn passwords(image: &Image, encrypted: bool) -> Vec<String> {
 
 /// Why there is nothing to take over.
 fn without_metadata(disks: &[DynDisk]) -> String {
-    let places: Vec<String> = disks.iter().map(|disk| disk.describe("")).collect();
-    let places = places.join(", ");
+    let paths: Vec<String> = disks.iter().map(|disk| disk.describe("")).collect();
+    let paths = paths.join(", ");
     if disks.iter().any(|disk| disk.exists(META_PROPERTIES)) {
         return format!(
-            "{places}: no metadata log found. Set zookeeper.connect if the metadata is in ZooKeeper, or \
+            "{paths}: no metadata log found. Set zookeeper.connect if the metadata is in ZooKeeper, or \
              metadata.log.dir if it is in another directory"
         );
     }
-    format!("{places}: no Kafka or Vltava data found; to create a new cluster, run `vltava serve`")
+    format!("{paths}: no Kafka or Vltava data found; to create a new cluster, run `vltava serve`")
 }

@@ -9,7 +9,7 @@ use types::Text;
 use types::codec::Reader;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 
-/// Segments of a topic of Kafka's own are not larger.
+/// The maximum segment size of Kafka's internal topics.
 const SEGMENT_BYTES_MAX: usize = 1 << 30;
 /// The record type that holds the epoch of each kind of group, and the name of its protocol.
 const NEWER_GROUPS: [(i16, &str); 3] = [(3, "consumer"), (11, "share"), (17, "streams")];
@@ -17,23 +17,23 @@ const NEWER_GROUPS: [(i16, &str); 3] = [(3, "consumer"), (11, "share"), (17, "st
 /// Topics with records that this broker cannot read, in directories that it has not served from yet.
 pub(crate) fn old_formats(disk: &DynDisk) -> Result<BTreeSet<String>, String> {
     let mut old = BTreeSet::new();
-    for (topic, folder) in partitions(disk)? {
-        if segments(disk, &folder)?.iter().any(|segment| segment.is_old) {
+    for (topic, dir) in partitions(disk)? {
+        if segments(disk, &dir)?.iter().any(|segment| segment.is_old) {
             old.insert(topic);
         }
     }
     Ok(old)
 }
 
-/// The topics and folders of the partitions in a log directory; not of those that are being deleted or moved.
+/// The topic and directory name of each partition in a log directory, except those that are being deleted or moved.
 pub(super) fn partitions(disk: &DynDisk) -> Result<Vec<(String, String)>, String> {
-    let folders = disk.list("").map_err(|error| error.to_string())?;
-    let partition = |folder: String| {
-        let (topic, index) = folder.rsplit_once('-')?;
-        let is_one = index.parse::<u32>().is_ok() && topic != CLUSTER_METADATA;
-        is_one.then(|| (topic.to_owned(), folder.clone()))
+    let dirs = disk.list("").map_err(|error| error.to_string())?;
+    let partition = |dir: String| {
+        let (topic, index) = dir.rsplit_once('-')?;
+        let is_partition = index.parse::<u32>().is_ok() && topic != CLUSTER_METADATA;
+        is_partition.then(|| (topic.to_owned(), dir.clone()))
     };
-    Ok(folders.into_iter().filter_map(partition).collect())
+    Ok(dirs.into_iter().filter_map(partition).collect())
 }
 
 pub(super) struct Segment {
@@ -42,12 +42,12 @@ pub(super) struct Segment {
     pub is_old: bool,
 }
 
-pub(super) fn segments(disk: &DynDisk, folder: &str) -> Result<Vec<Segment>, String> {
-    let mut names = disk.list(folder).map_err(|error| error.to_string())?;
+pub(super) fn segments(disk: &DynDisk, dir: &str) -> Result<Vec<Segment>, String> {
+    let mut names = disk.list(dir).map_err(|error| error.to_string())?;
     names.sort();
     let mut segments = Vec::new();
     for name in names.iter().filter(|name| name.ends_with(".log")) {
-        let path = format!("{folder}/{name}");
+        let path = format!("{dir}/{name}");
         let file = disk.open(&path, Open::Read).map_err(|error| error.to_string())?;
         let bytes = file.length().map_err(|error| error.to_string())?;
         let is_old = log::has_legacy_messages(&file, 0).map_err(|error| error.to_string())?;

@@ -26,12 +26,12 @@ use bytes::Bytes;
 use log::{Disk, DynDisk};
 use metadata::{Image, Record};
 
-/// Who stopped last.
+/// Which broker last shut down cleanly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LastUser {
     Kafka,
     Vltava,
-    /// Nobody stopped cleanly.
+    /// The last shutdown was unclean.
     Crashed,
 }
 
@@ -45,7 +45,7 @@ pub fn has_metadata<D: Disk>(disks: &[D]) -> bool {
     disks.iter().any(has_metadata_log)
 }
 
-/// Kafka leaves no mark where it has the metadata log alone.
+/// Kafka leaves no clean shutdown marker in a dedicated metadata directory.
 pub fn last_user<D: Disk>(disks: &[D]) -> Result<LastUser, String> {
     let disks = &DynDisk::all(disks);
     let Some(marked) = disks.iter().find(|disk| disk.exists(CLEAN_SHUTDOWN)) else { return Ok(LastUser::Crashed) };

@@ -20,7 +20,7 @@ pub(super) fn oldest_kafka(image: &Image) -> &'static str {
     kafka_releases(|name| image.feature(name))[0]
 }
 
-/// Has Kafka with ZooKeeper know these directories of a node as its own.
+/// Prepares a node's log directories for Kafka in ZooKeeper mode.
 pub fn give_back<D: Disk>(disks: &[D]) -> Result<(), String> {
     let disks = &DynDisk::all(disks);
     disks.iter().try_for_each(local_copy::set_aside)?;
@@ -32,19 +32,20 @@ pub fn give_back<D: Disk>(disks: &[D]) -> Result<(), String> {
     Ok(())
 }
 
-/// `meta.properties` as Kafka with ZooKeeper wants it; none where it is so.
-pub(crate) fn older_properties(known: &str) -> Option<String> {
+/// Converts `meta.properties` to version 0, which Kafka in ZooKeeper mode requires. `None` if it already has that
+/// version.
+pub(crate) fn older_properties(properties: &str) -> Option<String> {
     let older = |line: &str| match line.split_once('=') {
         Some(("version", _)) => "version=0\n".to_owned(),
         Some(("node.id", id)) => format!("broker.id={id}\n"),
         _ => format!("{line}\n"),
     };
-    let is_older = known.lines().any(|line| line.trim() == "version=0");
-    (!is_older).then(|| known.lines().map(older).collect())
+    let is_older = properties.lines().any(|line| line.trim() == "version=0");
+    (!is_older).then(|| properties.lines().map(older).collect())
 }
 
-/// What Kafka reads in a ZooKeeper follows the log that brokers of ours keep there: these changes bring it to the end of that. To be
-/// asked only where the cluster is kept there.
+/// The changes that bring the znodes in Kafka's layout up to the end of Vltava's log in ZooKeeper. Call only if Vltava
+/// stores the metadata there.
 pub fn catch_up(tree: &Tree) -> Result<Vec<Change>, String> {
     let unreadable = |why: String| format!("failed to read Vltava's metadata log in ZooKeeper: {why}");
     let records = zookeeper_log::read_at_rest(tree).map_err(|error| unreadable(error.to_string()))?;
@@ -55,7 +56,9 @@ pub fn catch_up(tree: &Tree) -> Result<Vec<Change>, String> {
     let mut changes =
         zookeeper_log::differences(zookeeper_mirror::whole(&image, zookeeper_log::last_epoch(tree)), tree);
     changes.retain(|change| match change {
-        Change::Set { path, data, .. } => decided(&tree[path]).is_none_or(|there| Some(there) != decided(data)),
+        Change::Set { path, data, .. } => {
+            without_controller_epoch(&tree[path]).is_none_or(|stored| Some(stored) != without_controller_epoch(data))
+        }
         Change::Create { .. } | Change::Delete { .. } | Change::Check { .. } => true,
     });
     Ok(changes)
@@ -70,8 +73,8 @@ pub fn unmirrored(tree: &Tree) -> Result<Vec<String>, String> {
     Ok(acls.map(|name| format!("the ACLs of the resource {name:?}")).chain(passwords).collect())
 }
 
-/// What a node says, but for the epoch: a controller may have been elected that had no time to decide anything.
-fn decided(data: &[u8]) -> Option<Value> {
+/// A znode's content without the controller epoch: a controller may have been elected that changed nothing.
+fn without_controller_epoch(data: &[u8]) -> Option<Value> {
     let mut value: Value = serde_json::from_slice(data).ok()?;
     value.as_object_mut()?.remove("controller_epoch");
     Some(value)

@@ -14,14 +14,14 @@ const MAGIC: u8 = 2;
 
 fn disk(format: u8) -> MemoryDisk {
     let disk = MemoryDisk::new(1);
-    let folders = [("new-0", MAGIC), ("old-times-3", format), ("empty-0", 0), ("torn-0", 0), ("old-0.x-stray", 0)];
-    for (folder, magic) in folders {
-        disk.create_folder(folder).expect("there is room");
-        let file = disk.open(&format!("{folder}/00000000000000000000.log"), Open::Create).expect("there is room");
-        if folder != "empty-0" {
+    let dirs = [("new-0", MAGIC), ("old-times-3", format), ("empty-0", 0), ("torn-0", 0), ("old-0.x-stray", 0)];
+    for (dir, magic) in dirs {
+        disk.create_folder(dir).expect("there is room");
+        let file = disk.open(&format!("{dir}/00000000000000000000.log"), Open::Create).expect("there is room");
+        if dir != "empty-0" {
             let (body, mut crc) = ([&[magic][..], &[0; 23]].concat(), record::Crc32::default());
             crc.update(&body);
-            let stored = if folder == "torn-0" { 5 } else { crc.finish() };
+            let stored = if dir == "torn-0" { 5 } else { crc.finish() };
             file.write_at(0, &[&[0; 11], &[28], &stored.to_be_bytes(), &body]).expect("there is room");
         }
     }
@@ -36,9 +36,9 @@ fn topics_with_messages_of_an_old_format_are_named() {
     assert_eq!(old_formats(&disk(MAGIC)), Ok(BTreeSet::new()));
 }
 
-/// What Kafka reads in ZooKeeper may be older than what our brokers have there.
+/// The znodes in Kafka's layout may be older than Vltava's log in ZooKeeper.
 #[test]
-fn metadata_that_brokers_of_ours_keep_in_zookeeper_stays_there() {
+fn metadata_that_vltava_stores_in_zookeeper_is_not_imported() {
     let disk = MemoryDisk::new(1);
     disk.write_small(META_PROPERTIES, b"version=1\nnode.id=4\ncluster.id=a\n", false).expect("there is room");
     let mut cluster = Cluster { id: "a".to_owned(), records: Vec::new(), is_kept: true, notes: Vec::new() };
@@ -46,7 +46,7 @@ fn metadata_that_brokers_of_ours_keep_in_zookeeper_stays_there() {
     let found = inspect_with(&disks, &cluster).expect("it is of this cluster");
     assert!(found.is_kept && found.begun_here == [disks[0].describe(META_PROPERTIES)], "{found:?}");
     let refused = begin_from(&disks, &cluster, &mut Rng::new(1));
-    assert!(refused.is_err_and(|why| why.contains("`vltava cluster move-metadata`")));
+    assert!(refused.is_err_and(|error| error.contains("`vltava cluster move-metadata`")));
     cluster.is_kept = false;
     assert_eq!(begin_from(&disks, &cluster, &mut Rng::new(1)), Ok(()));
 }
@@ -71,7 +71,7 @@ fn every_feature_level_counts_for_the_oldest_kafka() {
 }
 
 #[test]
-fn a_folder_is_given_back_in_the_form_that_kafka_wants() {
+fn rollback_converts_meta_properties_to_version_0() {
     let disk = MemoryDisk::new(1);
     let ours = "version=1\ncluster.id=a\nnode.id=4\ndirectory.id=R3AYIRt4TJ-3Myh-uDwpCQ\n";
     disk.write_small(META_PROPERTIES, ours.as_bytes(), false).expect("there is room");
@@ -83,9 +83,9 @@ fn a_folder_is_given_back_in_the_form_that_kafka_wants() {
     }
 }
 
-/// The log has decided more than others have been shown when the last broker died.
+/// The log was ahead of the mirrored znodes when the last broker died.
 #[test]
-fn what_kafka_reads_is_brought_to_the_end_of_the_log() {
+fn catch_up_brings_the_mirrored_znodes_to_the_end_of_the_log() {
     let lines = include_str!("../../../metadata/src/zookeeper_tree.txt").lines();
     let of_line = |line: &str| {
         let (path, data) = line.split_once('\t')?;
@@ -94,7 +94,7 @@ fn what_kafka_reads_is_brought_to_the_end_of_the_log() {
     let mut tree: Tree = lines.filter_map(of_line).collect();
     let mut cluster = read_zookeeper(&tree).expect("it is a cluster's");
     assert!(!cluster.is_kept);
-    // Of this partition, another replica was in sync before.
+    // The mirrored ISR of this partition still has another replica.
     let state = "/brokers/topics/plain/partitions/0/state";
     for record in &mut cluster.records {
         if let Record::Partition(partition) = record {
@@ -126,9 +126,9 @@ fn what_kafka_reads_is_brought_to_the_end_of_the_log() {
 }
 
 #[test]
-fn a_folder_without_metadata_says_what_is_missing() {
+fn inspecting_a_directory_without_metadata_reports_what_is_missing() {
     let disk = MemoryDisk::new(1);
-    assert!(inspect(std::slice::from_ref(&disk)).is_err_and(|why| why.contains("no Kafka or Vltava data found")));
+    assert!(inspect(std::slice::from_ref(&disk)).is_err_and(|error| error.contains("no Kafka or Vltava data found")));
     disk.write_small("meta.properties", b"version=0\nbroker.id=1\n", false).expect("there is room");
-    assert!(inspect(&[disk]).is_err_and(|why| why.contains("if the metadata is in ZooKeeper")));
+    assert!(inspect(&[disk]).is_err_and(|error| error.contains("if the metadata is in ZooKeeper")));
 }

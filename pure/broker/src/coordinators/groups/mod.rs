@@ -23,8 +23,8 @@ use metadata::{Delta, Image};
 use std::sync::Arc;
 use types::{ErrorCode, PartitionIndex, ProducerId, Rng, TopicPartition};
 
-/// For how long it is told that a group's offsets have expired.
-const EXPIRED_TOLD_MS: i64 = 24 * 60 * 60 * 1000;
+/// How long the warning about a group's expired offsets lasts.
+const EXPIRY_WARNING_MS: i64 = 24 * 60 * 60 * 1000;
 
 #[derive(Default)]
 pub(crate) struct Groups {
@@ -47,12 +47,11 @@ impl HostedCoordinator for Coordinator {
 }
 
 impl Groups {
-    /// The machines with their logs.
     pub(crate) fn host(&mut self) -> &mut Host<Coordinator> {
         &mut self.host
     }
 
-    /// The partition of `__consumer_offsets` that a group belongs to, where that topic is there.
+    /// The partition of `__consumer_offsets` that a group belongs to, if the topic exists.
     pub(crate) fn partition(context: &Context, group: &str) -> Option<TopicPartition> {
         partition_of(context, CONSUMER_OFFSETS, group)
     }
@@ -67,7 +66,7 @@ impl Groups {
         }
     }
 
-    /// `verified` is the number of a question that the transaction's coordinator has answered with yes.
+    /// `verified` is the id of a transaction verification that succeeded.
     pub(crate) fn perform(
         &mut self,
         context: &mut Context,
@@ -85,7 +84,8 @@ impl Groups {
         self.host.perform(context, replicas, partition, command, to)
     }
 
-    /// Whether offsets may go into a transaction: what else to do where they may not, or not yet.
+    /// Checks that offsets may be committed in the producer's transaction. Returns the outcome if they may not, or not
+    /// yet.
     fn admit(
         &mut self,
         context: &mut Context,
@@ -106,7 +106,7 @@ impl Groups {
         }
     }
 
-    /// This shard leads a partition of `__consumer_offsets` now.
+    /// Starts the coordinator of a `__consumer_offsets` partition that this shard now leads.
     pub(crate) fn begin(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
         let rng = Rng::new(context.rng.next_u64());
         let machine = Coordinator::new(context.settings.group_config(), self.snapshot(context), rng);
@@ -115,21 +115,21 @@ impl Groups {
 
     /// A marker ended a producer's transaction in this partition.
     pub(crate) fn end_transaction(&mut self, partition: PartitionIndex, producer: ProducerId, commit: bool) {
-        // One that loads comes to the marker by itself.
+        // A loading coordinator replays the marker itself.
         if let Some(machine) = self.host.active(partition) {
             machine.end_transaction(producer, commit);
         }
     }
 
-    /// Offsets of topics that are gone go with them.
+    /// Deletes the offsets of deleted topics.
     pub(crate) fn forget_offsets(&mut self, context: &mut Context, replicas: &mut Replicas, topics: &[DeletedTopic]) {
         let deleted = topics.iter().map(|topic| topic.name.clone()).collect();
         self.update_cluster(context, &ClusterChange { topics: deleted, ..ClusterChange::default() });
         let now = context.now;
-        self.host.tell_all(context, replicas, |machine| machine.topics_deleted(now, topics));
+        self.host.decide_on_all(context, replicas, |machine| machine.topics_deleted(now, topics));
     }
 
-    /// The settings of groups have changed.
+    /// Applies changed settings.
     pub(crate) fn configure(&mut self, context: &Context) {
         let config = context.settings.group_config();
         self.host.machines_mut().for_each(|machine| machine.configure(config.clone()));
@@ -157,9 +157,9 @@ impl Groups {
         self.host.machines().flat_map(metrics).collect()
     }
 
-    /// Names groups whose offsets have expired of late.
+    /// Names the groups whose offsets expired recently.
     pub(crate) fn health_issues(&self, context: &Context) -> Option<HealthIssue> {
-        let is_recent = |expired: &&Expired| context.now.wall.0 - expired.at.0 < EXPIRED_TOLD_MS;
+        let is_recent = |expired: &&Expired| context.now.wall.0 - expired.at.0 < EXPIRY_WARNING_MS;
         let expired = self.host.machines().flat_map(Coordinator::expired).filter(is_recent);
         let named: Vec<&str> = expired.map(|expired| expired.group.as_str()).collect();
         let text = "groups whose offsets expired in the last day (offsets.retention.minutes), so their consumers \
@@ -169,12 +169,12 @@ impl Groups {
 }
 
 fn metrics(machine: &Coordinator) -> Vec<GroupMetrics> {
-    let figure = |view: GroupView<'_>| GroupMetrics {
+    let of_group = |view: GroupView<'_>| GroupMetrics {
         group: view.id().clone(),
         kind: view.group_type().name(),
         state: view.state(),
         members: view.members(),
         committed: view.committed().map(|(topic, index, offset)| (topic.clone(), index, offset)).collect(),
     };
-    machine.views().map(figure).collect()
+    machine.views().map(of_group).collect()
 }

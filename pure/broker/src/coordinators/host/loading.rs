@@ -10,11 +10,11 @@ use record::{Batches, EndTransaction};
 use replica::{Isolation, Read};
 use types::{Offset, PartitionIndex, TopicPartition};
 
-/// At most so many bytes of a log are read at once when a coordinator is loaded.
+/// The size of one read while loading.
 const LOAD_BYTES: u32 = 4 << 20;
 
 impl<M: HostedCoordinator> Host<M> {
-    /// This shard leads a partition of the topic now: its machine is made from the log.
+    /// Starts loading the coordinator of a partition that this shard now leads.
     pub(crate) fn host(
         &mut self,
         context: &mut Context,
@@ -39,7 +39,7 @@ impl<M: HostedCoordinator> Host<M> {
         }
     }
 
-    /// The topic is gone, and with it all that it held.
+    /// Unloads all coordinators if their topic was deleted.
     pub(crate) fn unhost_deleted(&mut self, context: &mut Context) {
         if context.image.topic_by_name(M::TOPIC).is_none() {
             let all: Vec<PartitionIndex> = self.hosted.keys().copied().collect();
@@ -47,7 +47,7 @@ impl<M: HostedCoordinator> Host<M> {
         }
     }
 
-    /// Reads on in the log of a machine that loads, or ends that.
+    /// Starts the next read of a loading coordinator, or activates it at the end of the log.
     fn load(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
         let index = partition.partition;
         let (Some(hosted), Some(replica)) = (self.hosted.get_mut(&index), replicas.leader(partition)) else {
@@ -56,9 +56,9 @@ impl<M: HostedCoordinator> Host<M> {
         let State::Loading(offset) = hosted.state else {
             return;
         };
-        // Without its log it would know nothing, and its clients would begin anew wherever their settings say.
+        // Without its log it would have no offsets, and its consumers would fall back to `auto.offset.reset`.
         let Some(end) = end_offset(replica) else {
-            return self.give_up_on(context, partition, "its log is offline");
+            return self.fail_loading(context, partition, "its log is offline");
         };
         if offset >= end {
             hosted.state = State::Active;
@@ -86,11 +86,11 @@ impl<M: HostedCoordinator> Host<M> {
                 hosted.state = State::Loading(end);
                 self.load(context, replicas, partition);
             }
-            Err(error) => self.give_up_on(context, partition, &error.to_string()),
+            Err(error) => self.fail_loading(context, partition, &error.to_string()),
         }
     }
 
-    /// A part of the log of a machine that loads has been read.
+    /// Replays a completed read.
     pub(crate) fn was_read(
         &mut self,
         context: &mut Context,
@@ -109,7 +109,7 @@ impl<M: HostedCoordinator> Host<M> {
         };
         match replayed {
             Ok(()) => self.load(context, replicas, partition),
-            Err(reason) => self.give_up_on(context, partition, &reason),
+            Err(reason) => self.fail_loading(context, partition, &reason),
         }
     }
 
@@ -122,7 +122,7 @@ impl<M: HostedCoordinator> Host<M> {
         };
         let mut next = from;
         for batch in Batches::new(bytes) {
-            // The last one may not be whole.
+            // The last batch may be incomplete.
             let Ok((header, batch)) = batch else {
                 break;
             };
@@ -156,7 +156,7 @@ impl<M: HostedCoordinator> Host<M> {
         Ok(())
     }
 
-    fn give_up_on(&mut self, context: &mut Context, partition: TopicPartition, reason: &str) {
+    fn fail_loading(&mut self, context: &mut Context, partition: TopicPartition, reason: &str) {
         let index = partition.partition;
         if let Some(hosted) = self.hosted.get_mut(&index) {
             hosted.state = State::Broken;

@@ -22,7 +22,7 @@ use types::{ErrorCode, Instant, NodeId, Offset, PartitionIndex, TopicPartition};
 pub(crate) trait HostedCoordinator: Machine {
     /// The topic that holds its records.
     const TOPIC: &'static str;
-    /// When its time-outs are due.
+    /// The timer for its timeouts.
     const DUE: Deadline;
     /// The setting that limits how long a reply waits for its records to be committed.
     const COMMIT_TIMEOUT: &'static str = "offsets.commit.timeout.ms";
@@ -39,17 +39,17 @@ pub(crate) struct Host<M: HostedCoordinator> {
     /// The generation of the machine that was hosted last.
     generation: u64,
     wake: Option<Instant>,
-    /// Replies that leave when the records they depend on are committed, by waiter.
+    /// Replies that are sent once the records they depend on are committed, by waiter.
     committing: BTreeMap<u64, Committing<M>>,
-    /// What machines go on with when what they stored is committed, by waiter.
+    /// Continuations that run once their records are committed, by waiter.
     continuations: BTreeMap<u64, (PartitionIndex, Vec<M::Next>)>,
-    /// What machines want done.
+    /// Effects that the machines have requested.
     effects: Vec<(PartitionIndex, M::Wish)>,
 }
 
 struct Committing<M: HostedCoordinator> {
     partition: TopicPartition,
-    /// When the clients are told to try again, for the records may be committed late or never.
+    /// When the clients get a retriable error, because the records may be committed late or never.
     deadline: Instant,
     replies: Vec<(Token, M::Reply)>,
 }
@@ -65,7 +65,7 @@ enum State {
     /// Its log is being read; the next offset to read.
     Loading(Offset),
     Active,
-    /// Its log cannot be read: somebody has to look.
+    /// Its log cannot be read, which needs an operator.
     Broken,
 }
 
@@ -83,7 +83,7 @@ impl<M: HostedCoordinator> Default for Host<M> {
     }
 }
 
-/// The partition of an internal topic that a name belongs to, where that topic is there.
+/// The partition of an internal topic that a name belongs to, if the topic exists.
 pub(crate) fn partition_of(context: &Context, topic: &str, name: &str) -> Option<TopicPartition> {
     let topic = context.image.topic_by_name(topic)?;
     let partition = PartitionIndex(java_hash(name) % topic.partition_count().max(1));
@@ -100,7 +100,7 @@ impl<M: HostedCoordinator> Host<M> {
         to: ReplyTo,
     ) -> Option<Outcome> {
         let Some(hosted) = self.hosted.get_mut(&partition) else {
-            // Where this node leads the partition, its log is still being opened.
+            // If this node leads the partition, its log is still being opened.
             let code = match leader_of::<M>(context, partition) == Some(context.node.id) {
                 true => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
                 false => ErrorCode::NOT_COORDINATOR,
@@ -119,7 +119,7 @@ impl<M: HostedCoordinator> Host<M> {
         context.take_done(to)
     }
 
-    /// Goes on with what a machine waited for.
+    /// Runs a machine's continuation.
     pub(crate) fn go_on(
         &mut self,
         context: &mut Context,
@@ -133,17 +133,17 @@ impl<M: HostedCoordinator> Host<M> {
         }
     }
 
-    /// Asks every machine that serves; what they decide is carried out.
-    pub(crate) fn tell_all(
+    /// Calls `decide` on every active machine, and applies the decisions.
+    pub(crate) fn decide_on_all(
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        tell: impl Fn(&mut M) -> Decision<M>,
+        decide: impl Fn(&mut M) -> Decision<M>,
     ) {
         let all: Vec<PartitionIndex> = self.hosted.keys().copied().collect();
         for partition in all {
             if let Some(machine) = self.active(partition) {
-                let decision = tell(machine);
+                let decision = decide(machine);
                 self.carry_out(context, replicas, partition, decision);
             }
         }
@@ -157,18 +157,18 @@ impl<M: HostedCoordinator> Host<M> {
         self.hosted.values().map(|hosted| &hosted.machine)
     }
 
-    /// The machine of a partition, where it serves.
+    /// The machine of a partition, if it is active.
     pub(crate) fn active(&mut self, partition: PartitionIndex) -> Option<&mut M> {
         let hosted = self.hosted.get_mut(&partition)?;
         matches!(hosted.state, State::Active).then_some(&mut hosted.machine)
     }
 
-    /// What machines wanted since this was asked last.
     pub(crate) fn take_effects(&mut self) -> Vec<(PartitionIndex, M::Wish)> {
         std::mem::take(&mut self.effects)
     }
 
-    /// Stores what a machine decided, sends what it answers, and lets it go on where that is committed at once.
+    /// Appends a decision's records, sends its replies, and runs its continuations if the records are committed at
+    /// once.
     fn carry_out(
         &mut self,
         context: &mut Context,
@@ -201,7 +201,7 @@ impl<M: HostedCoordinator> Host<M> {
             let level = if note.is_news { Level::Info } else { Level::Debug };
             context.log(level, format!("{} {}: {}", M::KIND, note.of, note.what));
         }
-        self.effects.extend(decision.wishes.into_iter().map(|wish| (partition, wish)));
+        self.effects.extend(decision.wishes.into_iter().map(|effect| (partition, effect)));
         self.send_replies(context, decision.now_replies);
         self.wait_until_committed(context, replicas, partition, decision.replies, decision.next)
     }
@@ -236,8 +236,8 @@ impl<M: HostedCoordinator> Host<M> {
         Ok(())
     }
 
-    /// Keeps replies back until everything appended so far is committed, and what the machine goes on with then; returns the
-    /// latter where that is so already.
+    /// Holds replies and continuations until everything appended so far is committed. Returns the continuations if it
+    /// already is.
     fn wait_until_committed(
         &mut self,
         context: &mut Context,
@@ -252,7 +252,7 @@ impl<M: HostedCoordinator> Host<M> {
         let tp = place::<M>(context, partition);
         let led = tp.and_then(|tp| Some((tp, replicas.leader(tp)?)));
         let Some((tp, end, replica)) = led.and_then(|(tp, replica)| Some((tp, end_offset(replica)?, replica))) else {
-            // Whether what they saw is ever committed cannot be known here any more.
+            // This broker can no longer tell whether the state that they reflect is ever committed.
             self.refuse_replies(context, replies, ErrorCode::NOT_LEADER_OR_FOLLOWER);
             return VecDeque::new();
         };
@@ -276,7 +276,7 @@ impl<M: HostedCoordinator> Host<M> {
         VecDeque::new()
     }
 
-    /// What a waiter of this host waited for is committed, or will never be. False where it is none of this host's.
+    /// Handles a waiter whose records are committed or have failed. False if it is not this host's.
     pub(crate) fn fired(
         &mut self,
         context: &mut Context,
@@ -285,7 +285,7 @@ impl<M: HostedCoordinator> Host<M> {
         code: ErrorCode,
     ) -> bool {
         if let Some((partition, next)) = self.continuations.remove(&waiter) {
-            // Who leads next goes on from the log.
+            // After a failure, the next leader resumes from the log.
             for next in next.into_iter().filter(|_| code.is_ok()) {
                 self.go_on(context, replicas, partition, next);
             }
@@ -306,7 +306,8 @@ impl<M: HostedCoordinator> Host<M> {
         true
     }
 
-    /// The records that replies depend on are not committed in time; they may be later. False where none depend on them.
+    /// Fails the replies whose records were not committed in time, though they may be later. False if the waiter has no
+    /// replies.
     pub(crate) fn give_up_committing(&mut self, context: &mut Context, replicas: &mut Replicas, waiter: u64) -> bool {
         if let Some(committing) = self.committing.get(&waiter) {
             replicas.cancel(committing.partition, waiter);
@@ -337,7 +338,7 @@ impl<M: HostedCoordinator> Host<M> {
         }
     }
 
-    /// Time-outs are due.
+    /// Runs the timeouts that are due.
     pub(crate) fn tick(&mut self, context: &mut Context, replicas: &mut Replicas) {
         self.wake = None;
         let is_due = |hosted: &Hosted<M>| hosted.machine.next_wake().is_some_and(|at| at <= context.now.at);
@@ -354,23 +355,23 @@ impl<M: HostedCoordinator> Host<M> {
     }
 }
 
-/// A partition of the topic that holds a machine's records, where that topic is there.
+/// A partition of the coordinator's topic, if the topic exists.
 pub(super) fn place<M: HostedCoordinator>(context: &Context, partition: PartitionIndex) -> Option<TopicPartition> {
     let topic = context.image.topic_by_name(M::TOPIC)?.id;
     Some(TopicPartition { topic, partition })
 }
 
-/// The node that the machine of a partition lives on.
+/// The node that hosts a partition's coordinator.
 pub(super) fn leader_of<M: HostedCoordinator>(context: &Context, partition: PartitionIndex) -> Option<NodeId> {
     context.image.partition(place::<M>(context, partition)?)?.leader
 }
 
-/// Where the replica's log ends; none where it is offline.
+/// `None` if the replica is offline.
 fn end_offset(replica: &replica::Replica) -> Option<Offset> {
     replica.log().map(log::Log::end_offset)
 }
 
-/// The hash that Kafka spreads names by: Java's `String.hashCode`, made non-negative.
+/// The hash by which Kafka partitions names: Java's `String.hashCode`, made non-negative.
 fn java_hash(text: &str) -> i32 {
     let hash = text.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
     hash.checked_abs().unwrap_or(0)
@@ -381,7 +382,7 @@ mod tests {
     use super::java_hash;
 
     #[test]
-    fn names_spread_as_kafka_spreads_them() {
+    fn names_hash_as_in_kafka() {
         assert_eq!(java_hash(""), 0);
         assert_eq!(java_hash("a"), 97);
         assert_eq!(java_hash("polygenelubricants"), 0);

@@ -98,7 +98,7 @@ impl ShareState {
 
     pub(crate) fn remove_deleted_topics(&mut self, context: &mut Context, replicas: &mut Replicas) {
         let image = context.image.clone();
-        self.host.tell_all(context, replicas, |machine| {
+        self.host.decide_on_all(context, replicas, |machine| {
             machine.remove_deleted_topics(|topic| image.topic(topic).is_some());
             share_state::Decision::default()
         });
@@ -137,7 +137,7 @@ pub(crate) fn reply_of(outcome: Outcome) -> share_state::Reply {
             Reply::EndOffsets(_) => unreachable!("the operation was a command"),
         },
         other => {
-            let (code, message) = other.into_answer();
+            let (code, message) = other.into_response_error();
             Err(Failure { code, message })
         }
     }

@@ -33,12 +33,12 @@ impl Membership {
         }
         let (now, image) = (context.now, context.image.clone());
         let Some(active) = &mut controller_host.active else {
-            return self.ask_controller(context, shard_op, to);
+            return self.send_to_controller(context, shard_op, to);
         };
         let is_idle = now.at.ms_since(active.appended_at) >= IDLE_MAX_MS;
         let command = match shard_op {
             ControllerOp::Decide(Command::Heartbeat(mut heartbeat)) => {
-                active.heard.insert(heartbeat.broker, now.at);
+                active.last_heartbeat.insert(heartbeat.broker, now.at);
                 active.lost.remove(&heartbeat.broker);
                 active.liveness.heard(active.machine.image(), &mut heartbeat, now.at);
                 Command::Heartbeat(heartbeat)
@@ -57,8 +57,8 @@ impl Membership {
             }
             ControllerOp::Decide(command) => command,
             ControllerOp::Register { broker, last_stop } => {
-                // A process that is gone leaves its session behind, but not its connection.
-                let connected = active.heard.contains_key(&broker.id) && !active.lost.contains(&broker.id);
+                // A dead process leaves its session behind, but not its connection.
+                let connected = active.last_heartbeat.contains_key(&broker.id) && !active.lost.contains(&broker.id);
                 let replaces_living = connected && active.liveness.is_alive(broker.id, now.at);
                 let last_stop = last_stop.verified(broker.epoch, active.machine.image().broker(broker.id));
                 let broker = Broker { epoch: controller_host.store.log_end_offset().0, ..broker };
@@ -67,7 +67,7 @@ impl Membership {
             ControllerOp::AlterPartition(proposals) => self.alter_partition(context, &image, proposals),
             ControllerOp::CreateInternal(topics) => Command::CreateTopics { topics, validate_only: false },
             ControllerOp::AutoCreate(names) => {
-                // Somebody else may have asked for the same before this came here.
+                // Another request may have created some of them meanwhile.
                 let voters = controller_host.store.members();
                 let missing = names.iter().filter(|name| active.machine.image().topic_by_name(name).is_none());
                 let topics = missing.map(|name| active.machine.auto_topic(name, voters)).collect();
@@ -85,7 +85,7 @@ impl Membership {
         outcome
     }
 
-    /// Decides as the active controller; what follows is `drive_quorum`.
+    /// Runs a command on the active controller. Call `drive_quorum` afterwards.
     pub(crate) fn decide(&mut self, context: &mut Context, command: &Command, to: Option<ReplyTo>) -> Option<Outcome> {
         let now = context.now;
         let controller_host = self.controller_host.as_mut()?;
@@ -103,7 +103,8 @@ impl Membership {
         }
     }
 
-    /// Somebody else leads, or nobody: what waits is told so, for nobody here knows what becomes of it.
+    /// Gives up controller leadership. Uncommitted commands fail with NOT_CONTROLLER, because their fate is unknown
+    /// here.
     pub(crate) fn resign(&mut self, context: &mut Context, epoch: LeaderEpoch) {
         let Some(controller_host) = &mut self.controller_host else {
             return;

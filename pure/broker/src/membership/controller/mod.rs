@@ -30,29 +30,29 @@ const DECODED_RECORDS_MAX: usize = 16_384;
 pub(crate) struct ControllerHost {
     pub store: MetadataStore,
     node: NodeId,
-    /// This run of its broker.
+    /// The incarnation id of this node's broker.
     incarnation: Option<Uuid>,
-    /// Under everything committed.
+    /// With all committed records applied.
     image: Image,
-    /// What was committed and not shown yet.
+    /// The committed changes that are not published yet.
     delta: Delta,
     /// The offset after the last committed record.
     applied: Offset,
-    /// With a ZooKeeper.
+    /// A ZooKeeper session has been requested.
     pub has_session: bool,
-    /// Where the quorum's log has ended, for the metadata goes back to ZooKeeper.
+    /// Where the quorum's log ended, if the metadata is moving back to ZooKeeper.
     pub ended: Option<SnapshotId>,
-    /// What was committed since the last snapshot, or since the start.
+    /// The bytes committed since the last snapshot, or since startup.
     unsnapshotted_bytes: u64,
     /// A job is writing a snapshot.
     pub is_snapshotting: bool,
-    /// How many images the shards were shown.
-    shown: u64,
-    /// What is answered once all shards have seen an image.
+    /// The number of published images.
+    published: u64,
+    /// Replies that wait until all shards have applied an image.
     unseen: VecDeque<Unseen>,
     pub active: Option<Box<Active>>,
-    /// Who waits for an answer of the quorum, by token.
-    pub asked: BTreeMap<u64, ReplyTo>,
+    /// The callers that wait for a quorum response, by token.
+    pub quorum_requests: BTreeMap<u64, ReplyTo>,
     sessions_at: Option<Instant>,
     pub woken_at: Option<Instant>,
 }
@@ -63,16 +63,16 @@ pub(crate) struct Active {
     machine: Controller,
     liveness: Liveness,
     waiting: VecDeque<Decided>,
-    /// When each broker was last heard of.
-    pub heard: BTreeMap<NodeId, Instant>,
-    /// Those whose heartbeats' connection closed since.
+    /// When each broker's last heartbeat arrived.
+    pub last_heartbeat: BTreeMap<NodeId, Instant>,
+    /// The brokers whose heartbeat connection has closed since.
     pub lost: BTreeSet<NodeId>,
     /// When a registration was last logged as too old. Such a broker retries twice a second.
     refusal_logged_at: Option<Instant>,
     appended_at: Instant,
 }
 
-/// What was decided and is not committed yet.
+/// A decision that is not committed yet.
 struct Decided {
     end_offset: Offset,
     /// As they were appended.
@@ -97,10 +97,10 @@ impl ControllerHost {
             ended: None,
             unsnapshotted_bytes: 0,
             is_snapshotting: false,
-            shown: 0,
+            published: 0,
             unseen: VecDeque::new(),
             active: None,
-            asked: BTreeMap::new(),
+            quorum_requests: BTreeMap::new(),
             sessions_at: None,
             woken_at: None,
         }
@@ -110,28 +110,28 @@ impl ControllerHost {
         &self.image
     }
 
-    /// In which this node decides, if it does.
+    /// The epoch in which this node is the active controller, if it is.
     pub fn active_epoch(&self) -> Option<LeaderEpoch> {
         self.active.as_ref().map(|active| active.epoch)
     }
 
-    /// The end of what was applied.
+    /// The offset after the last applied record.
     pub fn applied(&self) -> Offset {
         self.applied
     }
 
-    /// The last record that was applied, as heartbeats tell it.
+    /// The offset of the last applied record, as heartbeats report it.
     pub fn applied_offset(&self) -> Offset {
         Offset(self.applied.0 - 1)
     }
 
-    /// The state that a snapshot holds, in place of all that was applied.
+    /// Replaces the image with a snapshot's.
     pub fn load(&mut self, id: SnapshotId, records: &[Bytes]) -> Result<(), Unusable> {
         let mut image = Image::default();
         for chunk in records.chunks(DECODED_RECORDS_MAX) {
             image.apply_all(&decode(chunk.iter())?).map_err(|error| error.to_string())?;
         }
-        // A broker that runs has most of it: only what is new is to be made, and what is gone to go.
+        // A running broker has most of this state, so publish only the difference.
         self.delta.merge(Delta::between(&self.image, &image));
         self.image = image;
         self.applied = id.end_offset;
@@ -154,7 +154,7 @@ impl ControllerHost {
         Ok(())
     }
 
-    /// Everything committed before its epoch was applied: from here on this node decides.
+    /// Makes this node the active controller. Everything committed before `epoch` has been applied.
     pub fn activate(&mut self, now: Now, given: &Settings, epoch: LeaderEpoch) {
         self.store.reopen();
         let machine = Controller::new(self.image.clone(), given.clone());
@@ -166,7 +166,7 @@ impl ControllerHost {
             machine,
             liveness,
             waiting: VecDeque::new(),
-            heard: BTreeMap::new(),
+            last_heartbeat: BTreeMap::new(),
             lost: BTreeSet::new(),
             refusal_logged_at: None,
             appended_at: now.at,
@@ -181,7 +181,7 @@ impl ControllerHost {
         }
     }
 
-    /// What is committed of what was decided: who asked is told now.
+    /// Takes the replies of the decisions that are now committed.
     fn take_decided(&mut self) -> Vec<(ReplyTo, Reply)> {
         let Some(active) = &mut self.active else {
             return Vec::new();
@@ -194,7 +194,8 @@ impl ControllerHost {
         replies
     }
 
-    /// Decides and appends. The reply is `to`'s once it is committed, or at once where nothing stands before it.
+    /// Runs a command and appends its records. The reply goes to `to` once they are committed. `Ok(true)` means that it
+    /// has nothing to wait for, and the caller delivers it.
     pub(super) fn decide(
         &mut self,
         now: Now,
@@ -214,8 +215,8 @@ impl ControllerHost {
             return (decision, Ok(true));
         }
         let moves_to = decision.records.iter().find_map(target_store);
-        if let Some(Err(why)) = moves_to.map(|place| store_migration::check(&self.store, &self.image, place)) {
-            return (decision, Err((ErrorCode::INVALID_CONFIG, why.to_owned())));
+        if let Some(Err(reason)) = moves_to.map(|place| store_migration::check(&self.store, &self.image, place)) {
+            return (decision, Err((ErrorCode::INVALID_CONFIG, reason.to_owned())));
         }
         let records: Vec<Bytes> = decision.records.iter().map(|record| record.encode(wire_version(record))).collect();
         if !records.is_empty() {
@@ -237,7 +238,7 @@ impl ControllerHost {
         (decision, Ok(false))
     }
 
-    /// The machine as if what failed had never been decided: committed and waiting records count, no others.
+    /// Rebuilds the state machine without a failed decision, from the committed and the pending records.
     fn rebuild(&mut self, given: &Settings) {
         let Some(active) = &mut self.active else {
             return;

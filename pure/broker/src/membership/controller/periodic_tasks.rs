@@ -8,13 +8,13 @@ use metadata::backup_history::{BackupId, Claim};
 use metadata::controller::{Command, Reply};
 use types::{NodeId, Text};
 
-/// How soon the controller looks again where leaders are to be given back and not all were.
+/// The delay before preferred leader election continues, if partitions are left.
 const BALANCE_AGAIN_MS: u64 = 1_000;
-/// How soon a broker is to be fenced again that could not be, for the log took no more.
+/// The backoff before fencing is retried after the log rejected the append.
 const FENCE_AGAIN_MS: u64 = 50;
 
 impl Membership {
-    /// Looks when the next broker's session runs out.
+    /// Sets the timer for the next broker session expiry.
     pub(crate) fn schedule_sessions(&mut self, context: &mut Context) {
         let Some(controller_host) = &mut self.controller_host else {
             return;
@@ -27,7 +27,7 @@ impl Membership {
         }
     }
 
-    /// Brokers that were not heard of for a whole session are fenced.
+    /// Fences the brokers whose sessions have expired.
     pub(crate) fn end_sessions(&mut self, context: &mut Context) {
         let now = context.now.at;
         let Some(controller_host) = &mut self.controller_host else {
@@ -73,7 +73,7 @@ impl Membership {
         self.controller_host.as_ref()?.active_epoch()
     }
 
-    /// Takes a broker that is dead out of all it leads and is in sync for.
+    /// Fences a dead broker, which removes it from its leaderships and ISRs.
     pub(crate) fn fence(&mut self, context: &mut Context, broker: NodeId, epoch: i64) {
         if self.is_active_controller(context) {
             self.decide(context, &Command::FenceBroker { broker, epoch }, None);
@@ -81,8 +81,7 @@ impl Membership {
         }
     }
 
-    /// Gives partitions back to their preferred leaders where too many are led by others, and looks for leaders of
-    /// those without.
+    /// Runs preferred leader election if leadership is imbalanced, and retries the elections of offline partitions.
     pub(crate) fn balance(&mut self, context: &mut Context) {
         let interval_ms = context.settings.unsigned("leader.imbalance.check.interval.seconds").saturating_mul(1000);
         let mut again_ms = interval_ms.max(1000);
@@ -101,7 +100,7 @@ impl Membership {
         context.set_timer(context.now.at.plus_ms(again_ms), Deadline::Balance);
     }
 
-    /// Takes away delegation tokens that nobody can use any more.
+    /// Removes expired delegation tokens.
     pub(crate) fn end_tokens(&mut self, context: &mut Context) {
         let now = context.now.wall.0;
         if let Some(controller_host) =

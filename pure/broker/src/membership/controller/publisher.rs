@@ -11,9 +11,9 @@ use metadata::{Image, upgrade};
 use std::sync::Arc;
 use types::ShardId;
 
-/// Replies to who may ask any shard at once for what was changed.
+/// Replies that wait for an image, because their clients may query any shard for the change right away.
 pub(super) struct Unseen {
-    /// Which image it is.
+    /// The image's sequence number.
     pub number: u64,
     /// Shards that have not seen it.
     pub missing: Vec<ShardId>,
@@ -21,7 +21,7 @@ pub(super) struct Unseen {
 }
 
 impl Membership {
-    /// Everybody sees what is committed; then those who asked for it are told.
+    /// Publishes the committed changes to all shards, and then replies to their requests.
     pub(crate) fn publish_committed(&mut self, context: &mut Context) {
         let Some(controller_host) = &mut self.controller_host else {
             return;
@@ -33,13 +33,13 @@ impl Membership {
         {
             return context.out.push(Output::Fatal { reason: refused.message });
         }
-        if controller_host.shown == 0 && !controller_host.is_current() {
+        if controller_host.published == 0 && !controller_host.is_current() {
             return;
         }
         controller_host.snapshot_if_due(context);
         let decided = controller_host.take_decided().into_iter();
         let (to_brokers, replies): (Vec<_>, Vec<_>) = decided.partition(|(_, reply)| is_for_broker(reply));
-        if controller_host.shown > 0 && controller_host.delta.is_empty() {
+        if controller_host.published > 0 && controller_host.delta.is_empty() {
             match controller_host.unseen.back_mut() {
                 Some(last) => last.replies.extend(replies),
                 None => self.reply_for_controller(context, replies),
@@ -50,8 +50,8 @@ impl Membership {
             let (image, delta) = (&controller_host.image, &controller_host.delta);
             controller_host.store.show(|epoch| zookeeper_mirror::changes(image, delta, epoch));
         }
-        controller_host.shown += 1;
-        let number = controller_host.shown;
+        controller_host.published += 1;
+        let number = controller_host.published;
         let (delta, image) =
             (Arc::new(std::mem::take(&mut controller_host.delta)), Arc::new(controller_host.published_image()));
         let missing = (1..context.node.shards).map(ShardId).collect();
@@ -59,7 +59,7 @@ impl Membership {
         context.broadcast(|| Message::Image { image: image.clone(), delta: delta.clone(), number });
         self.events.push_back(Event::Image { image, delta });
         self.schedule_sessions(context);
-        self.answer_seen(context);
+        self.send_ready_replies(context);
         self.reply_for_controller(context, to_brokers);
     }
 
@@ -70,10 +70,10 @@ impl Membership {
         {
             unseen.missing.retain(|other| *other != shard);
         }
-        self.answer_seen(context);
+        self.send_ready_replies(context);
     }
 
-    pub(crate) fn answer_seen(&mut self, context: &mut Context) {
+    pub(crate) fn send_ready_replies(&mut self, context: &mut Context) {
         while let Some(controller_host) = &mut self.controller_host
             && let Some(seen) = controller_host
                 .unseen
@@ -95,19 +95,19 @@ impl ControllerHost {
         image
     }
 
-    /// Whether this run of the broker is registered in what is applied: then everything is that was committed before it
-    /// came back.
+    /// Whether the applied metadata has this incarnation's registration, and so everything that was committed before
+    /// the restart.
     fn is_current(&self) -> bool {
         match self.incarnation {
             Some(own) => self.image.broker(self.node).is_some_and(|broker| broker.incarnation == own),
-            // It leads nothing that an old image could mislead it to.
+            // A dedicated controller leads no partitions, so a stale image does no harm.
             None => self.image.features().next().is_some(),
         }
     }
 }
 
-/// Whether it answers a broker about itself or its partitions: that asks no shard here for what has changed, and must not wait
-/// for a slow one.
+/// Whether the reply is to a broker's own request. The broker does not query this node's shards for the change, and
+/// must not wait for a slow one.
 fn is_for_broker(reply: &Reply) -> bool {
     matches!(
         reply,

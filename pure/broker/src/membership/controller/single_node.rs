@@ -7,8 +7,8 @@ use metadata::{Delta, Image, upgrade};
 use types::{Now, Rng};
 
 impl ControllerHost {
-    /// While a lone node starts, nothing else goes on: everything is done at once, waiting for the disk. True where
-    /// this node is the active controller then.
+    /// Drives the quorum of a single voter synchronously at startup, blocking on the disk. Returns whether this node is
+    /// then the active controller.
     pub fn start_single_voter(
         &mut self,
         now: Now,
@@ -42,7 +42,7 @@ impl ControllerHost {
                     quorum::Output::BecameLeader { epoch } => self.activate(now, given, epoch),
                     quorum::Output::Note(note) => notes.push(note),
                     quorum::Output::Fatal { reason } => return Err(reason),
-                    // A lone node has nobody to send to, and its leadership is announced when it serves.
+                    // A single voter has no peers, and its leadership is announced when it starts serving.
                     quorum::Output::Send { .. }
                     | quorum::Output::Reply { .. }
                     | quorum::Output::Leader(_)
@@ -52,7 +52,7 @@ impl ControllerHost {
         }
     }
 
-    /// Registers the broker of a lone node and waits for the disk.
+    /// Registers a single node's broker, blocking on the disk.
     pub fn register_alone(
         &mut self,
         now: Now,
@@ -75,17 +75,17 @@ impl ControllerHost {
         }
     }
 
-    /// A lone node stops: its registration says so, or else an Apache Kafka that goes on from here waits for it. Nobody is asked,
-    /// and where it cannot be written nothing is lost.
+    /// Records a single node's shutdown in its registration, or Apache Kafka would wait for the old session after a
+    /// rollback. Best effort: a failed append loses nothing.
     pub fn stop_single_voter(&mut self, now: Now, epoch: i64, rng: &mut Rng) {
         if self.store.is_alone() && self.active.is_some() {
             let _ = self.decide(now, &Command::Rest { broker: self.node, epoch }, None, rng);
         }
     }
 
-    /// The image that a lone node starts with.
+    /// The image that a single node starts with.
     pub fn initial_image(&mut self) -> Image {
-        self.shown = 1;
+        self.published = 1;
         self.delta = Delta::default();
         self.published_image()
     }

@@ -22,7 +22,7 @@ impl ControllerHost {
                 self.is_snapshotting = true;
                 context.start_job(JobFor::MetadataLog, Job::Snapshot(Box::new((writer, self.image.clone()))));
             }
-            Some(Err(why)) => log_result(context, Err(why)),
+            Some(Err(error)) => log_result(context, Err(error)),
             None => {
                 if let Some(id) = self.store.zookeeper_log().and_then(|log| log.snapshot(self.image.encoded_snapshot()))
                 {
@@ -47,6 +47,6 @@ impl Membership {
 fn log_result(context: &mut Context, result: Result<SnapshotId, String>) {
     match result {
         Ok(id) => context.log(Level::Info, format!("wrote a metadata snapshot at offset {}", id.end_offset)),
-        Err(why) => context.log(Level::Warn, format!("failed to write a metadata snapshot: {why}")),
+        Err(error) => context.log(Level::Warn, format!("failed to write a metadata snapshot: {error}")),
     }
 }

@@ -35,7 +35,7 @@ pub(crate) fn set_aside(disk: &DynDisk) -> Result<(), String> {
     disk.rename(FILE, OUTDATED).and_then(|()| disk.sync_folder("")).map_err(|error| error.to_string())
 }
 
-/// The metadata has left ZooKeeper for good.
+/// Call when the metadata has left ZooKeeper permanently.
 pub(crate) fn remove(disk: &DynDisk) -> Result<(), DiskError> {
     [FILE, OUTDATED].into_iter().try_for_each(|name| disk.remove(name))
 }

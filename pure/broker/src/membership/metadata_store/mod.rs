@@ -11,11 +11,11 @@ use zookeeper_log::{Operation, Shown, ZooKeeperLog};
 
 pub(crate) struct MetadataStore {
     backend: Backend,
-    /// The ZooKeeper that it came from, and may go back to.
+    /// The ZooKeeper that the metadata came from and may return to.
     former: Option<Box<ZooKeeperLog>>,
-    /// Nothing is appended any more: it moves.
+    /// Appends are rejected, because the metadata is migrating.
     is_closed: bool,
-    /// The quorum's log is still on the disk, though it is the store no more.
+    /// The quorum's log is still on disk, although it is no longer the store.
     has_old_log: bool,
     resources: StoreResources,
     pub local_copy: CopyWriter,
@@ -26,11 +26,11 @@ enum Backend {
     ZooKeeper(Box<ZooKeeperLog>),
 }
 
-/// What this node needs to be part of either.
+/// What this node needs to open either store.
 pub(crate) struct StoreResources {
     pub disk: DynDisk,
     pub quorum: quorum::Config,
-    /// None where no ZooKeeper is named.
+    /// `None` if no ZooKeeper is configured.
     pub zookeeper_log: Option<zookeeper_log::Config>,
 }
 
@@ -41,17 +41,17 @@ pub(crate) enum StoreOutput {
         token: u64,
         operation: Operation,
     },
-    /// The log has ended in ZooKeeper, and goes on in a quorum.
+    /// The log has ended in ZooKeeper and continues in a quorum.
     Moved {
         id: SnapshotId,
         voters: Vec<Voter>,
     },
-    /// It has gone back to ZooKeeper, while this node did not hear the quorum.
+    /// The metadata returned to ZooKeeper while this node was out of contact with the quorum.
     Returned,
 }
 
 impl MetadataStore {
-    /// Where the disk has a metadata log, that is the store.
+    /// A metadata log on disk takes precedence over ZooKeeper.
     pub fn open(
         resources: StoreResources,
         is_quorum: bool,
@@ -85,12 +85,12 @@ impl MetadataStore {
         })
     }
 
-    /// Where the metadata log is, or would be.
+    /// The directory for the metadata log.
     pub fn disk(&self) -> &DynDisk {
         &self.resources.disk
     }
 
-    /// The quorum, where it is the store.
+    /// The quorum, if it is the store.
     pub fn quorum(&mut self) -> Option<&mut Quorum> {
         match &mut self.backend {
             Backend::Quorum(quorum) => Some(quorum),
@@ -98,7 +98,7 @@ impl MetadataStore {
         }
     }
 
-    /// The share in a ZooKeeper that is the store, or was.
+    /// The client of the ZooKeeper that is or was the store.
     pub fn zookeeper_log(&mut self) -> Option<&mut ZooKeeperLog> {
         match &mut self.backend {
             Backend::Quorum(_) => self.former.as_deref_mut(),
@@ -118,13 +118,13 @@ impl MetadataStore {
         matches!(self.backend, Backend::ZooKeeper(_))
     }
 
-    /// Whether this node alone decides what is committed.
+    /// Whether this node is the only voter.
     pub fn is_alone(&self) -> bool {
         matches!(&self.backend, Backend::Quorum(quorum) if quorum.is_voter() && quorum.voters().len() == 1)
     }
 
-    /// How many brokers are to be expected at least. With a ZooKeeper nobody knows, nor in a quorum that has just come from there, and
-    /// internal topics wait for as many as their settings ask for, as in Kafka.
+    /// The minimum number of brokers to expect. It is unknown with ZooKeeper and in a quorum that has just migrated
+    /// from there, so internal topics then wait for their configured replication factor, as in Kafka.
     pub fn members(&self) -> usize {
         match &self.backend {
             Backend::Quorum(quorum) if self.former.is_none() => quorum.voters().len(),
@@ -132,7 +132,7 @@ impl MetadataStore {
         }
     }
 
-    /// `applied` is the end of what this node has of the log.
+    /// `applied` is the offset after the last record that this node has applied.
     pub fn take_outputs(&mut self, applied: Offset) -> Vec<StoreOutput> {
         let mut pending = match &mut self.backend {
             Backend::Quorum(quorum) => quorum.take_outputs().into_iter().map(StoreOutput::Quorum).collect(),
@@ -148,7 +148,7 @@ impl MetadataStore {
         };
         let Some(former) = &mut self.former else { return pending };
         let outputs = former.take_outputs();
-        // Only a quorum that has ended has been written down there so far.
+        // ZooKeeper can be ahead only if the quorum has ended and its state was written there.
         let is_back = |output: &zookeeper_log::Output| matches!(output, zookeeper_log::Output::LoadSnapshot { id, .. } if id.end_offset > applied);
         let back_at = outputs.iter().position(is_back);
         if back_at.is_some() {
@@ -172,7 +172,7 @@ impl MetadataStore {
         (self.backend, self.is_closed, self.has_old_log) = (Backend::ZooKeeper(zookeeper_log), false, true);
     }
 
-    /// The log of the ZooKeeper ends with this state, and goes on here.
+    /// Starts the quorum's log from the final state of the log in ZooKeeper.
     pub fn move_to_quorum(
         &mut self,
         now: Now,
@@ -192,7 +192,7 @@ impl MetadataStore {
         Ok(())
     }
 
-    /// The quorum's log ends here, and goes on in the ZooKeeper that it came from. False where this node knows none.
+    /// Ends the quorum's log at `id` and continues in the ZooKeeper that it came from. False if none is configured.
     pub fn move_back(&mut self, now: Now, id: SnapshotId) -> bool {
         self.watch_former(now);
         let Some(mut zookeeper_log) = self.former.take() else { return false };
@@ -205,7 +205,7 @@ impl MetadataStore {
         true
     }
 
-    /// From now on, looks whether the metadata goes back to the ZooKeeper. False where it does so already, or cannot.
+    /// Starts watching ZooKeeper for a rollback. False if it already does, or none is configured.
     pub fn watch_former(&mut self, now: Now) -> bool {
         let is_new = self.former.is_none() && self.resources.zookeeper_log.is_some();
         if is_new {
@@ -214,18 +214,18 @@ impl MetadataStore {
         is_new
     }
 
-    /// It never goes back. True where this node has been told of a ZooKeeper.
+    /// Rules out a rollback. Returns whether a ZooKeeper was configured.
     pub fn forget_former(&mut self) -> bool {
         self.former = None;
         self.resources.zookeeper_log.take().is_some()
     }
 
-    /// Whether the metadata could go back to the ZooKeeper that it came from.
-    pub fn may_go_back(&self) -> bool {
+    /// Whether the metadata can return to the ZooKeeper that it came from.
+    pub fn may_roll_back(&self) -> bool {
         self.former.as_ref().is_some_and(|former| former.may_come_back())
     }
 
-    /// Nothing more is appended: what was appended last has the metadata move.
+    /// Rejects further appends, because the last record starts a migration.
     pub fn close(&mut self) {
         self.is_closed = true;
     }
@@ -283,7 +283,7 @@ impl MetadataStore {
         }
     }
 
-    /// This node decides from here on.
+    /// Accepts appends again, on becoming the active controller.
     pub fn reopen(&mut self) {
         self.is_closed = false;
     }
@@ -292,7 +292,7 @@ impl MetadataStore {
         matches!(&self.backend, Backend::ZooKeeper(zookeeper_log) if zookeeper_log.wants_snapshot())
     }
 
-    /// How the quorum stands, where this node leads it.
+    /// Describes the quorum, if this node leads it.
     pub fn describe(&self, now: Now) -> Result<Option<Description>, (ErrorCode, &'static str)> {
         match &self.backend {
             Backend::Quorum(quorum) => Ok(quorum.describe(now).ok()),
@@ -300,14 +300,14 @@ impl MetadataStore {
         }
     }
 
-    /// What others read in a ZooKeeper follows the cluster.
+    /// Mirrors changes to Kafka's layout, if ZooKeeper is the store.
     pub fn show(&mut self, shown: impl FnOnce(LeaderEpoch) -> Vec<Shown>) {
         if let Backend::ZooKeeper(zookeeper_log) = &mut self.backend {
             zookeeper_log.show(shown(zookeeper_log.epoch()));
         }
     }
 
-    /// Whether a ZooKeeper has all that this node has decided as the controller, also for others to read.
+    /// Whether all of this controller's changes are written to ZooKeeper and mirrored there.
     pub fn is_settled(&self) -> bool {
         match &self.backend {
             Backend::Quorum(_) => true,

@@ -14,64 +14,64 @@ const TOPICS: &str = "/brokers/topics";
 const TOPIC_CONFIGS: &str = "/config/topics";
 const BROKER_CONFIGS: &str = "/config/brokers";
 
-/// All of it, for a controller that does not know what its last one has left.
+/// The complete mirror, for a controller that does not know what its predecessor wrote.
 pub fn whole(image: &Image, epoch: LeaderEpoch) -> Vec<Shown> {
     let names = || image.topics().map(|topic| topic.name.to_string()).collect();
     let configured = image.configured().filter(|(resource, _)| resource.kind == ResourceKind::Broker);
     let brokers = configured.map(|(resource, _)| broker_name(resource).to_owned()).collect();
-    let mut shown = vec![
+    let mut znodes = vec![
         Shown::Keep { folder: TOPICS.to_owned(), names: names() },
         Shown::Keep { folder: TOPIC_CONFIGS.to_owned(), names: names() },
         Shown::Keep { folder: BROKER_CONFIGS.to_owned(), names: brokers },
     ];
-    for known in image.topics() {
-        topic(known, epoch, &mut shown);
-        // One without settings may have had some.
-        settings(image, &Resource::topic(known.name.clone()), &mut shown);
+    for current in image.topics() {
+        topic(current, epoch, &mut znodes);
+        // A topic without configs may have had some.
+        settings(image, &Resource::topic(current.name.clone()), &mut znodes);
     }
     for (resource, _) in image.configured().filter(|(resource, _)| resource.kind != ResourceKind::Topic) {
-        settings(image, resource, &mut shown);
+        settings(image, resource, &mut znodes);
     }
-    security::whole(image, &mut shown);
-    shown
+    security::whole(image, &mut znodes);
+    znodes
 }
 
-/// What a change of the cluster changes there.
+/// The znode changes for a metadata delta.
 pub fn changes(image: &Image, delta: &Delta, epoch: LeaderEpoch) -> Vec<Shown> {
-    let mut shown = Vec::new();
+    let mut znodes = Vec::new();
     for (id, change) in &delta.topics {
         match (change, image.topic(*id)) {
             (TopicChange::Deleted(gone), _) => {
                 let name = &gone.name;
-                // One of the same name may be there by now.
+                // The topic may have been created again.
                 if image.topic_by_name(name).is_none() {
-                    shown.extend(
-                        [TOPICS, TOPIC_CONFIGS].map(|folder| Shown::Remove { path: format!("{folder}/{name}") }),
+                    znodes.extend(
+                        [TOPICS, TOPIC_CONFIGS].map(|parent| Shown::Remove { path: format!("{parent}/{name}") }),
                     );
                 }
             }
-            (TopicChange::Created, Some(known)) => {
-                topic(known, epoch, &mut shown);
-                // Kafka has a node for the settings of each topic, though there be none.
-                settings(image, &Resource::topic(known.name.clone()), &mut shown);
+            (TopicChange::Created, Some(current)) => {
+                topic(current, epoch, &mut znodes);
+                // Kafka has a config znode for each topic, even an empty one.
+                settings(image, &Resource::topic(current.name.clone()), &mut znodes);
             }
-            (TopicChange::Changed(partitions), Some(known)) => {
-                shown.push(assignment(known));
+            (TopicChange::Changed(partitions), Some(current)) => {
+                znodes.push(assignment(current));
                 for index in partitions {
-                    partition(known, index.0, epoch, &mut shown);
+                    partition(current, index.0, epoch, &mut znodes);
                 }
             }
             (TopicChange::Created | TopicChange::Changed(_), None) => {}
         }
     }
-    // Those of a deleted topic go with it.
-    let is_there =
+    // A deleted topic's configs are removed with it.
+    let exists =
         |resource: &&Resource| resource.kind != ResourceKind::Topic || image.topic_by_name(&resource.name).is_some();
-    for resource in delta.configs.iter().filter(is_there) {
-        settings(image, resource, &mut shown);
+    for resource in delta.configs.iter().filter(exists) {
+        settings(image, resource, &mut znodes);
     }
-    security::changes(image, delta, &mut shown);
-    shown
+    security::changes(image, delta, &mut znodes);
+    znodes
 }
 
 fn put(path: String, value: &Value) -> Shown {
@@ -97,40 +97,40 @@ fn assignment(topic: &Topic) -> Shown {
     put(format!("{TOPICS}/{}", topic.name), &value)
 }
 
-fn topic(topic: &Topic, epoch: LeaderEpoch, shown: &mut Vec<Shown>) {
-    shown.push(assignment(topic));
-    shown.push(Shown::Put { path: format!("{TOPICS}/{}/partitions", topic.name), data: Bytes::new() });
+fn topic(topic: &Topic, epoch: LeaderEpoch, znodes: &mut Vec<Shown>) {
+    znodes.push(assignment(topic));
+    znodes.push(Shown::Put { path: format!("{TOPICS}/{}/partitions", topic.name), data: Bytes::new() });
     for index in 0..i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX) {
-        partition(topic, index, epoch, shown);
+        partition(topic, index, epoch, znodes);
     }
 }
 
-fn partition(topic: &Topic, index: i32, epoch: LeaderEpoch, shown: &mut Vec<Shown>) {
-    let Some(known) = usize::try_from(index).ok().and_then(|index| topic.partitions.get(index)) else { return };
+fn partition(topic: &Topic, index: i32, epoch: LeaderEpoch, znodes: &mut Vec<Shown>) {
+    let Some(state) = usize::try_from(index).ok().and_then(|index| topic.partitions.get(index)) else { return };
     let path = format!("{TOPICS}/{}/partitions/{index}", topic.name);
-    shown.push(Shown::Put { path: path.clone(), data: Bytes::new() });
-    // Kafka knows no others that may lead, and takes a partition that nobody is in sync with for lost.
-    let in_sync = [&known.isr, &known.eligible_leader_replicas, &known.last_known_elr];
-    let in_sync = in_sync.into_iter().find(|nodes| !nodes.is_empty()).unwrap_or(&known.isr);
+    znodes.push(Shown::Put { path: path.clone(), data: Bytes::new() });
+    // Kafka has no ELR in ZooKeeper mode, and considers a partition with an empty ISR lost.
+    let in_sync = [&state.isr, &state.eligible_leader_replicas, &state.last_known_elr];
+    let in_sync = in_sync.into_iter().find(|nodes| !nodes.is_empty()).unwrap_or(&state.isr);
     let value = json!({
         "version": 1,
         "controller_epoch": epoch.0,
-        "leader": known.leader.map_or(-1, |leader| leader.0),
-        "leader_epoch": known.leader_epoch.0,
+        "leader": state.leader.map_or(-1, |leader| leader.0),
+        "leader_epoch": state.leader_epoch.0,
         "isr": ids(in_sync),
     });
-    shown.push(put(format!("{path}/state"), &value));
+    znodes.push(put(format!("{path}/state"), &value));
 }
 
 fn broker_name(resource: &Resource) -> &str {
     if resource.name.is_empty() { "<default>" } else { &resource.name }
 }
 
-fn settings(image: &Image, resource: &Resource, shown: &mut Vec<Shown>) {
-    let (folder, name) = match resource.kind {
+fn settings(image: &Image, resource: &Resource, znodes: &mut Vec<Shown>) {
+    let (parent, name) = match resource.kind {
         ResourceKind::Topic => (TOPIC_CONFIGS, resource.name.as_str()),
         ResourceKind::Broker => (BROKER_CONFIGS, broker_name(resource)),
-        // Kafka had none of these there.
+        // Kafka does not store these in ZooKeeper.
         ResourceKind::BrokerLogger | ResourceKind::ClientMetrics | ResourceKind::Group => return,
     };
     let set: Map<String, Value> = image
@@ -142,7 +142,7 @@ fn settings(image: &Image, resource: &Resource, shown: &mut Vec<Shown>) {
         .filter(|(name, value)| !is_password(name) || is_encrypted(value))
         .map(|(name, value)| (name.to_string(), value.as_str().into()))
         .collect();
-    shown.push(put(format!("{folder}/{name}"), &json!({ "version": 1, "config": set })));
+    znodes.push(put(format!("{parent}/{name}"), &json!({ "version": 1, "config": set })));
 }
 
 #[cfg(test)]
@@ -152,24 +152,24 @@ mod tests {
     use metadata::{ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
     use types::Uuid;
 
-    /// What is written is what a takeover reads: the tree of a Kafka cluster stays as it was.
+    /// Importing a Kafka cluster's tree and mirroring it back leaves it unchanged.
     #[test]
-    fn the_tree_comes_out_as_it_went_in() {
+    fn mirroring_an_imported_tree_reproduces_it() {
         let lines = include_str!("../../../../metadata/src/zookeeper_tree.txt")
             .lines()
             .filter_map(|line| line.split_once('\t'));
         let tree: Tree = lines.map(|(path, data)| (path.to_owned(), data.replace("null", "").into_bytes())).collect();
         let mut image = Image::default();
         image.apply_all(&read(&tree).expect("it is a cluster's").records).expect("they fit");
-        let shown = whole(&image, LeaderEpoch(1));
+        let znodes = whole(&image, LeaderEpoch(1));
         let mut seen = 0;
-        for put in &shown {
+        for put in &znodes {
             let Shown::Put { path, data } = put else { continue };
-            // Of large topics the fixture has a few partitions only.
+            // The fixture has only a few partitions of large topics.
             let Some(there) = tree.get(path).filter(|_| !data.is_empty()) else { continue };
             let mut there: Value = serde_json::from_slice(there).expect("it is JSON");
             let mut ours: Value = serde_json::from_slice(data).expect("it is JSON");
-            // Nobody leads while no broker runs.
+            // There are no leaders while no broker runs.
             for state in [&mut there, &mut ours].into_iter().filter(|value| value.get("leader").is_some()) {
                 (state["leader"], state["leader_epoch"]) = (Value::Null, Value::Null);
             }
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn the_settings_of_a_deleted_topic_go_with_it() {
+    fn a_deleted_topics_configs_are_removed() {
         let setting = |value: Option<&str>| {
             let (name, value) = ("retention.ms".into(), value.map(Into::into));
             let resource_type = ResourceKind::Topic.code();
@@ -198,13 +198,13 @@ mod tests {
         image.apply_all(&[Record::Topic(topic), setting(Some("1"))]).expect("they fit");
         let removed = Record::RemoveTopic(RemoveTopicRecord { topic_id, ..Default::default() });
         let delta = image.apply_all(&[setting(None), removed]).expect("they fit");
-        let gone = [TOPICS, TOPIC_CONFIGS].map(|folder| Shown::Remove { path: format!("{folder}/rivers") });
+        let gone = [TOPICS, TOPIC_CONFIGS].map(|parent| Shown::Remove { path: format!("{parent}/rivers") });
         assert_eq!(changes(&image, &delta, LeaderEpoch(1)), gone);
     }
 
-    /// Kafka would take all replicas for ones in sync where none is named, or nobody for one that may lead.
+    /// With an empty ISR, Kafka would treat either all replicas as in sync or none as electable.
     #[test]
-    fn somebody_is_always_in_sync() {
+    fn the_mirrored_isr_is_never_empty() {
         let isr = |isr: &[i32], eligible: &[i32], last: &[i32]| {
             let partition = PartitionRecord {
                 partition_id: 0,
@@ -218,7 +218,7 @@ mod tests {
             let topic = TopicRecord { name: "rivers".into(), ..Default::default() };
             let mut image = Image::default();
             image.apply_all(&[Record::Topic(topic), Record::Partition(partition)]).expect("they fit");
-            let state = whole(&image, LeaderEpoch(1)).into_iter().find_map(|shown| match shown {
+            let state = whole(&image, LeaderEpoch(1)).into_iter().find_map(|znodes| match znodes {
                 Shown::Put { path, data } if path == "/brokers/topics/rivers/partitions/0/state" => Some(data),
                 _ => None,
             });

@@ -13,15 +13,15 @@ use zookeeper_log::Shown;
 const USERS: &str = "/config/users";
 const CLIENTS: &str = "/config/clients";
 const IPS: &str = "/config/ips";
-/// Folders by the kind of whom a quota is for.
-const FOLDERS: [(&str, &str); 3] = [(USER, USERS), (CLIENT_ID, CLIENTS), (IP, IPS)];
-const EVERYBODY: &str = "<default>";
+/// The parent znode of each quota entity type.
+const PARENTS: [(&str, &str); 3] = [(USER, USERS), (CLIENT_ID, CLIENTS), (IP, IPS)];
+const DEFAULT_ENTITY: &str = "<default>";
 
-/// A resource as rules name it: its type, the kind of the pattern, the name.
+/// An ACL's resource pattern: resource type, pattern type and name.
 type Pattern = (i8, i8, Text);
 
-/// All of it.
-pub fn whole(image: &Image, shown: &mut Vec<Shown>) {
+/// The complete mirror.
+pub fn whole(image: &Image, znodes: &mut Vec<Shown>) {
     let patterns: BTreeSet<Pattern> = image.rules().iter().map(pattern).collect();
     let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (resource, kind, name) in &patterns {
@@ -30,14 +30,14 @@ pub fn whole(image: &Image, shown: &mut Vec<Shown>) {
         }
     }
     for folder in rule::folders() {
-        shown.extend(rule::above(&folder).into_iter().map(|path| Shown::Put { path, data: Bytes::new() }));
-        shown.push(Shown::Keep { names: names.remove(&folder).unwrap_or_default(), folder });
+        znodes.extend(rule::above(&folder).into_iter().map(|path| Shown::Put { path, data: Bytes::new() }));
+        znodes.push(Shown::Keep { names: names.remove(&folder).unwrap_or_default(), folder });
     }
-    rules(image, &patterns, shown);
+    rules(image, &patterns, znodes);
     let entities: BTreeSet<Entity> = image.quotas().iter().map(|(entity, _)| entity.clone()).collect();
     let users: BTreeSet<Text> = image.users().credentials().map(|known| known.name.clone()).collect();
-    for (kind, folder) in FOLDERS {
-        // A client of one user is below that user.
+    for (kind, folder) in PARENTS {
+        // A user's clients are stored under that user.
         let top = |entity: &Entity| {
             let is_here = entity.len() == 1 || kind == USER;
             let part = entity.iter().find(|(known, _)| *known == *kind).filter(|_| is_here);
@@ -47,23 +47,23 @@ pub fn whole(image: &Image, shown: &mut Vec<Shown>) {
         if kind == USER {
             names.extend(users.iter().map(|name| node(Some(name))));
         }
-        shown.push(Shown::Put { path: folder.to_owned(), data: Bytes::new() });
-        shown.push(Shown::Keep { folder: folder.to_owned(), names });
+        znodes.push(Shown::Put { path: folder.to_owned(), data: Bytes::new() });
+        znodes.push(Shown::Keep { folder: folder.to_owned(), names });
     }
-    limits(image, &entities, &users, shown);
+    limits(image, &entities, &users, znodes);
 }
 
-/// What a change changes.
-pub fn changes(image: &Image, delta: &Delta, shown: &mut Vec<Shown>) {
-    rules(image, &delta.acls, shown);
-    limits(image, &delta.quotas, &delta.users, shown);
+/// The znode changes for a metadata delta.
+pub fn changes(image: &Image, delta: &Delta, znodes: &mut Vec<Shown>) {
+    rules(image, &delta.acls, znodes);
+    limits(image, &delta.quotas, &delta.users, znodes);
 }
 
 fn pattern(acl: &metadata::acl::Acl) -> Pattern {
     (acl.resource_type, acl.pattern_type, acl.resource_name.clone())
 }
 
-fn rules(image: &Image, patterns: &BTreeSet<Pattern>, shown: &mut Vec<Shown>) {
+fn rules(image: &Image, patterns: &BTreeSet<Pattern>, znodes: &mut Vec<Shown>) {
     if patterns.is_empty() {
         return;
     }
@@ -78,21 +78,21 @@ fn rules(image: &Image, patterns: &BTreeSet<Pattern>, shown: &mut Vec<Shown>) {
         let (resource, kind, name) = pattern;
         let Some(folder) = rule::folder(*resource, *kind).filter(|_| rule::is_znode_name(name)) else { continue };
         let path = format!("{folder}/{name}");
-        shown.push(match found.remove(pattern) {
+        znodes.push(match found.remove(pattern) {
             Some(acls) => put(path, &json!({ "version": 1, "acls": acls })),
             None => Shown::Remove { path },
         });
     }
 }
 
-/// The name of a node for somebody; none is whoever has nothing of their own.
+/// The znode name of an entity. `None` is the default entity.
 fn node(name: Option<&Text>) -> String {
-    name.map_or_else(|| EVERYBODY.to_owned(), |name| escaped(name))
+    name.map_or_else(|| DEFAULT_ENTITY.to_owned(), |name| escaped(name))
 }
 
-fn limits(image: &Image, entities: &BTreeSet<Entity>, users: &BTreeSet<Text>, shown: &mut Vec<Shown>) {
+fn limits(image: &Image, entities: &BTreeSet<Entity>, users: &BTreeSet<Text>, znodes: &mut Vec<Shown>) {
     let user = |name: &Text| vec![(Text::from_static(USER), Some(name.clone()))];
-    // The node of a user is above those of its clients.
+    // A user's znode is the parent of its clients'.
     let above =
         entities.iter().flat_map(|entity| entity.iter().filter(|(kind, _)| *kind == *USER).map(|of| vec![of.clone()]));
     let all: BTreeSet<Entity> = entities.iter().cloned().chain(above).chain(users.iter().map(user)).collect();
@@ -103,7 +103,7 @@ fn limits(image: &Image, entities: &BTreeSet<Entity>, users: &BTreeSet<Text>, sh
         let path = match (part(USER), part(CLIENT_ID), part(IP)) {
             (Some(user), Some(client), _) => {
                 let above = format!("{USERS}/{user}");
-                shown.push(Shown::Put { path: format!("{above}/clients"), data: Bytes::new() });
+                znodes.push(Shown::Put { path: format!("{above}/clients"), data: Bytes::new() });
                 format!("{above}/clients/{client}")
             }
             (Some(user), None, _) => format!("{USERS}/{user}"),
@@ -113,7 +113,7 @@ fn limits(image: &Image, entities: &BTreeSet<Entity>, users: &BTreeSet<Text>, sh
         };
         let mut set = Map::new();
         for (name, value) in image.quotas().of(entity).into_iter().flatten() {
-            // As the types of these settings are written: whole numbers, but for shares and rates of changes.
+            // Kafka's formats: doubles for the request percentage and the mutation rate, integers otherwise.
             let is_real = matches!(name.as_str(), "request_percentage" | "controller_mutation_rate");
             let text = if is_real && value.fract() == 0.0 { format!("{value:.1}") } else { value.to_string() };
             set.insert(name.to_string(), text.into());
@@ -126,7 +126,7 @@ fn limits(image: &Image, entities: &BTreeSet<Entity>, users: &BTreeSet<Text>, sh
                 (mechanism.to_owned(), text.into())
             }));
         }
-        shown.push(match set.is_empty() {
+        znodes.push(match set.is_empty() {
             true => Shown::Put { path, data: Bytes::new() },
             false => put(path, &json!({ "version": 1, "config": set })),
         });

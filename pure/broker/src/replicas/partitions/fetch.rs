@@ -10,9 +10,9 @@ use log::DiskError;
 use replica::{Isolation, Read};
 use types::{ErrorCode, Instant, TopicPartition};
 
-/// How long a reader waits at most until the controller has said who leads, and how often it is looked.
-const DOUBT_MS: u64 = 500;
-const DOUBT_AGAIN_MS: u64 = 5;
+/// The longest that a fetch waits for the controller to confirm leadership, and the polling interval.
+const LEADERSHIP_WAIT_MS: u64 = 500;
+const LEADERSHIP_POLL_MS: u64 = 5;
 
 impl Replicas {
     pub(super) fn fetch(
@@ -38,7 +38,7 @@ impl Replicas {
             Err(failure) => {
                 if failure.code == ErrorCode::NOT_LEADER_OR_FOLLOWER && replica.is_in_doubt() {
                     self.followed.insert(partition);
-                    return self.await_leadership(context, partition, read, now.at.plus_ms(DOUBT_MS), to);
+                    return self.await_leadership(context, partition, read, now.at.plus_ms(LEADERSHIP_WAIT_MS), to);
                 }
                 self.note_offline(context, partition);
                 return Some(failed(failure));
@@ -62,7 +62,7 @@ impl Replicas {
         None
     }
 
-    /// Has a reader wait until it is known whether this replica leads.
+    /// Delays a fetch until it is known whether this replica is the leader.
     pub(super) fn await_leadership(
         &mut self,
         context: &mut Context,
@@ -77,7 +77,7 @@ impl Replicas {
                 "timed out confirming leadership with the controller",
             ));
         }
-        let (waiter, again_at) = (context.next_id(), context.now.at.plus_ms(DOUBT_AGAIN_MS));
+        let (waiter, again_at) = (context.next_id(), context.now.at.plus_ms(LEADERSHIP_POLL_MS));
         context.waits.insert(waiter, Waiting { to, wait: Wait::Leadership { partition, read, until, again_at } });
         context.set_timer(again_at, Deadline::Waiter(waiter));
         None
@@ -119,7 +119,7 @@ impl Replicas {
             log_start_offset: log.start_offset(),
             leader_epoch: replica.leader_epoch(),
         });
-        // It may have changed while the reader's shard was on its way to wait for that.
+        // The partition may have changed between the read and this watch.
         if now != Some(seen) {
             return Some(Outcome::Changed);
         }

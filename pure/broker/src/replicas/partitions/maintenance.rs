@@ -17,7 +17,7 @@ const ACTIVE_PER_TURN: usize = 1024;
 const TURN_MS: u64 = 1;
 
 impl Replicas {
-    /// Starts the sync that a partition wants, and sees that it is looked after soon.
+    /// Starts a sync if the partition needs one, and schedules its maintenance.
     pub(super) fn schedule_flush(&mut self, context: &mut Context, partition: TopicPartition) {
         let now = context.now.at;
         if self.is_held(partition) {
@@ -127,8 +127,8 @@ impl Replicas {
         }
     }
 
-    /// Closes files of the partitions that were not used for longest, where others and connections need room. Those with
-    /// writes that no sync has covered are closed after one.
+    /// Closes the files of the least recently used partitions when file descriptors run short. Files with unsynced
+    /// writes are closed after a sync.
     pub(crate) fn close_files(&mut self, context: &mut Context) {
         let directory = self.online_directories().next();
         let too_many = directory.map_or(0, |directory| self.disk(directory).files_too_many());
@@ -170,7 +170,7 @@ impl Replicas {
         }
     }
 
-    /// Writes down what a quick start needs.
+    /// Persists the state that lets the next start skip recovery.
     pub(crate) fn close_partitions(&mut self, context: &mut Context) {
         for hosted in self.partitions.hosted.values_mut() {
             if let State::Open(replica) = &mut hosted.state {

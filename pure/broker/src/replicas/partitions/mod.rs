@@ -24,7 +24,7 @@ pub(crate) struct Partitions {
     pub configs: BTreeMap<TopicId, Arc<log::Config>>,
     /// The number of hosted partitions in each log directory.
     counts: BTreeMap<usize, usize>,
-    /// Those whose waiters may have fired or that may want a sync.
+    /// Partitions that may have fired waiters or need a sync.
     touched: Vec<TopicPartition>,
     pub schedule: Schedule,
     /// When the active partitions are maintained next.
@@ -51,7 +51,7 @@ impl Default for Partitions {
 
 pub(crate) struct Hosted {
     pub topic: Text,
-    /// The number of its log directory.
+    /// The index of its log directory.
     pub directory: usize,
     pub state: State,
     pub activity: Activity,
@@ -64,7 +64,7 @@ impl Hosted {
 }
 
 pub(crate) enum State {
-    /// Its log is being opened; what is asked of it meanwhile waits.
+    /// The log is being opened, and operations are parked.
     Opening {
         parked: Vec<(PartitionOp, ReplyTo)>,
         /// The offsets that recovery starts from.
@@ -104,7 +104,7 @@ impl Partitions {
         self.counts.get(&directory).copied().unwrap_or(0)
     }
 
-    /// The replica, whatever its role, where its log is open. The partition becomes active.
+    /// The replica in any role, if its log is open. The partition becomes active.
     pub fn replica(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
         let hosted = self.hosted.get_mut(&partition)?;
         match &mut hosted.state {
@@ -128,7 +128,7 @@ impl Partitions {
         self.schedule.active().iter().filter_map(|partition| Some((*partition, self.peek(*partition)?)))
     }
 
-    /// The replica, where this shard leads the partition and its log is open.
+    /// The replica, if this shard leads the partition and its log is open.
     pub fn leader(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
         self.replica(partition).filter(|replica| replica.is_leader())
     }
@@ -167,7 +167,7 @@ impl Replicas {
         op: PartitionOp,
         to: ReplyTo,
     ) -> Option<Outcome> {
-        let answered = match &op {
+        let verified = match &op {
             PartitionOp::MoveTo { directory } => return Some(self.move_replica(context, partition, *directory)),
             PartitionOp::Produce { records, claim: Claim::Verified(_), .. } => {
                 Header::parse(records).ok().map(|header| header.producer_id)
@@ -176,7 +176,7 @@ impl Replicas {
             _ => None,
         };
         let outcome = self.perform_in_turn(context, partition, op, to);
-        if let Some(producer) = answered {
+        if let Some(producer) = verified {
             self.end_verification(context, partition, producer);
         }
         outcome
@@ -206,7 +206,7 @@ impl Replicas {
                 let reason = replica.offline_reason().unwrap_or_default();
                 Some(Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, reason))
             }
-            Some(State::Open(replica)) if !replica.is_leader() && !op.may_follower_answer() => {
+            Some(State::Open(replica)) if !replica.is_leader() && !op.is_allowed_on_follower() => {
                 Some(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""))
             }
             Some(State::Open(replica)) => match op {
@@ -227,13 +227,13 @@ impl Replicas {
                 PartitionOp::Mark { marker, by } => self.mark(context, partition, marker, by, to),
                 PartitionOp::Fetch(read) => self.fetch(context, partition, &read, to),
                 PartitionOp::Watch { seen, isolation } => self.watch(context, partition, seen, isolation, to),
-                other => Some(self.ask(context, partition, other)),
+                other => Some(self.perform_immediate(context, partition, other)),
             },
         }
     }
 
-    /// Questions that are answered at once.
-    fn ask(&mut self, context: &mut Context, partition: TopicPartition, op: PartitionOp) -> Outcome {
+    /// Performs the operations that complete immediately.
+    fn perform_immediate(&mut self, context: &mut Context, partition: TopicPartition, op: PartitionOp) -> Outcome {
         let replica = self.partitions.replica(partition).expect("the caller has found it");
         let outcome = match op {
             PartitionOp::ListOffset { spec, isolation, current_leader_epoch } => {
@@ -272,7 +272,7 @@ impl Replicas {
         outcome.unwrap_or_else(failed)
     }
 
-    /// Says once why a partition has gone offline.
+    /// Logs, once, why a partition went offline.
     pub(crate) fn note_offline(&mut self, context: &mut Context, partition: TopicPartition) {
         let Some(hosted) = self.partitions.hosted.get(&partition) else {
             return;

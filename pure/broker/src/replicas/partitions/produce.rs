@@ -38,7 +38,7 @@ impl Replicas {
             }
         };
         let committed = appended.end_offset <= replica.high_watermark();
-        // acks=1 promises what the leader alone has; that is durable where `flush.messages=1` says so.
+        // acks=1 covers only the leader's copy, which must be synced if `flush.messages=1`.
         let syncs = replica.log().is_some_and(|log| log.config().flush_messages == 1);
         if std::mem::take(&mut self.refusing_writes) {
             context.log(Level::Info, "the disk accepts writes again".to_owned());
@@ -52,7 +52,7 @@ impl Replicas {
         self.acknowledge_later(context, partition, appended, acknowledge, to)
     }
 
-    /// Answers when the records have what was asked for.
+    /// Delays the response until the records are committed or synced, as requested.
     fn acknowledge_later(
         &mut self,
         context: &mut Context,
@@ -72,7 +72,7 @@ impl Replicas {
         None
     }
 
-    /// Has the coordinator of a transaction asked before its first records are taken.
+    /// Verifies a transaction with its coordinator before its first records are appended.
     pub(super) fn produce_in_transaction(
         &mut self,
         context: &mut Context,
@@ -80,9 +80,9 @@ impl Replicas {
         (records, acknowledge, to): (Bytes, Option<Acknowledge>, ReplyTo),
         claim: Claim,
     ) -> Option<Outcome> {
-        // What is wrong with it is said when it is appended.
-        let is_asked = |header: &Header| header.attributes.is_transactional() && header.has_producer();
-        let Some(header) = Header::parse(&records).ok().filter(is_asked) else {
+        // The append reports a malformed batch.
+        let needs_verification = |header: &Header| header.attributes.is_transactional() && header.has_producer();
+        let Some(header) = Header::parse(&records).ok().filter(needs_verification) else {
             return self.produce(context, partition, records, acknowledge, to);
         };
         let producer = Producer { id: header.producer_id, epoch: header.producer_epoch };
@@ -138,7 +138,7 @@ impl Replicas {
         self.acknowledge_later(context, partition, appended, Acknowledge { all: true, by, request_bytes: None }, to)
     }
 
-    /// Says why the disk refuses writes: once until it takes one again, for producers try and try again.
+    /// Logs a write failure once until a write succeeds, because producers keep retrying.
     fn note_refused(&mut self, context: &mut Context, partition: TopicPartition, rejected: &record::Rejected) {
         let online = self.partitions.replica(partition).is_some_and(|replica| replica.offline_reason().is_none());
         if !online {

@@ -8,14 +8,14 @@ use replica::Fired;
 use types::{ErrorCode, TopicPartition};
 
 impl Replicas {
-    /// A partition's waiters may have fired, or it may want a sync or to be looked after.
+    /// Marks a partition that may have fired waiters, or need a sync or maintenance.
     pub(crate) fn touch(&mut self, partition: TopicPartition) {
         if self.partitions.touched.last() != Some(&partition) {
             self.partitions.touched.push(partition);
         }
     }
 
-    /// Carries out what waiters of touched partitions waited for. True where there was any.
+    /// Completes the fired waiters of touched partitions. Returns whether there were any.
     pub(crate) fn fire_waiters(&mut self, context: &mut Context) -> bool {
         let mut fired = std::mem::take(&mut self.partitions.fired);
         let touched = std::mem::take(&mut self.partitions.touched);
@@ -29,8 +29,8 @@ impl Replicas {
                 self.step_move(context, *partition);
             }
         }
-        let told = !touched.is_empty() && self.tell_changes(context);
-        let any = told || !fired.is_empty();
+        let completed = !touched.is_empty() && self.complete_change_watches(context);
+        let any = completed || !fired.is_empty();
         for event in fired.drain(..) {
             self.fire(context, event);
         }
@@ -64,7 +64,7 @@ impl Replicas {
         context.done.push((to, outcome));
     }
 
-    /// A waiter's time is up.
+    /// Handles a waiter's timeout.
     pub(crate) fn give_up(&mut self, context: &mut Context, waiter: u64) {
         let Some(Waiting { to, wait }) = context.waits.take(waiter) else {
             return;
@@ -94,7 +94,7 @@ impl Replicas {
         context.done.push((to, Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, message)));
     }
 
-    /// Drops what a call that no longer waits has left behind.
+    /// Drops the waiters of a cancelled call.
     pub(crate) fn forget_waits_of(
         &mut self,
         context: &mut Context,

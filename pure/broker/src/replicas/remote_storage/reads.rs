@@ -1,4 +1,5 @@
-//! Fetches and lookups by time that need remote records. They wait for a limited time, and their downloads go on without them.
+//! Fetches and lookups by time that need remote records. They wait for a limited time, and their downloads continue
+//! after a timeout.
 
 use crate::context::{Context, Deadline};
 use crate::interface::delayed::{Wait, Waiting};

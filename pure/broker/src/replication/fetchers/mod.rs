@@ -20,37 +20,35 @@ use types::{ErrorCode, Instant, NodeId, Offset, PartitionIndex, TopicId, TopicPa
 use wire::FetchRequest;
 use wire::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 
-/// The version that replicas fetch with: 17 names the directory, 18 tells the replica's high watermark.
+/// Version 17 adds the directory id, and 18 the follower's high watermark.
 const FETCH_VERSION: i16 = 18;
-/// How long an answer may take beyond what the leader may hold it back.
-const PATIENCE_MS: u64 = 10_000;
-/// How soon a partition that the leader refuses is asked for again: soon, for the image says who leads by then.
+/// The request timeout on top of the fetch's maximum wait.
+const TIMEOUT_MARGIN_MS: u64 = 10_000;
+/// The backoff after a partition error. It is short, because the image soon names the new leader.
 const RETRY_MS: u64 = 100;
-/// How long a leader may hold an answer back while a sync here is under way, of whose end it waits to hear.
+/// The fetch's maximum wait while a local sync is running whose completion the leader waits for.
 const SYNC_WAIT_MS: u64 = 2;
 /// The same while a partition waits for a congested disk.
 const CONGESTED_WAIT_MS: u64 = 20;
-/// A leader that does not answer is asked again after so long at the most, whatever `replica.fetch.backoff.ms` says: a
-/// broker that comes back should be in sync soon.
+/// Caps `replica.fetch.backoff.ms` for an unresponsive leader, so that a broker that returns is soon in sync.
 const BACKOFF_MAX_MS: u64 = 200;
 /// The most partitions in a request to a leader that has not responded. Building full ones would slow down the failover.
 const PROBE_PARTITIONS: usize = 64;
 
-/// What this shard fetches from one broker.
+/// This shard's fetcher for one leader broker.
 #[derive(Default)]
 pub(crate) struct Fetcher {
     parts: BTreeMap<TopicPartition, Part>,
-    /// The session's id and next epoch; none where the next fetch begins one.
+    /// The session's id and next epoch. `None` if the next fetch creates a session.
     session: Option<(i32, i32)>,
-    /// What the session must be told anew.
+    /// The partitions to send in the next incremental fetch.
     changed: BTreeSet<TopicPartition>,
     forgotten: BTreeSet<TopicPartition>,
     /// The partitions whose part of the last response was discarded. A session reports each high watermark and log start
     /// offset only once, so they leave it for one request.
     discarded: BTreeSet<TopicPartition>,
     busy: bool,
-    /// How many fetches had no session, each of which begins with another partition: a leader's answer may be full before
-    /// it comes to the last.
+    /// Rotates the first partition of full fetches, because a response may reach its size limit before the last one.
     turns: usize,
     retry_at: Option<Instant>,
     /// The last request got no response.
@@ -59,20 +57,20 @@ pub(crate) struct Fetcher {
 
 #[derive(Default)]
 struct Part {
-    /// As the leader was asked last; none where it was not.
-    asked: Option<FetchPosition>,
-    /// Not to be asked before.
+    /// The position in the last request. `None` if the partition is not in the session.
+    requested: Option<FetchPosition>,
+    /// Not fetched before this time.
     pause_until: Option<Instant>,
-    /// Where the leader's log begins, as it was told while it was asked where it ends.
+    /// The leader's log start offset, kept while its log end offset is requested.
     start: Option<Offset>,
     local_start: Option<Offset>,
-    /// It had all that is committed when it was last answered: the leader may wait for it before it commits more.
+    /// It had reached the high watermark in the last response, so the leader may wait for it before committing more.
     caught_up: bool,
-    /// Why it could not follow, as the log was told: each reason once, however often it is tried.
-    told: Option<String>,
+    /// The last replication error that was logged, so that retries do not repeat it.
+    logged_error: Option<String>,
 }
 
-/// A request to a leader's broker.
+/// A Fetch request to a leader.
 pub(crate) struct Fetch {
     pub leader: NodeId,
     to: Address,
@@ -93,26 +91,25 @@ impl Fetcher {
         self.changed = self.parts.keys().copied().collect();
         self.forgotten.clear();
         self.discarded.clear();
-        self.parts.values_mut().for_each(|part| part.asked = None);
+        self.parts.values_mut().for_each(|part| part.requested = None);
     }
 }
 
 impl Replication {
-    /// A partition follows `leader` from now on, or what it is to be asked from has changed.
+    /// Makes a partition follow `leader`, or updates its fetch position.
     pub(crate) fn follow(&mut self, replicas: &mut Replicas, partition: TopicPartition, leader: NodeId) {
         self.stop_following_but(partition, Some(leader));
         let fetcher = self.fetchers.entry(leader).or_default();
         let part = fetcher.parts.entry(partition).or_default();
         let position = replicas.get(partition).and_then(|replica| replica.fetch_position());
         // Only the ISR has changed, and the session already has this position.
-        if part.pause_until.take().is_none() && part.asked.is_some() && part.asked == position {
+        if part.pause_until.take().is_none() && part.requested.is_some() && part.requested == position {
             return;
         }
         fetcher.changed.insert(partition);
         self.wake_fetchers.insert(leader);
     }
 
-    /// A partition follows nobody any longer.
     pub(crate) fn stop_following(&mut self, partition: TopicPartition) {
         self.stop_following_but(partition, None);
     }
@@ -126,7 +123,7 @@ impl Replication {
         }
     }
 
-    /// What is to be asked of a leader's broker now, if there is anything.
+    /// The next Fetch request to send, if any.
     pub(crate) fn next_fetch(&mut self, context: &mut Context, replicas: &mut Replicas) -> Option<Fetch> {
         while let Some(leader) = self.wake_fetchers.pop_first() {
             if let Some(fetch) = self.fetch_from(context, replicas, leader) {
@@ -136,23 +133,28 @@ impl Replication {
         None
     }
 
-    /// Fetchers that paused look again.
+    /// Wakes the fetchers after a backoff.
     pub(crate) fn retry_fetchers(&mut self) {
         self.wake_fetchers.extend(self.fetchers.keys().copied());
     }
 
-    /// A broker is reached elsewhere, or is not the same process: what its session knew is gone. Names the address at which
-    /// nothing more is to be waited for.
-    pub(crate) fn refetch_from(&mut self, context: &mut Context, leader: NodeId, is_reborn: bool) -> Option<Address> {
+    /// Resumes fetching after a broker changed its address or restarted. Returns the address whose in-flight request
+    /// should be abandoned.
+    pub(crate) fn refetch_from(
+        &mut self,
+        context: &mut Context,
+        leader: NodeId,
+        has_restarted: bool,
+    ) -> Option<Address> {
         let fetcher = self.fetchers.get_mut(&leader)?;
-        let owes = is_reborn && fetcher.busy;
-        if owes {
-            // A machine that lost power closed nothing: for seconds an answer of its last run would be waited for.
+        let has_stale_request = has_restarted && fetcher.busy;
+        if has_stale_request {
+            // A machine that lost power did not close its connections, so the fetch would wait seconds for its timeout.
             fetcher.forget_session();
         }
         fetcher.retry_at = None;
         self.wake_fetchers.insert(leader);
-        context.broker_address(leader).filter(|_| owes)
+        context.broker_address(leader).filter(|_| has_stale_request)
     }
 
     fn fetch_from(&mut self, context: &mut Context, replicas: &mut Replicas, leader: NodeId) -> Option<Fetch> {
@@ -171,11 +173,11 @@ impl Replication {
         };
         let request = self.fetch_request(context, replicas, leader)?;
         self.fetchers.get_mut(&leader).expect("it was just looked up").busy = true;
-        let timeout_ms = context.settings.unsigned("replica.fetch.wait.max.ms") + PATIENCE_MS;
+        let timeout_ms = context.settings.unsigned("replica.fetch.wait.max.ms") + TIMEOUT_MARGIN_MS;
         Some(Fetch { leader, to, request, timeout_ms })
     }
 
-    /// What the leader is to be asked; none where nothing may be fetched now.
+    /// `None` if nothing may be fetched now.
     fn fetch_request(
         &mut self,
         context: &mut Context,
@@ -206,26 +208,26 @@ impl Replication {
                 replica.is_full(now);
                 replica.fetch_position()
             });
-            let in_sync = || context.image.partition(partition).is_some_and(|known| known.isr.contains(&me));
+            let in_sync = || context.image.partition(partition).is_some_and(|state| state.isr.contains(&me));
             let left = replicas.may_take(now, partition).filter(|_| !part.caught_up && !in_sync());
             let is_delayed = replicas.is_follower_delayed(partition);
             let paused = part.pause_until.is_some_and(|until| until > now) || left == Some(0) || is_delayed;
             let max_bytes =
                 left.and_then(|left| i32::try_from(left).ok()).map_or(max_bytes, |left| left.min(max_bytes));
-            // One batch is enough to see whether there is room.
+            // One batch is enough to test for free space.
             let max_bytes = if position.is_some_and(|position| position.is_full) { 1 } else { max_bytes };
             match position.filter(|_| !paused && !discarded.contains(&partition)) {
                 Some(position) => {
-                    part.asked = Some(position);
+                    part.requested = Some(position);
                     fetcher.forgotten.remove(&partition);
-                    // Said again until there is room, and then taken back.
+                    // The flag is repeated until there is space, and then cleared.
                     if position.is_full {
                         fetcher.changed.insert(partition);
                     }
-                    topics.push(partition, wanted(partition.partition, &position, max_bytes));
+                    topics.push(partition, fetch_partition(partition.partition, &position, max_bytes));
                 }
                 None => {
-                    // What others have to wait for must not hold this one up when its time comes.
+                    // A long poll for the other partitions must not delay this one once it is ready.
                     if replicas.get(partition).is_some_and(|replica| replica.owes_sync()) {
                         wait_ms = wait_ms.min(SYNC_WAIT_MS);
                     } else if is_delayed {
@@ -233,15 +235,15 @@ impl Replication {
                     } else if part.pause_until.is_some_and(|until| until > now) {
                         wait_ms = wait_ms.min(RETRY_MS);
                     }
-                    if part.asked.take().is_some() {
+                    if part.requested.take().is_some() {
                         fetcher.forgotten.insert(partition);
                     }
                     fetcher.changed.insert(partition);
                 }
             }
         }
-        let asks = !discarded.is_empty() || fetcher.parts.values().any(|part| part.asked.is_some());
-        let forgotten = match fetcher.session.filter(|_| asks) {
+        let has_partitions = !discarded.is_empty() || fetcher.parts.values().any(|part| part.requested.is_some());
+        let forgotten = match fetcher.session.filter(|_| has_partitions) {
             Some(_) => forgotten_topics(&std::mem::take(&mut fetcher.forgotten)),
             None => Vec::new(),
         };
@@ -250,7 +252,7 @@ impl Replication {
             context.set_timer(now.plus_ms(RETRY_MS), Deadline::Fetchers);
         }
         self.fetchers.insert(leader, fetcher);
-        if !asks {
+        if !has_partitions {
             return None;
         }
         let broker_epoch = context.image.broker(context.node.id).map_or(-1, |broker| broker.epoch);
@@ -279,10 +281,10 @@ impl Replication {
             fetcher.discarded.insert(partition);
             fetcher.forgotten.insert(partition);
         }
-        self.ask_again(leader, partition);
+        self.refetch_partition(leader, partition);
     }
 
-    fn ask_again(&mut self, leader: NodeId, partition: TopicPartition) {
+    fn refetch_partition(&mut self, leader: NodeId, partition: TopicPartition) {
         if let Some(fetcher) = self.fetchers.get_mut(&leader) {
             fetcher.changed.insert(partition);
         }
@@ -292,7 +294,7 @@ impl Replication {
     pub(crate) fn resume_follower(&mut self, replicas: &mut Replicas, partition: TopicPartition) {
         let followed = replicas.get(partition).filter(|replica| !replica.is_leader());
         if let Some(leader) = followed.and_then(|replica| replica.leader()) {
-            self.ask_again(leader, partition);
+            self.refetch_partition(leader, partition);
             self.wake_fetchers.insert(leader);
         }
     }
@@ -305,7 +307,7 @@ impl Replication {
         let until = context.now.at.plus_ms(ms);
         if let Some(part) = self.part_of(leader, partition) {
             (part.pause_until, part.start, part.local_start) = (Some(until), None, None);
-            self.ask_again(leader, partition);
+            self.refetch_partition(leader, partition);
         }
         context.set_timer(until, Deadline::Fetchers);
     }
@@ -324,14 +326,14 @@ impl Replication {
     }
 }
 
-/// Partitions of a request, those of one topic together.
+/// The partitions of a request, grouped by topic.
 #[derive(Default)]
 struct Topics {
     list: Vec<FetchTopic>,
 }
 
 impl Topics {
-    /// Partitions come in order, so those of a topic come one after another, but for the turn where it begins.
+    /// Partitions arrive sorted, so a topic's are adjacent, except where the rotation splits them.
     fn push(&mut self, partition: TopicPartition, part: FetchPartition) {
         match self.list.last_mut() {
             Some(last) if last.topic_id == partition.topic => last.partitions.push(part),
@@ -342,7 +344,7 @@ impl Topics {
     }
 }
 
-fn wanted(index: PartitionIndex, position: &FetchPosition, max_bytes: i32) -> FetchPartition {
+fn fetch_partition(index: PartitionIndex, position: &FetchPosition, max_bytes: i32) -> FetchPartition {
     let mut unknown_tagged_fields = TaggedFields::default();
     if position.is_full {
         unknown_tagged_fields.push(FULL_TAG, bytes::Bytes::new());

@@ -10,7 +10,7 @@ use types::{NodeId, Offset, Text, TopicPartition};
 use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use wire::{ListOffsetsRequest, ListOffsetsResponse};
 
-/// A replica that has nothing in common with its leader's log: where does that begin and end?
+/// A lookup of the leader's start and end offsets, for a follower whose position is outside the leader's log.
 #[derive(Clone)]
 pub(crate) struct Range {
     pub leader: NodeId,
@@ -57,8 +57,8 @@ impl Range {
 }
 
 impl Replication {
-    /// Nothing of the leader's log begins where this replica ends: where does it begin and end?
-    pub(super) fn ask_range(
+    /// Pauses the partition and queues a lookup of the leader's offsets.
+    pub(super) fn request_range(
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
@@ -75,7 +75,7 @@ impl Replication {
         }
     }
 
-    /// Leaders whose logs' beginnings and ends are to be asked for.
+    /// Takes the lookups to send.
     pub(crate) fn take_ranges(&mut self) -> Vec<Range> {
         std::mem::take(&mut self.ranges)
     }
@@ -92,7 +92,7 @@ impl Replication {
         }
     }
 
-    /// Where it ends, too: the replica begins there or is cut back.
+    /// With the leader's end offset known too, truncates or restarts the follower's log.
     pub(crate) fn range_ends(&mut self, context: &mut Context, replicas: &mut Replicas, range: &Range, end: Offset) {
         let Range { leader, partition, position, .. } = *range;
         let starts = self.part_of(leader, partition).and_then(|part| part.start.take().zip(part.local_start.take()));
@@ -101,16 +101,16 @@ impl Replication {
         let replica = replica.filter(|replica| replica.fetch_position() == Some(position));
         if let (Some((start, local_start)), Some(replica)) = (starts, replica) {
             let bounds = OutOfRange { leader_epoch, start_offset: local_start, end_offset: end };
-            let cut = match start < local_start {
+            let truncated = match start < local_start {
                 true => replica.truncate_for_remote(now, &bounds),
                 false => replica.out_of_range(now, &bounds),
             };
-            if start < local_start && cut.as_ref().is_ok_and(|cut| *cut <= local_start) {
+            if start < local_start && truncated.as_ref().is_ok_and(|truncated| *truncated <= local_start) {
                 replicas.restart_behind_remote(context, partition, leader_epoch, start..local_start);
             }
-            let goes_on = matches!(cut, Ok(end) if end != position.offset);
-            self.cut_back(context, replicas, leader, partition, cut);
-            if let Some(part) = self.part_of(leader, partition).filter(|_| goes_on) {
+            let has_moved = matches!(truncated, Ok(end) if end != position.offset);
+            self.on_truncated(context, replicas, leader, partition, truncated);
+            if let Some(part) = self.part_of(leader, partition).filter(|_| has_moved) {
                 part.pause_until = None;
             }
         }

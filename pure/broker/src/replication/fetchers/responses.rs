@@ -10,40 +10,40 @@ use types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicPartiti
 use wire::fetch_response::PartitionData;
 use wire::{FetchResponse, Records};
 
-/// How soon it is tried whether a full disk has room again.
+/// The retry interval on a full disk.
 const FULL_RETRY_MS: u64 = 1_000;
 
 impl Replication {
-    pub(crate) fn fetch_answered(
+    pub(crate) fn on_fetch_response(
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
         leader: NodeId,
-        answer: Result<FetchResponse, RpcError>,
+        result: Result<FetchResponse, RpcError>,
     ) {
         let Some(fetcher) = self.fetchers.get_mut(&leader) else { return };
         fetcher.busy = false;
-        let response = match answer {
+        let response = match result {
             Ok(response) => response,
-            Err(why) => {
-                // Who merely cannot reach a leader must not deny it to clients that can.
+            Err(error) => {
+                // A follower that merely cannot reach a leader must not hide it from clients that can.
                 let has_worked = fetcher.session.is_some();
                 fetcher.forget_session();
                 fetcher.has_failed = true;
-                if has_worked && matches!(why, RpcError::Closed(_)) {
+                if has_worked && matches!(error, RpcError::Closed(_)) {
                     self.suspect(context, leader);
                 }
                 context.log_about(
                     LogFields::broker(leader),
                     Level::Debug,
-                    format!("failed to fetch from broker {leader}: {why}"),
+                    format!("failed to fetch from broker {leader}: {error}"),
                 );
                 return self.pause_fetcher(context, leader);
             }
         };
         self.suspected.remove(&leader);
         if !response.error_code.is_ok() {
-            // The session is unknown or out of step, which a new one mends; any other error gets a pause.
+            // A new session fixes an unknown session or a wrong epoch. Any other error backs off.
             fetcher.forget_session();
             return match response.error_code {
                 ErrorCode::FETCH_SESSION_ID_NOT_FOUND | ErrorCode::INVALID_FETCH_SESSION_EPOCH => {
@@ -70,7 +70,7 @@ impl Replication {
         self.wake_fetchers.insert(leader);
     }
 
-    /// One partition's part of an answer.
+    /// Applies one partition of a response.
     fn take_fetched(
         &mut self,
         context: &mut Context,
@@ -82,7 +82,7 @@ impl Replication {
         let Some(part) = self.fetchers.get_mut(&leader).and_then(|fetcher| fetcher.parts.get_mut(&partition)) else {
             return;
         };
-        let asked = part.asked;
+        let requested = part.requested;
         let now = context.now;
         let is_held = replicas.is_held(partition);
         let Some(replica) = replicas.get(partition) else { return };
@@ -92,39 +92,39 @@ impl Replication {
             return self.pause_part(context, leader, partition);
         }
         // Local retention may have moved the log start offset meanwhile, which does not invalidate the response.
-        let is_current = |(position, asked): (FetchPosition, FetchPosition)| {
-            FetchPosition { log_start_offset: asked.log_start_offset, ..position } == asked
+        let is_current = |(position, requested): (FetchPosition, FetchPosition)| {
+            FetchPosition { log_start_offset: requested.log_start_offset, ..position } == requested
         };
-        if !position.zip(asked).is_some_and(is_current) {
+        if !position.zip(requested).is_some_and(is_current) {
             return self.discard_response(leader, partition, data.error_code);
         }
         match data.error_code {
             ErrorCode::NONE => {}
             ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE => {
-                return self.ask_range(context, replicas, leader, partition);
+                return self.request_range(context, replicas, leader, partition);
             }
-            // The image will say who leads; until it does, asking again soon would only be noise.
+            // Back off until the image names the new leader.
             _ => return self.pause_part(context, leader, partition),
         }
         let diverging = &data.diverging_epoch;
         if diverging.epoch >= 0 || diverging.end_offset >= 0 {
             let (epoch, end) = (LeaderEpoch(diverging.epoch), Offset(diverging.end_offset));
-            let leader_epoch = asked.map_or(LeaderEpoch::NONE, |asked| asked.leader_epoch);
-            let cut = replica.diverged(now, &Divergence { leader_epoch, epoch, end_offset: end });
-            return self.cut_back(context, replicas, leader, partition, cut);
+            let leader_epoch = requested.map_or(LeaderEpoch::NONE, |requested| requested.leader_epoch);
+            let truncated = replica.diverged(now, &Divergence { leader_epoch, epoch, end_offset: end });
+            return self.on_truncated(context, replicas, leader, partition, truncated);
         }
         let records = match data.records {
             Some(Records::Bytes(bytes)) => bytes,
             Some(Records::External { .. }) | None => bytes::Bytes::new(),
         };
-        let Some(asked) = asked else { return };
+        let Some(requested) = requested else { return };
         let high_watermark = Offset(data.high_watermark);
         let start_before = replica.log().map(log::Log::start_offset);
         let appended = replica.append_fetched(
             now,
             &Fetched {
-                leader_epoch: asked.leader_epoch,
-                offset: asked.offset,
+                leader_epoch: requested.leader_epoch,
+                offset: requested.offset,
                 records: &records,
                 high_watermark,
                 log_start_offset: Offset(data.log_start_offset),
@@ -132,7 +132,7 @@ impl Replication {
         );
         part.caught_up = replica.log().is_some_and(|log| log.end_offset() >= high_watermark);
         // Kafka answers DeleteRecords only once its followers have reported their new log start offset.
-        let has_moved = replica.fetch_position() != Some(asked);
+        let has_moved = replica.fetch_position() != Some(requested);
         if replica.log().map(log::Log::start_offset) != start_before {
             // Otherwise deleted records would return if this replica crashed and then became the leader.
             replicas.checkpoint_soon(context);
@@ -141,11 +141,11 @@ impl Replication {
             Ok(bytes) => {
                 replicas.note_taken(now.at, partition, bytes as u64);
                 if bytes > 0 {
-                    part.told = None;
+                    part.logged_error = None;
                     replicas.delay_follower(context, partition);
                 }
                 if bytes > 0 || has_moved {
-                    self.ask_again(leader, partition);
+                    self.refetch_partition(leader, partition);
                 }
                 self.after_following(context, replicas, partition);
             }
@@ -153,18 +153,18 @@ impl Replication {
         }
     }
 
-    pub(super) fn cut_back(
+    pub(super) fn on_truncated(
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
         leader: NodeId,
         partition: TopicPartition,
-        cut: Result<Offset, Failure>,
+        truncated: Result<Offset, Failure>,
     ) {
-        match cut {
+        match truncated {
             Ok(end) => {
-                let asked = self.fetchers.get(&leader).and_then(|fetcher| fetcher.parts.get(&partition)?.asked);
-                if asked.is_none_or(|asked| asked.offset != end) {
+                let requested = self.fetchers.get(&leader).and_then(|fetcher| fetcher.parts.get(&partition)?.requested);
+                if requested.is_none_or(|requested| requested.offset != end) {
                     let text =
                         format!("{}: truncated to offset {end} to match leader {leader}", context.title(partition));
                     context.log_about(
@@ -173,10 +173,10 @@ impl Replication {
                         text,
                     );
                 }
-                // What a checkpoint says is synced must not lie beyond the end.
+                // The checkpointed recovery point must not exceed the log end offset.
                 replicas.checkpoint_soon(context);
                 self.after_following(context, replicas, partition);
-                self.ask_again(leader, partition);
+                self.refetch_partition(leader, partition);
                 self.wake_fetchers.insert(leader);
             }
             Err(failure) => self.following_failed(context, replicas, leader, partition, &failure),
@@ -192,22 +192,23 @@ impl Replication {
         failure: &Failure,
     ) {
         let text = format!("failed to replicate {} from broker {leader}: {failure}", context.title(partition));
-        let told = self.part_of(leader, partition).and_then(|part| part.told.replace(text.clone()));
-        if told.as_ref() != Some(&text) {
+        let logged_error = self.part_of(leader, partition).and_then(|part| part.logged_error.replace(text.clone()));
+        if logged_error.as_ref() != Some(&text) {
             context.log_about(LogFields { broker: Some(leader), ..context.about(partition) }, Level::Warn, text);
         }
         self.after_following(context, replicas, partition);
         let is_full = replicas.get(partition).is_some_and(|replica| replica.is_full(context.now.at));
-        let knows = self.part_of(leader, partition).and_then(|part| part.asked).is_some_and(|asked| asked.is_full);
-        match (is_full, knows) {
-            // The leader must hear of it now, for producers wait.
-            (true, false) => self.ask_again(leader, partition),
+        let leader_knows =
+            self.part_of(leader, partition).and_then(|part| part.requested).is_some_and(|requested| requested.is_full);
+        match (is_full, leader_knows) {
+            // Notify the leader at once, because producers are waiting.
+            (true, false) => self.refetch_partition(leader, partition),
             (true, true) => self.pause_part_for(context, leader, partition, FULL_RETRY_MS),
             (false, _) => self.pause_part(context, leader, partition),
         }
     }
 
-    /// What following did to a replica is looked after as what a producer did to a leader is.
+    /// The same follow-up as after an append on the leader.
     fn after_following(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
         replicas.note_offline(context, partition);
         replicas.touch(partition);

@@ -15,14 +15,14 @@ use wire::{ApiKey, EnvelopeRequest};
 
 const MUTATION_REFUSED: &str = "The throttling quota has been exceeded.";
 
-/// A client that asks the controller for something.
+/// A request that is subject to the mutation quota.
 struct MutationRequest {
     client: Client,
     field: ThrottleTimeField,
 }
 
 impl MutationRequest {
-    /// It understands that it is refused; who does not is merely held up.
+    /// Whether the version supports THROTTLING_QUOTA_EXCEEDED. Older clients are only delayed.
     fn is_strict(&self) -> bool {
         let ThrottleTimeField { key, version, .. } = self.field;
         match key {
@@ -34,7 +34,7 @@ impl MutationRequest {
 }
 
 impl Throttler<'_> {
-    /// Keeps from the controller what its client may not create or delete yet (KIP-599).
+    /// Removes the topics that exceed the client's quota from a controller command (KIP-599).
     pub(crate) fn limit_mutations<S: 'static>(&mut self, slot: SlotId, mut call: Call<S>) -> Call<S> {
         let [ShardOp::Controller(shard_op)] = &mut call.shard_ops[..] else { return call };
         let ControllerOp::Decide(command) = &mut **shard_op else { return call };
@@ -65,9 +65,9 @@ impl Throttler<'_> {
             }
             Command::CreatePartitions { topics, .. } => {
                 let refused = topics.extract_if(.., |topic| {
-                    let there = image.topic_by_name(&topic.topic).map(|known| known.partitions.len() as u64);
+                    let current = image.topic_by_name(&topic.topic).map(|known| known.partitions.len() as u64);
                     let wanted = u64::try_from(topic.count).unwrap_or(0);
-                    there.is_some_and(|there| wanted > there && is_refused(wanted - there))
+                    current.is_some_and(|current| wanted > current && is_refused(wanted - current))
                 });
                 Reply::CreatePartitions(refused.map(|topic| (topic.topic, Err(refusal()))).collect())
             }
@@ -88,7 +88,7 @@ impl Throttler<'_> {
         call
     }
 
-    /// What the controller's answer says of waiting holds for its client's connection.
+    /// Mutes the client's connection for the throttle time in the controller's response.
     pub(crate) fn mute_for_response(&mut self, slot: SlotId, frame: Option<&Frame>) {
         if self.context.image.quotas().is_empty() {
             return;
@@ -101,7 +101,7 @@ impl Throttler<'_> {
         }
     }
 
-    /// Who asks the controller to create or delete something: a client of this node, or of the one that sent it on.
+    /// The request in this slot if it creates or deletes partitions, whether it came directly or was forwarded.
     fn mutation(&self, slot: SlotId) -> Option<MutationRequest> {
         let kept = self.connections.kept(slot)?;
         let (mut request, mut body) = (self.read_header)(slot, kept.frame).ok()?;
@@ -130,7 +130,7 @@ fn partitions_of(topic: &NewTopic, default: u64) -> u64 {
     }
 }
 
-/// How many partitions a topic has that is to be deleted; none where there is no such topic.
+/// The partition count of a topic to delete. `None` if it does not exist.
 fn count(image: &Image, topic: &TopicName) -> Option<u64> {
     let known = match &topic.name {
         Some(name) => image.topic_by_name(name),
@@ -139,12 +139,12 @@ fn count(image: &Image, topic: &TopicName) -> Option<u64> {
     known.map(|known| known.partitions.len() as u64)
 }
 
-/// Says of these, too, what became of them.
+/// Adds the results of the throttled topics to a reply.
 fn add(reply: &mut Reply, more: Reply) {
     match (reply, more) {
-        (Reply::CreateTopics(said), Reply::CreateTopics(more)) => said.extend(more),
-        (Reply::DeleteTopics(said), Reply::DeleteTopics(more)) => said.extend(more),
-        (Reply::CreatePartitions(said), Reply::CreatePartitions(more)) => said.extend(more),
+        (Reply::CreateTopics(results), Reply::CreateTopics(more)) => results.extend(more),
+        (Reply::DeleteTopics(results), Reply::DeleteTopics(more)) => results.extend(more),
+        (Reply::CreatePartitions(results), Reply::CreatePartitions(more)) => results.extend(more),
         _ => {}
     }
 }

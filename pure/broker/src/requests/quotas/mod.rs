@@ -22,22 +22,23 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use types::{Instant, Text};
 
-/// So many clients are counted at once. Whoever finds no room is not limited: that is better than to wait for others.
+/// The most clients that are tracked at once. A client that finds no free slot is not throttled, which is better than
+/// sharing another's usage.
 const CLIENTS_MAX: usize = 16_384;
-/// In how many places a client may be found.
-const PLACES: usize = 16;
-/// Most windows that are counted one by one; where a rate is over more, some are counted as one.
+/// The number of slots that are probed for a client.
+const PROBES: usize = 16;
+/// The most windows that are tracked separately. Beyond that, several are merged into one.
 const WINDOWS_MAX: u64 = 60;
-/// Who is counted there, until when that matters, and since when the windows run.
+/// The header cells of a slot: the client's key, when the slot expires, and when its windows began.
 const HEAD: usize = 3;
-/// A window's amount has these bits; above them is its number.
+/// The low bits of a window's cell hold its amount, and the rest its number.
 const AMOUNT_BITS: u32 = 44;
 const AMOUNT_MAX: u64 = (1 << AMOUNT_BITS) - 1;
 const NUMBER_MAX: u64 = u64::MAX >> AMOUNT_BITS;
-/// As good as for ever.
+/// Effectively forever.
 const LONG_US: u64 = u64::MAX / 4;
 
-/// Over which time rates are averaged.
+/// The sample windows over which a rate is averaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Windows {
     count: u64,
@@ -52,33 +53,33 @@ impl Windows {
         Windows { count, us: given.saturating_mul(seconds).saturating_mul(1_000_000) / count }
     }
 
-    /// All of them.
+    /// The length of all windows together.
     fn span_us(self) -> u64 {
         self.count.saturating_mul(self.us)
     }
 }
 
-/// A limit as it holds for one client.
+/// A quota as it applies to one client.
 #[derive(Clone, Copy, Debug)]
 struct Account {
-    /// In a second.
+    /// Per second.
     rate: f64,
     key: u64,
 }
 
-/// What holds for one client, by `Limit`.
+/// One client's quotas, indexed by `Limit`.
 type Accounts = [Option<Account>; 4];
 
 #[derive(Debug)]
 pub(crate) struct Quotas {
     rates: Windows,
     mutations: Windows,
-    /// The longest that anybody waits who used too much time, or made too many connections.
+    /// The longest throttle time for the request time and connection rate quotas.
     short_us: u64,
-    /// The limits that `known` follows from.
+    /// The quotas that `known` was derived from.
     limits: Limits,
     known: Cache<(Arc<Requester>, Text), Accounts>,
-    /// The request that the time of this input counts for.
+    /// The request that this input's time is charged to.
     pub timed: Option<Request>,
 }
 
@@ -94,34 +95,34 @@ impl Quotas {
         }
     }
 
-    /// Counts what a client has used. Returns how many microseconds it has to wait now.
-    pub fn charge(&mut self, limits: &Limits, now: Instant, who: &Client, limit: Limit, amount: u64) -> u64 {
-        let Some((account, tally)) = self.tally(limits, now, who, limit) else { return 0 };
+    /// Records a client's usage. Returns its throttle time in microseconds.
+    pub fn charge(&mut self, limits: &Limits, now: Instant, client: &Client, limit: Limit, amount: u64) -> u64 {
+        let Some((account, tally)) = self.tally(limits, now, client, limit) else { return 0 };
         tally.add(now, amount);
         self.bounded(limit, tally.wait_us(now, account.rate, 0))
     }
 
-    /// How many microseconds a client has to wait before it may have so much. Whoever has used nothing lately may have it
-    /// whatever it is, or it would never get what is larger than its limit.
-    pub fn wait_us(&mut self, limits: &Limits, now: Instant, who: &Client, limit: Limit, amount: u64) -> u64 {
-        let Some((account, tally)) = self.tally(limits, now, who, limit) else { return 0 };
+    /// How many microseconds a client must wait before it may use `amount`. A client without recent usage need not
+    /// wait, or it would never get anything larger than its quota.
+    pub fn wait_us(&mut self, limits: &Limits, now: Instant, client: &Client, limit: Limit, amount: u64) -> u64 {
+        let Some((account, tally)) = self.tally(limits, now, client, limit) else { return 0 };
         let has_used = tally.used(now) > 0;
         if has_used { tally.wait_us(now, account.rate, amount) } else { 0 }
     }
 
-    /// The most that a client may have at once.
-    pub fn most(&mut self, limits: &Limits, who: &Client, limit: Limit) -> u64 {
-        let Some(account) = self.account(limits, who, limit) else { return u64::MAX };
+    /// The most that a client may use at once.
+    pub fn most(&mut self, limits: &Limits, client: &Client, limit: Limit) -> u64 {
+        let Some(account) = self.account(limits, client, limit) else { return u64::MAX };
         let whole = Duration::from_micros(self.rates.us.saturating_mul(self.rates.count.max(2) - 1));
-        // What a duration counts are seconds, here they are bytes.
+        // `Duration` only converts the float to an integer; its seconds are bytes here.
         Duration::try_from_secs_f64(account.rate * whole.as_secs_f64()).map_or(u64::MAX, |most| most.as_secs())
     }
 
-    /// Creates or deletes so many partitions: counted, unless the client is over its limit already and `is_strict`. Returns
-    /// how many microseconds it has to wait.
-    pub fn mutate(&mut self, limits: &Limits, now: Instant, who: &Client, partitions: u64, is_strict: bool) -> u64 {
+    /// Records the creation or deletion of partitions, unless `is_strict` and the client already exceeds its quota.
+    /// Returns the throttle time in microseconds.
+    pub fn mutate(&mut self, limits: &Limits, now: Instant, client: &Client, partitions: u64, is_strict: bool) -> u64 {
         let burst_us = self.mutations.span_us();
-        let Some((account, tally)) = self.tally(limits, now, who, Limit::Mutations) else { return 0 };
+        let Some((account, tally)) = self.tally(limits, now, client, Limit::Mutations) else { return 0 };
         let before = tally.debt_us(now).saturating_sub(burst_us);
         if is_strict && before > 0 {
             return before;
@@ -130,7 +131,8 @@ impl Quotas {
         if is_strict { 0 } else { after.saturating_sub(burst_us) }
     }
 
-    /// Somebody connects. Returns how many microseconds they have to wait, in vain: they are not counted then.
+    /// Records a new connection from an address. Above the quota it is not counted, and the result is the delay in
+    /// microseconds before it is closed.
     pub fn connect(&mut self, limits: &Limits, now: Instant, (ip, host): (IpAddr, &str)) -> u64 {
         let written = ip.to_canonical().to_string();
         let Some(rate) = limits.connections(&[&written, host]) else { return 0 };
@@ -138,7 +140,7 @@ impl Quotas {
         self.admit(limits.counters(), now, account)
     }
 
-    /// As `connect`, of all connections together. They are counted in any case: who waits is served then.
+    /// As `connect`, for the broker-wide rate. A delayed connection is served afterwards, so it always counts.
     pub fn connect_any(&mut self, limits: &Limits, now: Instant, rate: u32) -> u64 {
         let account = Account { rate: f64::from(rate), key: key(Limit::Connections, None, None) };
         let wait_us = self.admit(limits.counters(), now, account);
@@ -168,15 +170,15 @@ impl Quotas {
         &mut self,
         limits: &'a Limits,
         now: Instant,
-        who: &Client,
+        client: &Client,
         limit: Limit,
     ) -> Option<(Account, Tally<'a>)> {
-        let account = self.account(limits, who, limit)?;
+        let account = self.account(limits, client, limit)?;
         Some((account, self.find(limits.counters(), now, account.key)?))
     }
 
-    /// What holds for a client: remembered until a limit changes.
-    fn account(&mut self, limits: &Limits, who: &Client, limit: Limit) -> Option<Account> {
+    /// A client's quota, cached until the quotas change.
+    fn account(&mut self, limits: &Limits, client: &Client, limit: Limit) -> Option<Account> {
         if limits.is_empty() {
             return None;
         }
@@ -184,55 +186,59 @@ impl Quotas {
             self.limits = limits.clone();
             self.known.clear();
         }
-        let asked = (who.requester.clone(), who.id.clone());
-        if let Some(known) = self.known.get(&asked) {
+        let cache_key = (client.requester.clone(), client.id.clone());
+        if let Some(known) = self.known.get(&cache_key) {
             return known[limit as usize];
         }
-        let user = who.requester.principal.split_once(':').map_or("", |(_, name)| name);
+        let user = client.requester.principal.split_once(':').map_or("", |(_, name)| name);
         let accounts = [Limit::Produce, Limit::Fetch, Limit::Time, Limit::Mutations].map(|limit| {
-            let Share { value, by_user, by_client } = limits.share(limit, user, &who.id)?;
-            // A percentage is of a thread, whose time is counted in microseconds.
+            let Share { value, by_user, by_client } = limits.share(limit, user, &client.id)?;
+            // The percentage is of one thread's time, which is measured in microseconds.
             let rate = if limit == Limit::Time { value * 10_000.0 } else { value };
-            Some(Account { rate, key: key(limit, by_user.then_some(user), by_client.then_some(&who.id)) })
+            Some(Account { rate, key: key(limit, by_user.then_some(user), by_client.then_some(&client.id)) })
         });
-        self.known.insert((asked.0, asked.1.detached()), accounts, who.requester.principal.len() + who.id.len());
+        self.known.insert(
+            (cache_key.0, cache_key.1.detached()),
+            accounts,
+            client.requester.principal.len() + client.id.len(),
+        );
         accounts[limit as usize]
     }
 
-    /// Where a client is counted: where it was lately, or else where nobody is any more.
+    /// The client's slot, or else an expired one that it claims.
     fn find<'a>(&self, counters: &'a Counters, now: Instant, key: u64) -> Option<Tally<'a>> {
         let size = HEAD + usize::try_from(self.rates.count).expect("there are few windows");
         let all = counters.all(CLIENTS_MAX * size);
         let first = usize::try_from(key % CLIENTS_MAX as u64).expect("there are few places");
         let place = |at: usize| Tally { windows: self.rates, cells: &all[at * size..][..size] };
-        let places = || (first..first + PLACES).map(|at| place(at % CLIENTS_MAX));
+        let places = || (first..first + PROBES).map(|at| place(at % CLIENTS_MAX));
         places().find(|tally| tally.is_of(key)).or_else(|| places().find(|tally| tally.claim(now, key)))
     }
 }
 
-/// Who uses something.
+/// The identity that quotas apply to.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     pub requester: Arc<Requester>,
     pub id: Text,
 }
 
-/// Under what a limit is counted. Nobody can choose a client id that is counted as somebody else's.
+/// The key of a quota's slot. A client cannot choose an id that collides with another's.
 fn key(limit: Limit, user: Option<&str>, client: Option<&str>) -> u64 {
     let mut hasher = DefaultHasher::new();
     (limit, user, client).hash(&mut hasher);
-    // 0 is nobody.
+    // 0 marks an unused slot.
     hasher.finish().max(1)
 }
 
-/// How long it takes to be allowed so much, in microseconds.
+/// The time in which `rate` allows `amount`, in microseconds.
 fn time_us(amount: u64, rate: f64) -> u64 {
     let time = Duration::try_from_secs_f64(amount as f64 / rate);
-    // What is added to this stays a number.
+    // Capped, so that later additions cannot overflow.
     time.map_or(LONG_US, |time| u64::try_from(time.as_micros()).map_or(LONG_US, |us| us.min(LONG_US)))
 }
 
-/// What one client has used, as all shards count it.
+/// One client's usage, shared by all shards.
 struct Tally<'a> {
     windows: Windows,
     cells: &'a [AtomicU64],
@@ -243,14 +249,14 @@ impl Tally<'_> {
         self.cells[0].load(Relaxed) == key
     }
 
-    /// Takes this place where nobody needs it any more. Another shard may be quicker, for this client or for another.
+    /// Claims this slot if it has expired. Another shard may win the race, for the same client or another.
     fn claim(&self, now: Instant, key: u64) -> bool {
         let owner = self.cells[0].load(Relaxed);
         let is_free = self.cells[1].load(Relaxed) <= now.0;
         is_free && self.cells[0].compare_exchange(owner, key, Relaxed, Relaxed).map_or_else(|by| by == key, |_| true)
     }
 
-    /// Since when the client uses something without a pause, in microseconds.
+    /// For how many microseconds the client has been continuously active.
     fn age_us(&self, now: Instant) -> u64 {
         if self.cells[1].load(Relaxed) <= now.0 { 0 } else { now.0.saturating_sub(self.cells[2].load(Relaxed)) }
     }
@@ -267,12 +273,12 @@ impl Tally<'_> {
             let kept = if before >> AMOUNT_BITS == number { before & AMOUNT_MAX } else { 0 };
             Some(number << AMOUNT_BITS | kept.saturating_add(amount).min(AMOUNT_MAX))
         };
-        // It always gives a number.
+        // The closure never returns `None`.
         let _ = cell.fetch_update(Relaxed, Relaxed, add);
         self.cells[1].fetch_max(now.0.saturating_add(self.windows.span_us()), Relaxed);
     }
 
-    /// In all windows.
+    /// The total of all windows.
     fn used(&self, now: Instant) -> u64 {
         if self.cells[1].load(Relaxed) <= now.0 {
             return 0;
@@ -283,19 +289,19 @@ impl Tally<'_> {
         windows.filter(lives).map(|cell| cell & AMOUNT_MAX).sum()
     }
 
-    /// How long it takes until that and so much more is no more than the rate allows: as in Kafka a rate is over all windows, of
-    /// which the last has only begun.
+    /// The time until the usage plus `more` is within the rate. As in Kafka, the rate is measured over all windows, of
+    /// which the last is partial.
     fn wait_us(&self, now: Instant, rate: f64, more: u64) -> u64 {
         let over_us = (self.windows.count - 1) * self.windows.us + self.age_us(now) % self.windows.us;
         time_us(self.used(now).saturating_add(more), rate).saturating_sub(over_us.max(1000))
     }
 
-    /// How long it takes until nothing is owed any more; nothing else is counted in this place then.
+    /// The time until the debt is paid. A slot that holds a debt is used for nothing else.
     fn debt_us(&self, now: Instant) -> u64 {
         self.cells[1].load(Relaxed).saturating_sub(now.0)
     }
 
-    /// Owes so much more time. Returns how much that is in all.
+    /// Adds `us` to the debt, and returns the total.
     fn owe(&self, now: Instant, us: u64) -> u64 {
         let add = |paid_at: u64| Some(paid_at.max(now.0).saturating_add(us));
         let before = self.cells[1].fetch_update(Relaxed, Relaxed, add).unwrap_or_default();

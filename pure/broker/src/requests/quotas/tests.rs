@@ -14,7 +14,7 @@ struct World {
 }
 
 impl World {
-    /// With limits of `user=alice client-id=c`, where a kind without a name is its default.
+    /// With a quota on an entity such as `user=alice client-id=c`. A type without a name is its default.
     fn new(entity: &str, limit: Limit, value: f64) -> World {
         let part = |word: &str| match word.split_once('=') {
             Some((kind, name)) => (Text::from(kind), Some(Text::from(name))),
@@ -31,8 +31,8 @@ impl World {
         World { limits, shards: [Quotas::new(&live), Quotas::new(&live)], now: Instant(7_000_000) }
     }
 
-    fn charge(&mut self, shard: usize, who: &Client, limit: Limit, amount: u64) -> u64 {
-        self.shards[shard].charge(&self.limits, self.now, who, limit, amount) / 1000
+    fn charge(&mut self, shard: usize, sender: &Client, limit: Limit, amount: u64) -> u64 {
+        self.shards[shard].charge(&self.limits, self.now, sender, limit, amount) / 1000
     }
 }
 
@@ -42,7 +42,7 @@ fn client(user: &str, id: &str) -> Client {
 }
 
 #[test]
-fn whoever_sends_too_much_waits_as_long_as_in_kafka() {
+fn throttle_times_match_kafkas() {
     let mut world = World::new("client-id=p", Limit::Produce, 10_000.0);
     let p = client("ANONYMOUS", "p");
     assert_eq!(world.charge(0, &p, Limit::Produce, 50_105), 0);
@@ -76,7 +76,7 @@ fn connections_of_one_client_share_its_limit_whatever_their_shard() {
 }
 
 #[test]
-fn what_is_larger_than_the_limit_comes_after_a_silence() {
+fn a_fetch_larger_than_the_quota_is_allowed_after_an_idle_period() {
     let mut world = World::new("client-id=f", Limit::Fetch, 1_000.0);
     let f = client("ANONYMOUS", "f");
     let wait =
@@ -90,7 +90,7 @@ fn what_is_larger_than_the_limit_comes_after_a_silence() {
 }
 
 #[test]
-fn time_is_a_part_of_a_thread_and_nobody_waits_long_for_it() {
+fn request_time_is_a_percentage_of_a_thread_and_its_throttle_is_capped() {
     let mut world = World::new("user=alice", Limit::Time, 10.0);
     let alice = client("alice", "any");
     assert_eq!(world.charge(0, &alice, Limit::Time, 1_000_000), 0);
@@ -105,7 +105,7 @@ fn partitions_are_created_in_bursts() {
     let mutate = |world: &mut World, partitions, is_strict| {
         world.shards[0].mutate(&world.limits, world.now, &m, partitions, is_strict) / 1000
     };
-    // 11 are allowed at once, and whoever has any left may have more.
+    // The burst is 11, and a client with any tokens left may exceed it.
     assert_eq!([5, 20].map(|partitions| mutate(&mut world, partitions, true)), [0, 0]);
     assert_eq!(mutate(&mut world, 1, true), 14_000);
     assert_eq!(mutate(&mut world, 1, false), 15_000);
@@ -114,7 +114,7 @@ fn partitions_are_created_in_bursts() {
 }
 
 #[test]
-fn an_address_may_connect_so_often() {
+fn the_connection_rate_is_limited_per_address() {
     let mut world = World::new("ip", Limit::Connections, 1.0);
     let connect = |world: &mut World, last: u8| {
         let ip = IpAddr::from([10, 0, 0, last]);
@@ -129,7 +129,7 @@ fn an_address_may_connect_so_often() {
 }
 
 #[test]
-fn who_finds_no_room_is_not_limited() {
+fn a_client_without_a_free_slot_is_not_throttled() {
     let mut world = World::new("client-id", Limit::Produce, 1.0);
     let clients = CLIENTS_MAX as u64 * 2;
     let held = (0..clients).filter(|id| world.charge(0, &client("a", &id.to_string()), Limit::Produce, 100) > 0);

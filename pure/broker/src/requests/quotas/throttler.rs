@@ -26,7 +26,7 @@ impl Throttler<'_> {
         Some(Client { requester, id: request.client_id.clone().unwrap_or_default() })
     }
 
-    /// Counts what a request uses of its client's limit.
+    /// Charges a request's usage to its client's quota.
     pub(crate) fn charge(&mut self, request: &Request, limit: Limit, amount: u64) {
         if self.context.image.quotas().is_empty() {
             return;
@@ -38,7 +38,7 @@ impl Throttler<'_> {
         }
     }
 
-    /// Whether a client may not have so many bytes now; it is held back then.
+    /// Whether `amount` would exceed the client's quota now. If so, the client is throttled.
     pub(crate) fn exceeds_quota(&mut self, request: &Request, limit: Limit, amount: u64) -> bool {
         if self.context.image.quotas().is_empty() {
             return false;
@@ -49,7 +49,7 @@ impl Throttler<'_> {
         wait_us > 0
     }
 
-    /// The most that a client can ever have at once.
+    /// The most that a client may use at once.
     pub(crate) fn burst_max(&mut self, request: &Request, limit: Limit) -> u64 {
         if self.context.image.quotas().is_empty() {
             return u64::MAX;
@@ -65,13 +65,13 @@ impl Throttler<'_> {
         }
     }
 
-    /// For how long a client is to ask nothing more, as its answer says.
+    /// The throttle time for the response.
     pub(crate) fn wait_ms(&self, request: &Request) -> i32 {
         self.connections.muted_ms(self.context.now.at, request.slot.connection)
     }
 
-    /// Somebody has connected. Where the address makes too many connections, this one is closed after a while, so that it does
-    /// not come again at once. Where all addresses together do, it waits for its turn.
+    /// Applies the connection rate quotas to a new connection. Above its address's quota it is closed after a delay, so
+    /// that it does not reconnect at once. Above the broker-wide rate it is only delayed.
     pub(crate) fn limit_connections(&mut self, connection: ConnId) {
         let Some(peer) = self.connections.peer(connection) else { return };
         let (node, limits, now) = (&self.context.node, self.context.image.quotas(), self.context.now.at);
@@ -91,14 +91,14 @@ impl Throttler<'_> {
         self.connections.mute(self.context, connection, of_address.max(of_all), of_address > 0);
     }
 
-    /// A request begins: the time that this input takes is its client's.
+    /// Charges the time of this input to the request's client.
     pub(crate) fn count_time_of(&mut self, request: &Request) {
         if !self.context.image.quotas().is_empty() {
             self.quotas.timed = (!is_between_brokers(request.key)).then(|| request.clone());
         }
     }
 
-    /// The last input is done by now, with these outputs.
+    /// Charges the time of the last input, which ended at `now` and produced `out`.
     pub fn charge_time(&mut self, now: Now, out: &mut Outbox) -> Option<LateThrottle> {
         let request = self.quotas.timed.take()?;
         let us = now.at.0.saturating_sub(self.context.now.at.0);
@@ -131,7 +131,7 @@ impl LateThrottle {
     }
 }
 
-/// What nodes ask each other has no limit.
+/// Requests between nodes are exempt from quotas.
 fn is_between_brokers(key: ApiKey) -> bool {
     use ApiKey::*;
     matches!(
