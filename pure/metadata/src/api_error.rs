@@ -2,8 +2,7 @@
 
 use types::ErrorCode;
 
-/// Longest message in bytes: it may quote what the client sent, and old versions of answers cannot carry more than
-/// 32 KiB.
+/// The message may quote the client's input, and old response versions limit a string to 32 KiB.
 const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// A Kafka error code and a message that says what to change.

@@ -32,7 +32,7 @@ pub struct BackupId {
 pub struct Claim {
     /// The id that it will name them by.
     pub writer: i64,
-    /// What it has found in the bucket.
+    /// The newest backup in the bucket.
     pub newest: Option<BackupId>,
     /// The last committed offset.
     pub offset: i64,
@@ -126,7 +126,8 @@ pub(crate) fn claim(image: &Image, settings: &Settings, claim: Claim) -> Vec<Rec
     remote_storage::protect(image, settings).filter(|_| !is_owned).into_iter().chain([record]).collect()
 }
 
-/// For metadata that goes on from a copy that ends at `offset`. A newer backup in the bucket is then not this cluster's.
+/// For metadata that continues from a copy that ends at `offset`. A newer backup in the bucket is then not this
+/// cluster's.
 #[must_use]
 pub fn end_writer_record(image: &Image, offset: i64) -> Option<Record> {
     image.has_used_bucket().then(|| writers_record(ended_writers(image, offset)))

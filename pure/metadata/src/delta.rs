@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::{NodeId, PartitionIndex, Text, TopicId};
 
-/// What became of a topic.
+/// How a topic changed.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TopicChange {
     Created,
     /// These partitions are new or changed.
     Changed(BTreeSet<PartitionIndex>),
-    /// The topic as it was.
+    /// The topic before its deletion.
     Deleted(Arc<Topic>),
 }
 
@@ -28,13 +28,13 @@ pub struct Delta {
     /// Whether a controller registration changed.
     pub controllers: bool,
     pub features: bool,
-    /// Resources with other rules, as these name them: type, kind of the pattern, name.
+    /// The resource patterns whose ACLs changed: resource type, pattern type and name.
     pub acls: BTreeSet<(i8, i8, Text)>,
-    /// Users with another password.
+    /// Users whose SCRAM credentials changed.
     pub users: BTreeSet<Text>,
-    /// Whether there are other delegation tokens.
+    /// Whether the delegation tokens changed.
     pub tokens: bool,
-    /// Those with other limits.
+    /// Entities whose quotas changed.
     pub quotas: BTreeSet<Entity>,
 }
 
@@ -44,7 +44,7 @@ impl Delta {
         *self == Delta::default()
     }
 
-    /// What is other in `new` than in `old`, where nobody has told the steps between them.
+    /// Compares two images, for when the records between them are not available.
     #[must_use]
     pub fn between(old: &Image, new: &Image) -> Delta {
         let mut delta = Delta { tokens: !old.users().tokens().eq(new.users().tokens()), ..Delta::default() };
@@ -63,11 +63,11 @@ impl Delta {
                 delta.topics.insert(topic.id, TopicChange::Changed(changed));
             }
         }
-        let is_gone =
+        let is_deleted =
             |resource: &Resource| resource.kind == ResourceKind::Topic && new.topic_by_name(&resource.name).is_none();
         let configured = old.configured().chain(new.configured()).map(|(resource, _)| resource);
         let changed = configured.filter(|resource| old.overrides(resource) != new.overrides(resource));
-        delta.configs = changed.filter(|resource| !is_gone(resource)).cloned().collect();
+        delta.configs = changed.filter(|resource| !is_deleted(resource)).cloned().collect();
         let brokers = old.brokers().chain(new.brokers()).map(|broker| broker.id);
         delta.brokers = brokers.filter(|id| old.broker(*id) != new.broker(*id)).collect();
         delta.controllers = !old.controllers().eq(new.controllers());
@@ -78,10 +78,10 @@ impl Delta {
         };
         delta.acls = only_in(old, new).into_iter().chain(only_in(new, old)).collect();
         let only_in = |one: &Image, other: &Image| {
-            let is_there = |known: &&Arc<UserScramCredentialRecord>| {
+            let is_unchanged = |known: &&Arc<UserScramCredentialRecord>| {
                 other.users().credential(&known.name, known.mechanism) == Some(*known)
             };
-            let users = one.users().credentials().filter(|known| !is_there(known));
+            let users = one.users().credentials().filter(|known| !is_unchanged(known));
             users.map(|known| known.name.clone()).collect::<Vec<_>>()
         };
         delta.users = only_in(old, new).into_iter().chain(only_in(new, old)).collect();
@@ -90,7 +90,7 @@ impl Delta {
         delta
     }
 
-    /// Adds what changed after this.
+    /// Adds the changes that followed this delta.
     pub fn merge(&mut self, later: Delta) {
         if self.is_empty() {
             *self = later;

@@ -13,7 +13,7 @@ pub const SHARE_GROUP_STATE: &str = "__share_group_state";
 /// The metadata log, which is not a topic that clients may touch.
 pub const CLUSTER_METADATA: &str = "__cluster_metadata";
 
-/// Whether the cluster keeps its own records in this topic.
+/// Whether this is a coordinator's internal topic.
 #[must_use]
 pub fn is_internal(topic: &str) -> bool {
     [CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE].contains(&topic)
@@ -35,8 +35,8 @@ pub fn validate_topic(name: &str) -> Result<(), Refused> {
     Err(Refused::new(ErrorCode::INVALID_TOPIC_EXCEPTION, format!("Topic name is invalid: {problem}")))
 }
 
-/// What a topic is called in metrics, where a dot and an underscore are the same. Two topics of one such name collide.
-/// None where the name holds neither.
+/// The topic's name in metrics, where `.` and `_` are equivalent. Topics with the same key collide. `None` if the name
+/// contains neither.
 #[must_use]
 pub(crate) fn collision_key(name: &str) -> Option<Text> {
     name.contains(['.', '_']).then(|| Text::from(name.replace('.', "_")))

@@ -10,26 +10,26 @@ use types::{LeaderEpoch, NodeId, Rng, Text, Uuid};
 pub(crate) struct Placer<'a> {
     image: &'a Image,
     /// The brokers that can take replicas, each list with alternating racks.
-    living: Vec<NodeId>,
+    unfenced: Vec<NodeId>,
     fenced: Vec<NodeId>,
-    /// The number of racks among `living`.
+    /// The number of racks among `unfenced`.
     racks: usize,
-    /// How many partitions each of `living` leads.
+    /// How many partitions each of `unfenced` leads.
     leaderships: Vec<usize>,
 }
 
 impl<'a> Placer<'a> {
     pub fn new(image: &'a Image) -> Placer<'a> {
-        let living = alternate_racks(image.brokers().filter(|broker| is_usable(broker) && !broker.fenced));
+        let unfenced = alternate_racks(image.brokers().filter(|broker| is_usable(broker) && !broker.fenced));
         let fenced = alternate_racks(image.brokers().filter(|broker| is_usable(broker) && broker.fenced));
-        let racks = living.iter().map(|node| rack(image, *node)).collect::<BTreeSet<_>>().len();
-        let leaderships = living.iter().map(|node| image.leaderships(*node)).collect();
-        Placer { image, living, fenced, racks, leaderships }
+        let racks = unfenced.iter().map(|node| rack(image, *node)).collect::<BTreeSet<_>>().len();
+        let leaderships = unfenced.iter().map(|node| image.leaderships(*node)).collect();
+        Placer { image, unfenced, fenced, racks, leaderships }
     }
 
-    /// Replicas of `count` partitions. Leaders go round over the living brokers, from one of those that lead least, so
-    /// that they stay even; the replicas of a partition lie in as many racks as there are. Fenced brokers make up the
-    /// number where the living are too few, unless only those are asked for.
+    /// Assigns the replicas of `count` partitions. Leaders are assigned round-robin over the unfenced brokers, starting
+    /// at one with the fewest leaderships, and a partition's replicas span as many racks as possible. If there are too
+    /// few unfenced brokers, fenced ones are used, unless `living_only` is set.
     pub fn place(
         &mut self,
         count: i32,
@@ -43,14 +43,14 @@ impl<'a> Placer<'a> {
                 "Unable to replicate the partition {replication_factor} time(s): {reason}"
             )
         };
-        let (wanted, living) = (usize::try_from(replication_factor).unwrap_or(0), self.living.len());
-        if living == 0 {
+        let (wanted, unfenced) = (usize::try_from(replication_factor).unwrap_or(0), self.unfenced.len());
+        if unfenced == 0 {
             return refuse("All brokers are currently fenced.".to_owned());
         }
-        if living_only && wanted > living {
-            return refuse(format!("Only {living} broker(s) are alive."));
+        if living_only && wanted > unfenced {
+            return refuse(format!("Only {unfenced} broker(s) are alive."));
         }
-        if wanted > living + self.fenced.len() {
+        if wanted > unfenced + self.fenced.len() {
             let registered = self.image.brokers().count();
             return refuse(format!(
                 "The target replication factor of {replication_factor} cannot be reached because only {registered} \
@@ -59,19 +59,19 @@ impl<'a> Placer<'a> {
         }
         let start = start(&self.leaderships, rng);
         let leaders = start..start + usize::try_from(count).unwrap_or(0);
-        leaders.clone().for_each(|leader| self.leaderships[leader % living] += 1);
+        leaders.clone().for_each(|leader| self.leaderships[leader % unfenced] += 1);
         Ok(leaders.map(|leader| replicas(self, leader, wanted)).collect())
     }
 }
 
-/// Whether a broker may be given replicas once it lives.
+/// Whether a broker may be given replicas, regardless of fencing.
 pub(crate) fn is_usable(broker: &Broker) -> bool {
     let cordoned = |directory| broker.cordoned_directories.contains(directory);
     let full = !broker.directories.is_empty() && broker.directories.iter().all(cordoned);
     !broker.in_controlled_shutdown && !full
 }
 
-/// Any one of those that lead least.
+/// The index of a random broker among those with the fewest leaderships.
 fn start(leaderships: &[usize], rng: &mut Rng) -> usize {
     let least = leaderships.iter().copied().min().unwrap_or(0);
     let candidates: Vec<usize> = (0..leaderships.len()).filter(|position| leaderships[*position] == least).collect();
@@ -79,17 +79,17 @@ fn start(leaderships: &[usize], rng: &mut Rng) -> usize {
     candidates.get(chosen).copied().unwrap_or(0)
 }
 
-/// The replicas of one partition: its leader, then others from where that stands, racks that have fewest first. Each
-/// round of leaders turns the others one further, so that the leaderships of one that dies fall to all.
+/// The replicas of one partition: its leader, then the brokers after it, least used racks first. Each round of leaders
+/// rotates the followers by one, so that a failed broker's leaderships spread over all others.
 fn replicas(placer: &Placer<'_>, leader: usize, wanted: usize) -> Vec<NodeId> {
-    let Placer { image, living, fenced, racks, .. } = placer;
-    let first = leader % living.len();
-    let mut chosen = vec![living[first]];
-    let mut used: BTreeMap<Option<&Text>, usize> = BTreeMap::from([(rack(image, living[first]), 1)]);
+    let Placer { image, unfenced, fenced, racks, .. } = placer;
+    let first = leader % unfenced.len();
+    let mut chosen = vec![unfenced[first]];
+    let mut used: BTreeMap<Option<&Text>, usize> = BTreeMap::from([(rack(image, unfenced[first]), 1)]);
     while chosen.len() < wanted {
         let is_free = |node: &NodeId| !chosen.contains(node);
         let load = |node: &NodeId| used.get(&rack(image, *node)).copied().unwrap_or(0);
-        let others = living[first..].iter().chain(&living[..first]).copied().filter(is_free);
+        let others = unfenced[first..].iter().chain(&unfenced[..first]).copied().filter(is_free);
         // Stopping at the first broker in a least used rack keeps the cost independent of the cluster's size.
         let least = if used.len() < *racks { 0 } else { used.values().copied().min().unwrap_or(0) };
         let best = others.clone().find(|node| load(node) == least).or_else(|| others.min_by_key(load));
@@ -98,7 +98,7 @@ fn replicas(placer: &Placer<'_>, leader: usize, wanted: usize) -> Vec<NodeId> {
         chosen.push(best);
     }
     if let Some(followers) = chosen.get_mut(1..).filter(|followers| !followers.is_empty()) {
-        let turn = (leader / living.len()) % followers.len();
+        let turn = (leader / unfenced.len()) % followers.len();
         followers.rotate_left(turn);
     }
     chosen
@@ -117,7 +117,7 @@ fn alternate_racks<'a>(brokers: impl Iterator<Item = &'a Broker>) -> Vec<NodeId>
     (0..rounds).flat_map(|round| racks.values().filter_map(move |rack| rack.get(round).copied())).collect()
 }
 
-/// A new partition on these brokers: those alive are in sync, the first of them leads.
+/// A new partition whose ISR is its active replicas, led by the first of them. `None` if none is active.
 pub(crate) fn new_partition(image: &Image, replicas: Vec<NodeId>) -> Option<Partition> {
     let is_alive = |id: &NodeId| image.broker(*id).is_some_and(Broker::is_alive);
     let isr: Vec<NodeId> = replicas.iter().copied().filter(is_alive).collect();
@@ -138,7 +138,7 @@ pub(crate) fn new_partition(image: &Image, replicas: Vec<NodeId>) -> Option<Part
     })
 }
 
-/// The directory of a replica on this broker: one with a single directory has no choice, so the answer is known.
+/// The directory of a new replica, which is known in advance only if its broker has a single one.
 pub(crate) fn only_directory(broker: Option<&Broker>) -> Uuid {
     match broker.map(|broker| broker.directories.as_slice()) {
         Some([only]) => *only,

@@ -8,27 +8,27 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use types::Text;
 
-/// What the kinds of an entity are called.
+/// The entity types.
 pub const USER: &str = "user";
 pub const CLIENT_ID: &str = "client-id";
 pub const IP: &str = "ip";
 
-/// What a limit is of.
+/// The type of a quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Limit {
-    /// Bytes in a second that producers send.
+    /// Bytes per second that producers send.
     Produce,
-    /// Bytes in a second that consumers fetch.
+    /// Bytes per second that consumers fetch.
     Fetch,
-    /// The part of one thread's time that requests take, in percent.
+    /// Request handling time, as a percentage of one thread.
     Time,
-    /// Partitions in a second that are created and deleted.
+    /// Partitions created or deleted per second.
     Mutations,
-    /// Connections in a second from one address.
+    /// New connections per second from one IP address.
     Connections,
 }
 
-/// All limits by Kafka's names.
+/// All quota types, with Kafka's config keys.
 pub const LIMITS: [(&str, Limit); 5] = [
     ("producer_byte_rate", Limit::Produce),
     ("consumer_byte_rate", Limit::Fetch),
@@ -44,17 +44,17 @@ impl Limit {
     }
 }
 
-/// Whom a limit is for: kinds (`user`, `client-id`, `ip`) with names, in the order of the kinds. None is whoever has no
-/// limit of its own.
+/// A quota entity: entity types (`user`, `client-id`, `ip`) with their names, sorted by type. A name of `None` is the
+/// default entity.
 pub type Entity = Vec<(Text, Option<Text>)>;
 
-/// A limit that holds for a client, and with whom the client shares it.
+/// The quota that applies to a client, and which clients share it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Share {
     pub value: f64,
-    /// Only what this user does counts, not what others do under the same client id.
+    /// Usage is tracked per user, separately from other users with the same client id.
     pub by_user: bool,
-    /// Only what is done under this client id counts, not all that the user does.
+    /// Usage is tracked per client id, separately from the user's other client ids.
     pub by_client: bool,
 }
 
@@ -64,8 +64,8 @@ pub struct Quotas {
     counters: Counters,
 }
 
-/// Room for what this node's shards count of the limits. It hangs here because the image is what they have in common; what
-/// the numbers mean, only the broker knows, and two images differ in limits alone.
+/// The quota counters of this node's shards. They are stored here because the image is all that the shards share. Only
+/// the broker interprets them, and they are ignored when images are compared.
 #[derive(Clone, Debug, Default)]
 pub struct Counters(Arc<OnceLock<Box<[AtomicU64]>>>);
 
@@ -76,7 +76,7 @@ impl PartialEq for Counters {
 }
 
 impl Counters {
-    /// All of them: as many as were asked for first, and 0 at the beginning.
+    /// All counters, initially 0. The first call determines their number.
     pub fn all(&self, count: usize) -> &[AtomicU64] {
         self.0.get_or_init(|| (0..count).map(|_| AtomicU64::new(0)).collect())
     }
@@ -88,13 +88,13 @@ impl Quotas {
         self.limits.is_empty()
     }
 
-    /// Whether nothing was changed between the two.
+    /// Whether both share the same unmodified quotas. Compares pointers only.
     #[must_use]
     pub fn is_same(&self, other: &Quotas) -> bool {
         self.limits.ptr_eq(&other.limits)
     }
 
-    /// The limits of one entity by their names.
+    /// The quotas of one entity, by key.
     #[must_use]
     pub fn of(&self, entity: &Entity) -> Option<&OrdMap<Text, f64>> {
         self.limits.get(entity)
@@ -104,7 +104,7 @@ impl Quotas {
         self.limits.iter()
     }
 
-    /// How many limits there are.
+    /// The number of quota values over all entities.
     #[must_use]
     pub fn count(&self) -> usize {
         self.limits.values().map(OrdMap::len).sum()
@@ -115,8 +115,8 @@ impl Quotas {
         &self.counters
     }
 
-    /// The limit of a user under a client id. As in Kafka the nearest that is set counts: one for both goes before the user's,
-    /// and the user's before the client id's.
+    /// The quota for a user and client id. As in Kafka, the most specific one applies: user and client id, then user,
+    /// then client id.
     #[must_use]
     pub fn share(&self, limit: Limit, user: &str, client: &str) -> Option<Share> {
         let named = |kind, name: Option<&str>| (Text::from_static(kind), name.map(Text::from));
@@ -124,7 +124,7 @@ impl Quotas {
         let both = |user, name| client.map(|_| vec![named(CLIENT_ID, name), named(USER, user)]);
         let user_alone = |user| Some(vec![named(USER, user)]);
         let client_alone = |name| client.map(|_| vec![named(CLIENT_ID, name)]);
-        let nearest = [
+        let by_precedence = [
             (both(user, client), true, true),
             (both(user, None), true, true),
             (user_alone(user), true, false),
@@ -134,13 +134,13 @@ impl Quotas {
             (client_alone(client), false, true),
             (client_alone(None), false, true),
         ];
-        nearest.into_iter().find_map(|(entity, by_user, by_client)| {
+        by_precedence.into_iter().find_map(|(entity, by_user, by_client)| {
             let value = *self.of(&entity?)?.get(limit.name())?;
             Some(Share { value, by_user, by_client })
         })
     }
 
-    /// How many connections may be made in a second from an address, which people write in these ways.
+    /// The connection creation rate quota of an IP address. `ways` are the address's possible spellings.
     #[must_use]
     pub fn connections(&self, ways: &[&str]) -> Option<f64> {
         let names = ways.iter().copied().map(Some).chain([None]);
@@ -148,7 +148,7 @@ impl Quotas {
         names.filter_map(of).find_map(|limits| limits.get(Limit::Connections.name()).copied())
     }
 
-    /// Takes a record of a limit; false where it is none.
+    /// Applies a `ClientQuotaRecord`. Returns false for any other record.
     pub(crate) fn take(&mut self, record: &Record, delta: &mut Delta) -> bool {
         let Record::ClientQuota(one) = record else { return false };
         let part = |part: &EntityData| (part.entity_type.detached(), part.entity_name.as_ref().map(Text::detached));
@@ -173,7 +173,7 @@ impl Quotas {
     }
 }
 
-/// Sets a limit, or takes it away.
+/// The record that sets a quota, or removes it.
 pub(crate) fn record(entity: &Entity, name: &Text, value: Option<f64>) -> Record {
     let part = |(entity_type, entity_name): &(Text, Option<Text>)| EntityData {
         entity_type: entity_type.clone(),
@@ -193,7 +193,7 @@ pub(crate) fn record(entity: &Entity, name: &Text, value: Option<f64>) -> Record
 mod tests {
     use super::*;
 
-    /// `user=alice client-id`: a kind without a name is its default.
+    /// Parses `user=alice client-id`. An entity type without a name is its default.
     fn entity(text: &str) -> Entity {
         let part = |word: &str| match word.split_once('=') {
             Some((kind, name)) => (Text::from(kind), Some(Text::from(name))),
@@ -204,7 +204,7 @@ mod tests {
         entity
     }
 
-    /// From the nearest to the farthest, each with whether the user and the client id count.
+    /// From most to least specific, each with the scope in which usage is tracked.
     const PRECEDENCE: [(&str, &str); 8] = [
         ("user=alice client-id=c", "both"),
         ("user=alice client-id", "both"),
@@ -216,33 +216,33 @@ mod tests {
         ("client-id", "client"),
     ];
 
-    fn told(share: Option<Share>) -> Option<(f64, &'static str)> {
+    fn summary(share: Option<Share>) -> Option<(f64, &'static str)> {
         let share = share?;
-        let whose = match (share.by_user, share.by_client) {
+        let scope = match (share.by_user, share.by_client) {
             (true, true) => "both",
             (true, false) => "user",
             (false, _) => "client",
         };
-        Some((share.value, whose))
+        Some((share.value, scope))
     }
 
     #[test]
-    fn the_nearest_limit_counts() {
+    fn the_most_specific_quota_applies() {
         let mut quotas = Quotas::default();
         let name = Text::from_static(Limit::Produce.name());
         assert_eq!(quotas.share(Limit::Produce, "alice", "c"), None);
-        for (number, (text, whose)) in PRECEDENCE.into_iter().enumerate().rev() {
+        for (number, (text, scope)) in PRECEDENCE.into_iter().enumerate().rev() {
             let value = number as f64;
             assert!(quotas.take(&record(&entity(text), &name, Some(value)), &mut Delta::default()));
-            assert_eq!(told(quotas.share(Limit::Produce, "alice", "c")), Some((value, whose)), "{text}");
+            assert_eq!(summary(quotas.share(Limit::Produce, "alice", "c")), Some((value, scope)), "{text}");
             assert_eq!(quotas.share(Limit::Fetch, "alice", "c"), None);
         }
-        assert_eq!(told(quotas.share(Limit::Produce, "alice", "d")), Some((1.0, "both")));
-        assert_eq!(told(quotas.share(Limit::Produce, "bob", "c")), Some((3.0, "both")));
-        assert_eq!(told(quotas.share(Limit::Produce, "bob", "d")), Some((4.0, "both")));
-        // Who says no client id has none that a limit could be for.
-        assert_eq!(told(quotas.share(Limit::Produce, "alice", "")), Some((2.0, "user")));
-        assert_eq!(told(quotas.share(Limit::Produce, "bob", "")), Some((5.0, "user")));
+        assert_eq!(summary(quotas.share(Limit::Produce, "alice", "d")), Some((1.0, "both")));
+        assert_eq!(summary(quotas.share(Limit::Produce, "bob", "c")), Some((3.0, "both")));
+        assert_eq!(summary(quotas.share(Limit::Produce, "bob", "d")), Some((4.0, "both")));
+        // Client id quotas do not apply to an empty client id.
+        assert_eq!(summary(quotas.share(Limit::Produce, "alice", "")), Some((2.0, "user")));
+        assert_eq!(summary(quotas.share(Limit::Produce, "bob", "")), Some((5.0, "user")));
     }
 
     #[test]

@@ -13,7 +13,7 @@ pub const ENABLE: &str = "remote.storage.enable";
 
 /// Set while the cluster has tiered topics that Vltava tiered. Without it, they are those of a Kafka plugin.
 const TIERED: &str = "vltava.remote.tiered";
-/// Set for good in a cluster that was restored beside its source.
+/// Set permanently in a cluster that was restored alongside its source.
 const BORROWED: &str = "vltava.remote.borrowed";
 
 #[must_use]
@@ -42,7 +42,7 @@ impl Image {
         cluster_state::get(self, TIERED).is_some()
     }
 
-    /// Whether every broker can take part: one that cannot would lead without regard to the bucket.
+    /// Whether every broker supports remote storage. One that does not would ignore the bucket as a leader.
     #[must_use]
     pub fn allows_remote_storage(&self) -> bool {
         let is_mixed = self.kafka_brokers().any(|broker| !broker.fenced);

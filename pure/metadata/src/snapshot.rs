@@ -12,7 +12,7 @@ use bytes::Bytes;
 use types::{LeaderEpoch, NodeId, ProducerId};
 
 impl Image {
-    /// Applied in order to an empty image, these make an equal one.
+    /// The records that rebuild this image when applied in order to an empty one.
     #[must_use]
     pub fn snapshot(&self) -> Vec<Record> {
         self.snapshot_records().collect()
@@ -24,7 +24,7 @@ impl Image {
     }
 
     fn snapshot_records(&self) -> impl Iterator<Item = Record> {
-        // metadata.version comes first: it says how to read what follows.
+        // `metadata.version` comes first, because it determines how to read the rest.
         let mut head: Vec<Record> = self.features().map(|(name, level)| feature_record(name, level)).collect();
         head.sort_by_key(|record| !matches!(record, Record::FeatureLevel(level) if level.name == METADATA_VERSION));
         head.extend(self.brokers().map(broker_record));
@@ -49,7 +49,7 @@ impl Image {
     }
 }
 
-/// The feature that says which records the metadata log may hold.
+/// The feature that determines which records the metadata log may contain.
 pub(crate) const METADATA_VERSION: &str = "metadata.version";
 
 pub(crate) fn feature_record(name: &types::Text, level: i16) -> Record {
@@ -106,11 +106,11 @@ pub(crate) fn broker_record(broker: &Broker) -> Record {
 fn topic_records(topic: &Topic) -> impl Iterator<Item = Record> {
     let head = TopicRecord { name: topic.name.clone(), topic_id: topic.id, ..Default::default() };
     let partitions = (0..).zip(&topic.partitions).flat_map(|(index, partition)| {
-        // How it is now does not tell that its leader was once elected unclean.
-        let once =
+        // The current state does not show a past unclean election, so an extra record preserves its epoch.
+        let unclean =
             || Partition { recovering: true, leader_epoch: partition.unclean_epoch, ..Partition::clone(partition) };
         let was_unclean = !partition.recovering && partition.unclean_epoch != LeaderEpoch::NONE;
-        let past = was_unclean.then(|| partition_record(topic.id, index, &once()));
+        let past = was_unclean.then(|| partition_record(topic.id, index, &unclean()));
         past.into_iter().chain([partition_record(topic.id, index, partition)])
     });
     std::iter::once(Record::Topic(head)).chain(partitions)

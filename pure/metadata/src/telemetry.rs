@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 use types::{FixedHasher, Text, Uuid};
 
-/// How often a client pushes where nothing chooses it.
+/// The push interval if no subscription sets a shorter one.
 const INTERVAL_MS_DEFAULT: i32 = 300_000;
-/// The name that asks for every metric.
+/// Subscribes to all metrics.
 const ALL_METRICS: &str = "*";
 /// Longest pattern that is compiled, in bytes.
 const PATTERN_BYTES_MAX: usize = 1024;
@@ -25,7 +25,7 @@ pub struct Client {
     pub source_port: u16,
 }
 
-/// What a pattern looks at.
+/// Extracts the client attribute that a pattern matches.
 type Selector = fn(&Client) -> String;
 
 const SELECTORS: [(&str, Selector); 6] = [
@@ -37,12 +37,12 @@ const SELECTORS: [(&str, Selector); 6] = [
     ("client_source_port", |client| client.source_port.to_string()),
 ];
 
-/// What one client is asked for.
+/// The metrics that one client must push.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subscription {
-    /// Another number when anything below changes.
+    /// Changes whenever the other fields do.
     pub id: i32,
-    /// Prefixes of names; none asks for nothing, `*` for everything.
+    /// Metric name prefixes. Empty requests nothing, and `*` everything.
     pub metrics: Vec<Text>,
     pub push_interval_ms: i32,
 }
@@ -54,7 +54,7 @@ struct Rule {
     interval_ms: i32,
 }
 
-/// All subscriptions of the cluster, compiled; to be made anew when client metrics configurations change.
+/// All subscriptions of the cluster, compiled. Must be rebuilt when client metrics configs change.
 #[derive(Clone, Debug, Default)]
 pub struct Subscriptions(Vec<Rule>);
 
@@ -65,7 +65,7 @@ impl Subscriptions {
         let rules = resources.filter_map(|(_, set)| {
             let value = |name: &str| set.get(name).map_or("", |value| value.as_str());
             Some(Rule {
-                // What was stored was validated; a pattern that another version allowed chooses nobody.
+                // A pattern that another release accepted but this one cannot parse matches no client.
                 patterns: split(value("match")).map(read_pattern).collect::<Option<_>>()?,
                 metrics: split(value("metrics")).map(Text::from).collect(),
                 interval_ms: value("interval.ms").trim().parse().unwrap_or(INTERVAL_MS_DEFAULT),
@@ -74,16 +74,16 @@ impl Subscriptions {
         Subscriptions(rules.collect())
     }
 
-    /// Everything that is asked of `client` by those subscriptions that choose it.
+    /// The union of the subscriptions that match `client`.
     #[must_use]
     pub fn of(&self, client: &Client) -> Subscription {
-        let chosen = self
+        let matching = self
             .0
             .iter()
             .filter(|rule| rule.patterns.iter().all(|(selector, pattern)| pattern.is_match(&selector(client))));
         let mut metrics = BTreeSet::new();
         let mut push_interval_ms = INTERVAL_MS_DEFAULT;
-        for rule in chosen {
+        for rule in matching {
             metrics.extend(rule.metrics.iter().cloned());
             push_interval_ms = push_interval_ms.min(rule.interval_ms);
         }
@@ -108,7 +108,7 @@ fn read_pattern(pair: &str) -> Option<(Selector, Regex)> {
     Some((*selector, Regex::new(&format!("^(?:{pattern})$")).ok()?))
 }
 
-/// Whether every element of a `match` configuration can be read.
+/// Validates each element of a `match` config.
 pub(crate) fn check_patterns(pairs: &[Text]) -> Result<(), String> {
     match pairs.iter().find(|pair| read_pattern(pair).is_none()) {
         Some(pair) => Err(format!("Illegal client matching pattern: {pair}")),

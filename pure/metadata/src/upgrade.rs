@@ -50,7 +50,7 @@ pub const ACLS: Capability = Capability { name: "ACLs", level: SECOND_RELEASE };
 pub const SCRAM_USERS: Capability = Capability { name: "SCRAM users", level: SECOND_RELEASE };
 pub const DELEGATION_TOKENS: Capability = Capability { name: "delegation tokens", level: SECOND_RELEASE };
 pub const QUOTAS: Capability = Capability { name: "client quotas", level: SECOND_RELEASE };
-/// Older releases would ignore them and go on with the static key and trust stores.
+/// Older releases would ignore them and keep using the static key and trust stores.
 const LISTENER_CONFIGS: Capability = Capability { name: "dynamic listener configs", level: 3 };
 /// Nodes with a SASL user each would lose their quorum in the middle of a rolling upgrade.
 pub const NODE_PRINCIPALS: Capability = Capability { name: "the restriction of APIs to nodes", level: 3 };

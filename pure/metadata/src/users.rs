@@ -6,7 +6,7 @@ use imbl::OrdMap;
 use std::sync::Arc;
 use types::Text;
 
-/// Names a password's mechanism in records and requests.
+/// The SCRAM mechanism code in records and requests.
 pub const SCRAM_SHA_256: i8 = 1;
 pub const SCRAM_SHA_512: i8 = 2;
 
@@ -17,7 +17,7 @@ pub struct Users {
 }
 
 impl DelegationTokenRecord {
-    /// Whether nobody can use it any more at this time, in milliseconds since 1970.
+    /// Whether the token has expired at `now`, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn has_ended(&self, now: i64) -> bool {
         self.expiration_timestamp < now || self.max_timestamp < now
@@ -25,13 +25,13 @@ impl DelegationTokenRecord {
 }
 
 impl Users {
-    /// What is kept of this user's password for a mechanism.
+    /// The user's stored credential for a mechanism.
     #[must_use]
     pub fn credential(&self, user: &str, mechanism: i8) -> Option<&Arc<UserScramCredentialRecord>> {
         self.scram.get(&(Text::from(user), mechanism))
     }
 
-    /// All passwords by user and mechanism.
+    /// All credentials, ordered by user and mechanism.
     pub fn credentials(&self) -> impl Iterator<Item = &Arc<UserScramCredentialRecord>> {
         self.scram.values()
     }
@@ -45,12 +45,12 @@ impl Users {
         self.tokens.values()
     }
 
-    /// What is kept of one user's passwords.
+    /// One user's credentials for all mechanisms.
     pub fn passwords_of(&self, user: &str) -> impl Iterator<Item = &Arc<UserScramCredentialRecord>> {
         [SCRAM_SHA_256, SCRAM_SHA_512].into_iter().filter_map(|mechanism| self.credential(user, mechanism))
     }
 
-    /// Takes a record of these things; false where it is none.
+    /// Applies a credential or token record. Returns false for any other.
     pub(crate) fn take(&mut self, record: &Record, delta: &mut Delta) -> bool {
         match record {
             Record::UserScramCredential(one) => {

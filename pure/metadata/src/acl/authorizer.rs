@@ -7,11 +7,11 @@ use crate::config::Settings;
 use std::collections::BTreeSet;
 use types::{Text, Uuid};
 
-/// What `authorizer.class.name` turns rules on with.
+/// The value of `authorizer.class.name` that enables ACLs.
 pub const CLASS: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-/// Does so where Kafka has its metadata in ZooKeeper, by the same rules. Such a Kafka can only go on with that name.
+/// The equivalent for Kafka in ZooKeeper mode, which accepts only this name. The semantics are the same.
 pub const CLASS_OF_ZOOKEEPER: &str = "kafka.security.authorizer.AclAuthorizer";
-/// The setting that lets everybody in as before, for the time in which a cluster is secured.
+/// The setting that keeps admitting unauthenticated clients while security is being enabled on a cluster.
 pub const OPTIONAL: &str = "vltava.security.optional";
 
 /// The authorizer's settings.
@@ -27,7 +27,7 @@ pub struct Authorizer {
 #[derive(Clone, Copy, Debug)]
 pub struct Question<'a> {
     pub principal: &'a Text,
-    /// An address as Java writes it.
+    /// The client's IP address, in Java's format.
     pub host: &'a str,
     pub operation: Operation,
     pub resource: ResourceType,
@@ -40,9 +40,9 @@ pub enum Verdict {
     SuperUser,
     Allowed(Uuid),
     Denied(Uuid),
-    /// Rules name the resource, and none of them allows this.
+    /// The resource has ACLs, and none of them allows the action.
     NotAllowed,
-    /// No rule names the resource.
+    /// The resource has no ACLs.
     Unnamed {
         allowed: bool,
     },
@@ -60,32 +60,33 @@ impl Verdict {
 }
 
 impl Authorizer {
-    /// None where the operator wants no rules.
+    /// `None` if no authorizer is configured.
     #[must_use]
     pub fn of(settings: &Settings) -> Option<Authorizer> {
         settings.text("authorizer.class.name").filter(|class| !class.is_empty())?;
         let given = settings.text("super.users").map_or("", |users| users.as_str());
-        // Who is to become somebody only later goes on as before.
-        let strangers = settings.boolean(OPTIONAL).then_some(ANONYMOUS);
+        // Clients that do not authenticate yet keep their full access.
+        let anonymous = settings.boolean(OPTIONAL).then_some(ANONYMOUS);
         Some(Authorizer {
-            super_users: split(given).chain(strangers).map(Text::from).collect(),
+            super_users: split(given).chain(anonymous).map(Text::from).collect(),
             allows_unnamed: settings.boolean("allow.everyone.if.no.acl.found"),
         })
     }
 
     #[must_use]
-    pub fn decide(&self, rules: &Rules, asked: &Question<'_>) -> Verdict {
-        if self.super_users.contains(asked.principal) {
+    pub fn decide(&self, rules: &Rules, action: &Question<'_>) -> Verdict {
+        if self.super_users.contains(action.principal) {
             return Verdict::SuperUser;
         }
-        let over = rules.over(asked.resource, asked.name);
-        if over.is_empty() {
+        let patterns = rules.over(action.resource, action.name);
+        if patterns.is_empty() {
             return Verdict::Unnamed { allowed: self.allows_unnamed };
         }
         let everybody = Text::from_static(EVERYBODY);
-        let entries = over.iter().flat_map(|found| [asked.principal, &everybody].map(|who| found.entries(who)));
+        let entries =
+            patterns.iter().flat_map(|found| [action.principal, &everybody].map(|principal| found.entries(principal)));
         let mut allowed = None;
-        for entry in entries.flatten().filter(|entry| entry.concerns(asked.host, asked.operation)) {
+        for entry in entries.flatten().filter(|entry| entry.concerns(action.host, action.operation)) {
             match entry.permission {
                 Permission::Deny => return Verdict::Denied(entry.id),
                 Permission::Allow => allowed = allowed.or(Some(entry.id)),
@@ -94,18 +95,18 @@ impl Authorizer {
         allowed.map_or(Verdict::NotAllowed, Verdict::Allowed)
     }
 
-    /// Whether somebody may do this to at least one resource of a type, whichever (KIP-679).
+    /// Whether the principal may perform the operation on at least one resource of the type (KIP-679).
     #[must_use]
-    pub fn allows_any(&self, rules: &Rules, asked: &Question<'_>) -> bool {
-        // A name that nobody has: super users may, and so may all where nothing is said.
-        if self.decide(rules, &Question { name: "hardcode", ..*asked }).is_allowed() {
+    pub fn allows_any(&self, rules: &Rules, action: &Question<'_>) -> bool {
+        // A name without ACLs of its own: allowed for super users, and for everyone if ACLs are not required.
+        if self.decide(rules, &Question { name: "hardcode", ..*action }).is_allowed() {
             return true;
         }
         let everybody = Text::from_static(EVERYBODY);
-        let whose = [asked.principal, &everybody];
-        let entries = whose.into_iter().flat_map(|who| rules.of_type(asked.resource, who));
+        let principals = [action.principal, &everybody];
+        let entries = principals.into_iter().flat_map(|principal| rules.of_type(action.resource, principal));
         let entries = entries.filter(|(_, _, entry)| {
-            entry.is_from(asked.host) && [Operation::All, asked.operation].contains(&entry.operation)
+            entry.is_from(action.host) && [Operation::All, action.operation].contains(&entry.operation)
         });
         let (denied, allowed): (BTreeSet<_>, BTreeSet<_>) =
             entries.map(|(kind, name, entry)| (entry.permission, kind, name)).partition(|it| it.0 == Permission::Deny);
@@ -125,7 +126,7 @@ impl Authorizer {
     }
 }
 
-/// The principals of `super.users`, which are apart by semicolons, for names of certificates have commas.
+/// Splits `super.users`. The separator is a semicolon, because distinguished names contain commas.
 pub(crate) fn split(users: &str) -> impl Iterator<Item = &str> {
     users.split(';').map(str::trim).filter(|user| !user.is_empty())
 }
@@ -136,8 +137,8 @@ impl Entry {
         self.host == *ANY || self.host == *host || self.range.is_some_and(is_in)
     }
 
-    /// Whether the rule is about this. One that allows an operation allows to see what it is done to; one that denies it
-    /// does not deny that.
+    /// Whether the ACL applies to this host and operation. An ALLOW implies the corresponding describe operation; a
+    /// DENY does not.
     fn concerns(&self, host: &str, operation: Operation) -> bool {
         let implied = match (operation, self.permission) {
             (Operation::Describe, Permission::Allow) => {

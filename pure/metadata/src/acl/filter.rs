@@ -3,12 +3,12 @@
 use super::{ANY, Acl, PatternType};
 use types::Text;
 
-/// What the wire says for "any of them", whatever the field.
+/// The wire code of ANY, in every field.
 const ANY_CODE: i8 = 1;
-/// The pattern type that asks for all patterns that a name falls under.
+/// The pattern type that selects every pattern that matches a name.
 const MATCH: i8 = 2;
 
-/// Kafka's numbers as they came: an unknown one matches nothing.
+/// Holds the raw wire codes. An unknown code matches nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Filter {
     pub resource_type: i8,
@@ -21,7 +21,7 @@ pub struct Filter {
 }
 
 impl Default for Filter {
-    /// All rules.
+    /// Matches all ACLs.
     fn default() -> Filter {
         Filter {
             resource_type: ANY_CODE,
@@ -38,8 +38,8 @@ impl Default for Filter {
 impl Filter {
     #[must_use]
     pub fn matches(&self, acl: &Acl) -> bool {
-        let code = |asked: i8, has: i8| asked == ANY_CODE || asked == has;
-        let text = |asked: &Option<Text>, has: &Text| asked.as_ref().is_none_or(|asked| asked == has);
+        let code = |wanted: i8, actual: i8| wanted == ANY_CODE || wanted == actual;
+        let text = |wanted: &Option<Text>, actual: &Text| wanted.as_ref().is_none_or(|wanted| wanted == actual);
         code(self.resource_type, acl.resource_type)
             && self.matches_pattern(acl)
             && text(&self.principal, &acl.principal)

@@ -16,9 +16,9 @@ impl FromIterator<Acl> for Rules {
     }
 }
 
-/// What a rule names: its resources, and whom it is for.
+/// The index key of an ACL: its resource pattern and principal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
+struct Key {
     pattern: Pattern,
     principal: Text,
 }
@@ -30,7 +30,7 @@ struct Pattern {
     name: Text,
 }
 
-/// The rest of a rule.
+/// The remaining fields of an ACL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub id: Uuid,
@@ -43,15 +43,15 @@ pub(super) struct Entry {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Rules {
-    /// As the log has them.
+    /// As stored in the metadata log.
     acls: OrdMap<Uuid, Arc<Acl>>,
-    entries: OrdMap<Place, Arc<Vec<Entry>>>,
-    /// How many rules there are of each pattern, whomever they are for.
+    entries: OrdMap<Key, Arc<Vec<Entry>>>,
+    /// The number of ACLs per pattern, over all principals.
     patterns: OrdMap<Pattern, usize>,
 }
 
-/// A rule whose numbers this version knows. Others are kept, and decide nothing, as with Kafka.
-fn read(acl: &Acl) -> Option<(Place, Entry)> {
+/// `None` if the ACL has a code that this release does not know. As in Kafka, such an ACL is kept but has no effect.
+fn read(acl: &Acl) -> Option<(Key, Entry)> {
     let pattern = Pattern {
         kind: PatternType::from_code(acl.pattern_type)?,
         resource: ResourceType::from_code(acl.resource_type)?,
@@ -64,7 +64,7 @@ fn read(acl: &Acl) -> Option<(Place, Entry)> {
         operation: Operation::from_code(acl.operation)?,
         permission: Permission::from_code(acl.permission_type)?,
     };
-    Some((Place { pattern, principal: acl.principal.clone() }, entry))
+    Some((Key { pattern, principal: acl.principal.clone() }, entry))
 }
 
 impl Rules {
@@ -78,7 +78,7 @@ impl Rules {
         self.acls.is_empty()
     }
 
-    /// All of them, by their ids.
+    /// All ACLs, ordered by id.
     pub fn iter(&self) -> impl Iterator<Item = &Acl> {
         self.acls.values().map(AsRef::as_ref)
     }
@@ -92,10 +92,10 @@ impl Rules {
         self.acls.get(&id).map(AsRef::as_ref)
     }
 
-    /// Whether there is a rule that says the same.
+    /// Whether an ACL exists that differs at most in its id.
     pub(crate) fn has(&self, acl: &Acl) -> bool {
-        read(acl).is_some_and(|(place, wanted)| {
-            let known = self.entries.get(&place);
+        read(acl).is_some_and(|(key, wanted)| {
+            let known = self.entries.get(&key);
             known.is_some_and(|known| known.iter().any(|entry| Entry { id: wanted.id, ..entry.clone() } == wanted))
         })
     }
@@ -108,32 +108,32 @@ impl Rules {
             host: acl.host.detached(),
             ..acl.clone()
         };
-        if let Some((place, entry)) = read(&acl) {
-            *self.patterns.entry(place.pattern.clone()).or_default() += 1;
-            Arc::make_mut(self.entries.entry(place).or_default()).push(entry);
+        if let Some((key, entry)) = read(&acl) {
+            *self.patterns.entry(key.pattern.clone()).or_default() += 1;
+            Arc::make_mut(self.entries.entry(key).or_default()).push(entry);
         }
         self.acls.insert(acl.id, Arc::new(acl));
     }
 
-    /// Gives back the rule that is gone.
+    /// Returns the removed ACL.
     pub(crate) fn remove(&mut self, id: Uuid) -> Option<Arc<Acl>> {
-        let gone = self.acls.remove(&id)?;
-        let Some((place, _)) = read(&gone) else { return Some(gone) };
-        match self.patterns.get(&place.pattern).copied().unwrap_or_default() {
-            0 | 1 => self.patterns.remove(&place.pattern),
-            count => self.patterns.insert(place.pattern.clone(), count - 1),
+        let removed = self.acls.remove(&id)?;
+        let Some((key, _)) = read(&removed) else { return Some(removed) };
+        match self.patterns.get(&key.pattern).copied().unwrap_or_default() {
+            0 | 1 => self.patterns.remove(&key.pattern),
+            count => self.patterns.insert(key.pattern.clone(), count - 1),
         };
-        if let Some(entries) = self.entries.get_mut(&place) {
+        if let Some(entries) = self.entries.get_mut(&key) {
             let entries = Arc::make_mut(entries);
             entries.retain(|entry| entry.id != id);
             if entries.is_empty() {
-                self.entries.remove(&place);
+                self.entries.remove(&key);
             }
         }
-        Some(gone)
+        Some(removed)
     }
 
-    /// The patterns that a resource falls under: its own name, any name, and each prefix of it that has rules.
+    /// The patterns with ACLs that match a resource: its literal name, the wildcard, and its prefixes.
     pub(super) fn over(&self, resource: ResourceType, name: &str) -> Vec<Found<'_>> {
         let literal = |name: &str| Pattern { kind: PatternType::Literal, resource, name: Text::from(name) };
         let mut found = vec![literal(name)];
@@ -143,7 +143,7 @@ impl Rules {
         found.into_iter().map(|pattern| Found { rules: self, pattern }).collect()
     }
 
-    /// All patterns of one type of resource, with the rules for one principal.
+    /// A principal's ACLs for one resource type, with their patterns.
     pub(super) fn of_type<'a>(
         &'a self,
         resource: ResourceType,
@@ -155,15 +155,15 @@ impl Rules {
             patterns.take_while(move |pattern| pattern.kind == kind && pattern.resource == resource)
         };
         let entries = move |pattern: &'a Pattern| {
-            let place = Place { pattern: pattern.clone(), principal: principal.clone() };
-            let entries = self.entries.get(&place).map_or(&[][..], |entries| entries.as_slice());
+            let key = Key { pattern: pattern.clone(), principal: principal.clone() };
+            let entries = self.entries.get(&key).map_or(&[][..], |entries| entries.as_slice());
             entries.iter().map(move |entry| (pattern.kind, &pattern.name, entry))
         };
         PatternType::EACH.iter().flat_map(move |kind| of(*kind)).flat_map(entries)
     }
 
-    /// The prefixes of a name that have rules, the longest first. Between two of them nothing is looked at: what sorts
-    /// there shares less of the name than the last one looked at.
+    /// The prefixes of `name` that have ACLs, longest first. After a mismatch the search skips to the common prefix,
+    /// because no pattern in between can match.
     fn prefixes(&self, resource: ResourceType, name: &str) -> Vec<Pattern> {
         let prefix = |name: &str| Pattern { kind: PatternType::Prefixed, resource, name: Text::from(name) };
         let (first, mut found) = (prefix(""), Vec::new());
@@ -184,22 +184,22 @@ impl Rules {
     }
 }
 
-/// How many bytes two names have in common at their beginning, in whole characters.
+/// The length in bytes of the common prefix, rounded down to a character boundary.
 fn common(one: &str, other: &str) -> usize {
     let same = one.bytes().zip(other.bytes()).take_while(|(one, other)| one == other).count();
     other.floor_char_boundary(same).min(one.floor_char_boundary(same))
 }
 
-/// A pattern that has rules.
+/// A pattern that has ACLs.
 pub(super) struct Found<'a> {
     rules: &'a Rules,
     pattern: Pattern,
 }
 
 impl<'a> Found<'a> {
-    /// What is there for one principal.
+    /// The pattern's ACLs for one principal.
     pub fn entries(&self, principal: &Text) -> &'a [Entry] {
-        let place = Place { pattern: self.pattern.clone(), principal: principal.clone() };
-        self.rules.entries.get(&place).map_or(&[], |entries| entries.as_slice())
+        let key = Key { pattern: self.pattern.clone(), principal: principal.clone() };
+        self.rules.entries.get(&key).map_or(&[], |entries| entries.as_slice())
     }
 }

@@ -15,19 +15,19 @@ pub use index::Rules;
 
 use crate::generated::AccessControlEntryRecord;
 
-/// One rule as the metadata log has it. A new one has no id yet.
+/// An ACL as stored in the metadata log. A new one has no id yet.
 pub type Acl = AccessControlEntryRecord;
 
-/// The name that the one resource of type `Cluster` has.
+/// The name of the only resource of type `Cluster`.
 pub const CLUSTER: &str = "kafka-cluster";
-/// A name, a host or a user that stands for any.
+/// The wildcard for a resource name, host or user.
 pub const ANY: &str = "*";
-/// The principal whose rules are for everybody.
+/// The wildcard principal.
 pub const EVERYBODY: &str = "User:*";
-/// Who asks without having logged in.
+/// The principal of an unauthenticated client.
 pub const ANONYMOUS: &str = "User:ANONYMOUS";
 
-/// An enum with Kafka's numbers and names.
+/// Defines enums with Kafka's codes and names.
 macro_rules! numbered {
     ($($(#[$about:meta])* $name:ident { $($variant:ident = $code:literal $text:literal,)* })*) => {
         $(
@@ -37,7 +37,7 @@ macro_rules! numbered {
             pub enum $name { $($variant = $code,)* }
 
             impl $name {
-                /// Each of them, in the order of their numbers.
+                /// All variants, ordered by code.
                 pub const EACH: &'static [$name] = &[$($name::$variant),*];
 
                 #[must_use]
@@ -61,7 +61,7 @@ macro_rules! numbered {
 }
 
 numbered! {
-    /// What a rule may be about.
+    /// The type of resource that an ACL applies to.
     ResourceType {
         Topic = 2 "TOPIC",
         Group = 3 "GROUP",
@@ -71,13 +71,13 @@ numbered! {
         User = 7 "USER",
     }
 
-    /// How a rule names its resources.
+    /// How an ACL's resource name is matched.
     PatternType {
         Literal = 3 "LITERAL",
         Prefixed = 4 "PREFIXED",
     }
 
-    /// What may be done. A rule for `All` is about every one of them.
+    /// An ACL operation. `All` matches every operation.
     Operation {
         All = 2 "ALL",
         Read = 3 "READ",
@@ -102,7 +102,7 @@ numbered! {
 }
 
 impl ResourceType {
-    /// What can be done to such a resource at all (KIP-430).
+    /// The operations that are valid for this resource type (KIP-430).
     #[must_use]
     pub fn operations(self) -> &'static [Operation] {
         use Operation::{

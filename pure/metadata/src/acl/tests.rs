@@ -3,10 +3,10 @@
 use super::*;
 use types::{Text, Uuid};
 
-/// A rule in a line: `allow alice read topic orders* from 10.0.0.1`, where a star at the end makes a prefix.
+/// Parses an ACL such as `allow alice read topic orders* from 10.0.0.1`. A trailing `*` makes a prefixed pattern.
 fn rule(number: usize, line: &str) -> Acl {
     let words: Vec<&str> = line.split_whitespace().collect();
-    let [permission, who, operation, resource, name, rest @ ..] = &words[..] else { panic!("{line}") };
+    let [permission, user, operation, resource, name, rest @ ..] = &words[..] else { panic!("{line}") };
     let prefix = name.strip_suffix('*').filter(|prefix| !prefix.is_empty());
     let code = |known: Option<i8>| known.unwrap_or_else(|| panic!("{line}"));
     let named = |name: &str, word: &str| name.eq_ignore_ascii_case(word);
@@ -15,7 +15,7 @@ fn rule(number: usize, line: &str) -> Acl {
         resource_type: code(ResourceType::EACH.iter().find(|it| named(it.name(), resource)).map(|it| it.code())),
         resource_name: Text::from(prefix.unwrap_or(name)),
         pattern_type: if prefix.is_some() { PatternType::Prefixed } else { PatternType::Literal }.code(),
-        principal: Text::from(format!("User:{who}")),
+        principal: Text::from(format!("User:{user}")),
         host: Text::from(rest.get(1).copied().unwrap_or(ANY)),
         operation: code(Operation::EACH.iter().find(|it| named(it.name(), operation)).map(|it| it.code())),
         permission_type: code(Permission::EACH.iter().find(|it| named(it.name(), permission)).map(|it| it.code())),
@@ -35,41 +35,41 @@ fn authorizer(allows_unnamed: bool) -> Authorizer {
     Authorizer { super_users: [Text::from("User:root")].into(), allows_unnamed }
 }
 
-/// `who operation resource name [from host]`, as in a rule. A name of `?` asks whether there is any.
-fn ask(authorizer: &Authorizer, rules: &Rules, question: &str) -> bool {
-    let asked = rule(0, &format!("allow {question}"));
-    let host = if asked.host == *ANY { "10.0.0.9" } else { asked.host.as_str() };
-    let question = Question {
-        principal: &asked.principal,
+/// Authorizes `user operation resource name [from host]`. The name `?` means any resource of the type.
+fn authorize(authorizer: &Authorizer, rules: &Rules, action: &str) -> bool {
+    let parsed = rule(0, &format!("allow {action}"));
+    let host = if parsed.host == *ANY { "10.0.0.9" } else { parsed.host.as_str() };
+    let action = Question {
+        principal: &parsed.principal,
         host,
-        operation: Operation::from_code(asked.operation).expect("just written"),
-        resource: ResourceType::from_code(asked.resource_type).expect("just written"),
-        name: &asked.resource_name,
+        operation: Operation::from_code(parsed.operation).expect("just written"),
+        resource: ResourceType::from_code(parsed.resource_type).expect("just written"),
+        name: &parsed.resource_name,
     };
-    if asked.resource_name == *"?" {
-        return authorizer.allows_any(rules, &question);
+    if parsed.resource_name == *"?" {
+        return authorizer.allows_any(rules, &action);
     }
-    authorizer.decide(rules, &question).is_allowed()
+    authorizer.decide(rules, &action).is_allowed()
 }
 
-/// Each question with the answer that it must have.
-fn check(lines: &str, questions: &[(&str, bool)]) {
+/// Asserts the expected decision for each action.
+fn check(lines: &str, actions: &[(&str, bool)]) {
     let (authorizer, rules) = (authorizer(false), rules(lines));
-    for (question, allowed) in questions {
-        assert_eq!(ask(&authorizer, &rules, question), *allowed, "{question}\nunder {lines}");
+    for (action, allowed) in actions {
+        assert_eq!(authorize(&authorizer, &rules, action), *allowed, "{action}\nunder {lines}");
     }
 }
 
 #[test]
-fn nobody_may_do_what_nothing_allows() {
+fn access_is_denied_by_default() {
     check("", &[("alice read topic orders", false), ("root read topic orders", true)]);
     let (lax, rules) = (authorizer(true), rules("allow alice read topic orders; allow alice all group g*"));
-    let answers = ["bob read topic others", "bob read topic orders", "bob read group gg", "bob read group h"];
-    assert_eq!(answers.map(|question| ask(&lax, &rules, question)), [true, false, false, true]);
+    let actions = ["bob read topic others", "bob read topic orders", "bob read group gg", "bob read group h"];
+    assert_eq!(actions.map(|action| authorize(&lax, &rules, action)), [true, false, false, true]);
 }
 
 #[test]
-fn patterns_name_one_all_or_those_that_begin_so() {
+fn literal_wildcard_and_prefixed_patterns_match() {
     check(
         "allow alice read topic orders; allow alice read topic pay*; allow alice write topic *; allow alice read topic ž*",
         &[
@@ -88,7 +88,7 @@ fn patterns_name_one_all_or_those_that_begin_so() {
     );
 }
 
-/// Prefixes that lie between others by their order, and share less of the name than those.
+/// Includes patterns that sort between two prefixes of the name without matching it.
 #[test]
 fn every_prefix_of_a_name_is_found() {
     check(
@@ -108,7 +108,7 @@ fn every_prefix_of_a_name_is_found() {
 }
 
 #[test]
-fn a_denial_wins_wherever_it_stands() {
+fn deny_overrides_allow() {
     check(
         "allow alice all topic orders; deny * all topic ord*; allow bob read topic x; deny bob read topic *; \
          allow * read topic y; deny carol read topic y from 10.0.0.1",
@@ -142,7 +142,7 @@ fn a_host_may_be_a_cidr_range() {
 }
 
 #[test]
-fn what_may_be_used_may_be_seen() {
+fn allowed_operations_imply_describe() {
     check(
         "allow r read topic t; allow w write topic t; allow d delete topic t; allow a alter topic t; \
          allow c create topic t; allow x alter_configs topic t; allow s all topic t; deny s read topic t",
@@ -155,7 +155,7 @@ fn what_may_be_used_may_be_seen() {
             ("x describe topic t", false),
             ("x describe_configs topic t", true),
             ("a describe_configs topic t", false),
-            // Who may not read may still see.
+            // Denying Read does not deny Describe.
             ("s describe topic t", true),
             ("s read topic t", false),
         ],
@@ -185,21 +185,22 @@ fn a_producer_without_a_transaction_needs_one_topic_that_it_may_write() {
 }
 
 #[test]
-fn what_is_taken_away_leaves_nothing_behind() {
+fn removed_acls_leave_no_index_entries() {
     let mut all = rules("allow a read topic t; allow a read topic t; deny b all group g*");
-    let asks = |rules: &Rules| ["a read topic t", "c read topic t"].map(|it| ask(&authorizer(true), rules, it));
-    assert_eq!(asks(&all), [true, false]);
+    let decisions =
+        |rules: &Rules| ["a read topic t", "c read topic t"].map(|it| authorize(&authorizer(true), rules, it));
+    assert_eq!(decisions(&all), [true, false]);
     all.remove(Uuid([1; 16]));
-    assert_eq!(asks(&all), [true, false], "another says the same");
+    assert_eq!(decisions(&all), [true, false], "another says the same");
     all.remove(Uuid([2; 16]));
-    assert_eq!(asks(&all), [true, true]);
+    assert_eq!(decisions(&all), [true, true]);
     all.remove(Uuid([3; 16]));
     all.remove(Uuid([3; 16]));
     assert_eq!(all, Rules::default());
 }
 
 #[test]
-fn filters_choose_as_kafkas_do() {
+fn filters_match_as_in_kafka() {
     let all = rules(
         "allow a read topic orders; allow a read topic ord*; deny b write topic *; allow a all group orders; \
          allow a read topic ordersx",

@@ -5,10 +5,10 @@ use super::topic::LocalRetention;
 use super::{Overrides, ResourceKind, Settings, TopicConfig, definitions, find};
 use crate::acl;
 
-/// Fewest bytes that one compaction gets of `log.cleaner.dedupe.buffer.size`.
+/// The minimum share of `log.cleaner.dedupe.buffer.size` per cleaner thread.
 const DEDUPE_BYTES_MIN: i64 = 1 << 20;
 
-/// Pairs of which the first must not be above the second.
+/// Pairs of settings in which the first must not exceed the second.
 const ORDERED: &[(&str, &str)] = &[
     ("log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"),
     ("group.min.session.timeout.ms", "group.max.session.timeout.ms"),
@@ -45,39 +45,39 @@ fn ids(settings: &Settings) -> Option<String> {
 
 fn cordoned(settings: &Settings) -> Option<String> {
     let known = [settings.list("log.dirs"), settings.list("log.dir")].into_iter().find(|list| !list.is_empty())?;
-    let stranger = settings.list("cordoned.log.dirs").iter().find(|path| **path != "*" && !known.contains(path))?;
-    Some(format!("cordoned.log.dirs contains {stranger}, which is not in log.dirs"))
+    let unknown = settings.list("cordoned.log.dirs").iter().find(|path| **path != "*" && !known.contains(path))?;
+    Some(format!("cordoned.log.dirs contains {unknown}, which is not in log.dirs"))
 }
 
 fn order(settings: &Settings, low: &str, high: &str) -> Option<String> {
-    let (least, most) = (settings.i64(low), settings.i64(high));
-    (least > most).then(|| format!("{low} ({least}) must not be greater than {high} ({most})"))
+    let (min, max) = (settings.i64(low), settings.i64(high));
+    (min > max).then(|| format!("{low} ({min}) must not be greater than {high} ({max})"))
 }
 
-/// What groups get by themselves lies between the bounds of what each may ask for, and they tell more often that they
-/// live than they may be silent.
+/// Each group default must lie between its `min` and `max` settings, and each heartbeat interval must be below its
+/// session timeout.
 fn group_bounds(settings: &Settings) -> Vec<String> {
     let mut problems = Vec::new();
-    for most in definitions(ResourceKind::Broker).map(|definition| definition.name) {
-        let Some((kind, rest)) = most.strip_prefix("group.").and_then(|name| name.split_once(".max.")) else {
+    for max in definitions(ResourceKind::Broker).map(|definition| definition.name) {
+        let Some((kind, rest)) = max.strip_prefix("group.").and_then(|name| name.split_once(".max.")) else {
             continue;
         };
-        let [least, own] = [format!("group.{kind}.min.{rest}"), format!("group.{kind}.{rest}")];
+        let [min, own] = [format!("group.{kind}.min.{rest}"), format!("group.{kind}.{rest}")];
         let is_known = |name: &&str| find(ResourceKind::Broker, name).is_some();
-        let ranked: Vec<&str> = [least.as_str(), own.as_str(), most].into_iter().filter(is_known).collect();
+        let ranked: Vec<&str> = [min.as_str(), own.as_str(), max].into_iter().filter(is_known).collect();
         problems.extend(ranked.windows(2).filter_map(|pair| order(settings, pair[0], pair[1])));
     }
     for kind in ["consumer", "share", "streams"] {
-        let [beat, silence] =
+        let [heartbeat, session] =
             ["heartbeat.interval.ms", "session.timeout.ms"].map(|name| format!("group.{kind}.{name}"));
-        if settings.i64(&beat) >= settings.i64(&silence) {
-            problems.push(format!("{beat} ({}) must be less than {silence}", settings.i64(&beat)));
+        if settings.i64(&heartbeat) >= settings.i64(&session) {
+            problems.push(format!("{heartbeat} ({}) must be less than {session}", settings.i64(&heartbeat)));
         }
     }
     problems
 }
 
-/// A retention of nothing would delete everything, which is never what somebody meant who wrote it for a whole broker.
+/// A retention time of 0 would delete all records, which is never intended for a whole broker.
 fn retention(settings: &Settings) -> Option<String> {
     let decides = ["log.retention.ms", "log.retention.minutes", "log.retention.hours"];
     let decides = decides.into_iter().find(|name| settings.optional_i64(name).is_some())?;
@@ -121,7 +121,7 @@ fn addresses(settings: &Settings) -> Option<String> {
     })
 }
 
-/// Nobody starts an open broker who asked for a closed one.
+/// Ignoring an unsupported authorizer would leave the broker without authorization.
 fn authorizer(settings: &Settings) -> Option<String> {
     let class = settings.text("authorizer.class.name")?;
     let is_known = ["", acl::CLASS, acl::CLASS_OF_ZOOKEEPER].contains(&&**class);

@@ -18,19 +18,19 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The number that DescribeConfigs carries.
+    /// The `config_type` of DescribeConfigs.
     #[must_use]
     pub fn code(self) -> i8 {
         self as i8
     }
 }
 
-/// Which values of its type a configuration takes.
+/// The valid values of a setting, within its type.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Valid {
     Any,
     AtLeast(i64),
-    /// Any number but 0; a negative one is no limit.
+    /// Any number but 0; a negative one means no limit.
     NotZero,
     Between(i64, i64),
     /// 1 to 9, or -1 for the codec's own default.
@@ -47,22 +47,22 @@ pub enum Valid {
     OffsetReset,
     /// `address:count` pairs.
     Counts,
-    /// `selector=pattern` pairs that choose clients (KIP-714).
+    /// `selector=pattern` pairs that select clients (KIP-714).
     ClientMatch,
 }
 
 /// When a changed broker configuration takes effect (KIP-226).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UpdateMode {
-    /// At the next start.
+    /// After a restart.
     ReadOnly,
-    /// At once, set for one broker.
+    /// Dynamically, per broker.
     PerBroker,
-    /// At once, set for one broker or for all.
+    /// Dynamically, per broker or cluster-wide.
     ClusterWide,
 }
 
-/// Whether this version does what the configuration asks.
+/// Whether this release implements the setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     Active,
@@ -86,9 +86,9 @@ pub struct Definition {
     pub mode: UpdateMode,
     pub status: Status,
     pub doc: &'static str,
-    /// Not described to clients, as Kafka does not.
+    /// Omitted from DescribeConfigs, as in Kafka.
     pub internal: bool,
-    /// It is a list that has an element where it is given at all.
+    /// A list that must not be empty if it is set.
     needs_element: bool,
 }
 
@@ -169,20 +169,20 @@ impl Definition {
         self
     }
 
-    /// The value where nothing is set: Kafka's, or ours where `OUR_DEFAULTS` says so.
+    /// The default from `OUR_DEFAULTS`, or else Kafka's.
     #[must_use]
     pub fn default(&self) -> Option<&'static str> {
         let ours = super::OUR_DEFAULTS.iter().find(|ours| ours.name == self.name);
         Some(ours.map_or(self.kafka_default, |ours| ours.value)).filter(|value| *value != NULL)
     }
 
-    /// Its value is a secret, so it is never described.
+    /// Whether the value is a secret, which DescribeConfigs never returns.
     #[must_use]
     pub fn is_sensitive(&self) -> bool {
         self.kind == Kind::Password
     }
 
-    /// Reads a value that somebody gives now. Stricter than `parse`, which also takes what an earlier version stored.
+    /// Parses a new value. Stricter than `parse`, which also accepts what an earlier release stored.
     pub fn accept(&self, given: &str) -> Result<Value, String> {
         if self.kind == Kind::List {
             let is_empty = given.trim().is_empty();
@@ -197,7 +197,7 @@ impl Definition {
         self.parse(given)
     }
 
-    /// Reads and validates a value; the error is a sentence for the user, in Kafka's words.
+    /// Parses and validates a value. The error is a message for the user, in Kafka's wording.
     pub fn parse(&self, given: &str) -> Result<Value, String> {
         let given = given.trim();
         let value = match self.kind {
@@ -215,7 +215,7 @@ impl Definition {
         Ok(value)
     }
 
-    /// A value as Kafka tells it, whatever way it was typed: `false` for `FALSE`, `1.0` for `1`.
+    /// Normalizes a value as Kafka reports it: `false` for `FALSE`, `1.0` for `1`.
     pub(super) fn canonical(&self, given: &Text) -> Text {
         match self.parse(given) {
             Ok(Value::Boolean(value)) => Text::from_static(if value { "true" } else { "false" }),
@@ -227,7 +227,7 @@ impl Definition {
     }
 
     fn number<T: std::str::FromStr>(&self, given: &str) -> Result<T, String> {
-        // Kafka's word for the type is its name in capitals.
+        // Kafka's name for the type is the variant's name in upper case.
         let kind = format!("{:?}", self.kind).to_uppercase();
         given.parse().map_err(|_| self.refuse(given, &format!("Not a number of type {kind}")))
     }
@@ -298,7 +298,7 @@ impl Definition {
     }
 }
 
-/// A number as Java writes it.
+/// Formats a number as Java's `Double.toString` does.
 fn java_double(value: f64) -> String {
     let size = value.abs();
     if size == 0.0 || (1e-3..1e7).contains(&size) {
@@ -316,7 +316,7 @@ pub(crate) fn split(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|word| !word.is_empty())
 }
 
-/// As `split`, each element once.
+/// Like `split`, without duplicates.
 fn elements(list: &str) -> Vec<Text> {
     let mut elements: Vec<Text> = Vec::new();
     for word in split(list) {
@@ -341,7 +341,7 @@ fn is_count(pair: &str) -> bool {
     })
 }
 
-/// A value after it was read by its type.
+/// A parsed value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     Boolean(bool),
@@ -351,8 +351,8 @@ pub enum Value {
     List(Vec<Text>),
 }
 
-/// What a value is where its type is known; another type panics: names are written in code, so the first test that comes
-/// by finds it.
+/// Defines typed accessors. They panic on another type: setting names are literals in the code, so any test that
+/// reaches the call finds the mistake.
 macro_rules! typed {
     ($($name:ident: $kind:ident => $plain:ty, $word:literal;)*) => {
         impl Value {

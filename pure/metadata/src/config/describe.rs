@@ -10,14 +10,14 @@ use types::{ErrorCode, Text};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigEntry {
     pub name: Text,
-    /// Absent where there is no value, and where it is a secret.
+    /// `None` if the setting is unset or sensitive.
     pub value: Option<Text>,
     pub source: Source,
     pub read_only: bool,
     pub sensitive: bool,
     pub kind: Kind,
     pub documentation: &'static str,
-    /// Everything that could decide, strongest first; the first one does.
+    /// All sources of the value in order of precedence. The first is effective.
     pub synonyms: Vec<Synonym>,
 }
 
@@ -28,8 +28,8 @@ pub struct Synonym {
     pub source: Source,
 }
 
-/// The configurations of a resource; of those named, where names are given. `settings` are those of the broker that
-/// answers, under its dynamic configurations.
+/// Describes the configs of a resource, or only those in `names`. `settings` are those of the responding broker, with
+/// its dynamic configs applied.
 pub fn describe(
     resource: &Resource,
     image: &Image,
@@ -52,7 +52,7 @@ pub fn describe(
     let mut prefixed = if resource.kind == ResourceKind::Broker { listener_entries(settings) } else { Vec::new() };
     prefixed.retain(|entry| names.is_none_or(|names| names.contains(&entry.name)));
     let entries = entries.chain(prefixed);
-    // For all brokers together, only what was set for them is described.
+    // The cluster-wide default resource lists only the configs that were set on it.
     let all_brokers = resource.kind == ResourceKind::Broker && resource.name.is_empty();
     Ok(entries.filter(|entry| !all_brokers || entry.source == Source::DynamicDefaultBroker).collect())
 }
@@ -70,7 +70,7 @@ fn check(resource: &Resource, image: &Image, settings: &Settings) -> Result<(), 
         ResourceKind::Broker if !name.is_empty() && name.parse() != Ok(own) => {
             format!("Unexpected broker id, expected {own} or empty string, but received {name}")
         }
-        // What there is only the broker itself knows.
+        // Only the broker itself knows its loggers.
         ResourceKind::BrokerLogger if name.parse() != Ok(own) => {
             "The name of a broker logger resource must be the id of the broker that receives the request".to_owned()
         }
@@ -83,54 +83,54 @@ fn check(resource: &Resource, image: &Image, settings: &Settings) -> Result<(), 
     Err(Refused::new(ErrorCode::INVALID_REQUEST, message))
 }
 
-/// The values of a topic as creation answers them: described without synonyms.
+/// A topic's configs for the CreateTopics response, which omits synonyms.
 pub(crate) fn topic_entries(settings: &Settings, set: &Overrides) -> Vec<ConfigEntry> {
     let described = definitions(ResourceKind::Topic).filter(|definition| !definition.internal);
     described.map(|definition| topic_entry(settings, set, definition)).collect()
 }
 
 fn topic_entry(settings: &Settings, set: &Overrides, definition: &Definition) -> ConfigEntry {
-    let names = topic::synonyms(definition.name).iter().map(|beside| beside.name);
-    let beside = topic::synonym_values(settings, &names.collect::<Vec<_>>());
+    let names = topic::synonyms(definition.name).iter().map(|fallbacks| fallbacks.name);
+    let fallbacks = topic::synonym_values(settings, &names.collect::<Vec<_>>());
     let value = topic::effective_text(settings, set, definition).map(|value| definition.canonical(&value));
-    ConfigEntry { value, ..dynamic_entry(set, definition, Source::DynamicTopic, beside) }
+    ConfigEntry { value, ..dynamic_entry(set, definition, Source::DynamicTopic, fallbacks) }
 }
 
 fn group_entry(settings: &Settings, set: &Overrides, definition: &Definition) -> ConfigEntry {
     let broker =
         definitions(ResourceKind::Broker).find(|broker| broker.name.strip_prefix("group.") == Some(definition.name));
     let own_default = || definition.default().map(|value| (definition.name, Source::Default, Text::from_static(value)));
-    let beside = match broker {
+    let fallbacks = match broker {
         Some(broker) => topic::synonym_values(settings, &[broker.name]),
         None => own_default().into_iter().collect(),
     };
-    dynamic_entry(set, definition, Source::Group, beside)
+    dynamic_entry(set, definition, Source::Group, fallbacks)
 }
 
-/// An entry whose own value, if it is set, wins over the values beside it. Where none of them is there its default counts,
-/// which is no synonym.
+/// An entry whose own value, if set, overrides its synonyms. Without either, the default applies, and is not listed as
+/// a synonym.
 fn dynamic_entry(
     set: &Overrides,
     definition: &Definition,
     source: Source,
-    beside: Vec<(&'static str, Source, Text)>,
+    fallbacks: Vec<(&'static str, Source, Text)>,
 ) -> ConfigEntry {
     let own = set.get(definition.name).map(|value| (definition.name, source, definition.canonical(value)));
-    let decides: Vec<_> = own.into_iter().chain(beside).collect();
-    let default = definition.default().filter(|_| decides.is_empty()).map(Text::from_static);
-    let entry = entry(definition, false, decides);
+    let sources: Vec<_> = own.into_iter().chain(fallbacks).collect();
+    let default = definition.default().filter(|_| sources.is_empty()).map(Text::from_static);
+    let entry = entry(definition, false, sources);
     ConfigEntry { value: entry.value.or(default), ..entry }
 }
 
 fn broker_entry(settings: &Settings, resource: &Resource, definition: &Definition) -> ConfigEntry {
-    let mut decides = topic::synonym_values(settings, &topic::broker_synonyms(definition.name));
+    let mut sources = topic::synonym_values(settings, &topic::broker_synonyms(definition.name));
     if resource.name.is_empty() {
-        decides.retain(|(_, source, _)| *source == Source::DynamicDefaultBroker);
+        sources.retain(|(_, source, _)| *source == Source::DynamicDefaultBroker);
     }
-    // The value is its own; the names beside it only say what would decide in its stead.
+    // The value is the setting's own; its synonyms only show the fallbacks.
     let value = settings.effective_text(definition).map(|value| definition.canonical(&value));
-    decides.retain(|_| value.is_some());
-    let entry = entry(definition, definition.mode == UpdateMode::ReadOnly, decides);
+    sources.retain(|_| value.is_some());
+    let entry = entry(definition, definition.mode == UpdateMode::ReadOnly, sources);
     if resource.name.is_empty() {
         return entry;
     }
@@ -143,20 +143,20 @@ fn listener_entries(settings: &Settings) -> Vec<ConfigEntry> {
     let described = |name: &Text| {
         let definition = listener::definition(ResourceKind::Broker, name)?;
         let own = settings.listener_values().filter(|(_, own, _)| *own == name);
-        let mut decides: Vec<_> = own.map(|(source, _, value)| (definition.name, source, value.clone())).collect();
-        let count = decides.len();
-        decides.extend(topic::synonym_values(settings, &[definition.name]));
-        let mut entry = entry(definition, definition.mode == UpdateMode::ReadOnly, decides);
+        let mut sources: Vec<_> = own.map(|(source, _, value)| (definition.name, source, value.clone())).collect();
+        let count = sources.len();
+        sources.extend(topic::synonym_values(settings, &[definition.name]));
+        let mut entry = entry(definition, definition.mode == UpdateMode::ReadOnly, sources);
         entry.synonyms[..count].iter_mut().for_each(|synonym| synonym.name = name.clone());
         Some(ConfigEntry { name: name.clone(), ..entry })
     };
     names.into_iter().filter_map(described).collect()
 }
 
-fn entry(definition: &Definition, read_only: bool, decides: Vec<(&'static str, Source, Text)>) -> ConfigEntry {
+fn entry(definition: &Definition, read_only: bool, sources: Vec<(&'static str, Source, Text)>) -> ConfigEntry {
     let sensitive = definition.is_sensitive();
     let shown = |value: Text| (!sensitive).then_some(value);
-    let synonyms: Vec<_> = decides
+    let synonyms: Vec<_> = sources
         .into_iter()
         .map(|(name, source, value)| Synonym { name: Text::from_static(name), value: shown(value), source })
         .collect();

@@ -27,7 +27,7 @@ pub use throttled::ThrottledReplicas;
 pub use topic::{CleanupPolicy, Compression, TopicConfig};
 pub use validate::{Operation, alter, check_consistency, replace, validate};
 
-/// Where the cluster's metadata is. A broker cannot start with it: it is the cluster's.
+/// Selects the metadata store. It is cluster-wide only, and cannot be a static broker setting.
 pub const METADATA_HOME: &str = "vltava.metadata.home";
 
 /// A default that differs from Kafka's, and why.
@@ -78,13 +78,13 @@ pub fn find(kind: ResourceKind, name: &str) -> Option<&'static Definition> {
     definitions(kind).find(|known| known.name == name)
 }
 
-/// Why a name that Kafka's files of settings have is no setting here, where it is one of those.
+/// If `name` occurs in Kafka properties files but is not a broker setting here, the reason why.
 #[must_use]
 pub fn foreign(name: &str) -> Option<&'static str> {
     table::NON_BROKER.iter().find(|(_, names)| names.contains(&name)).map(|(why, _)| *why)
 }
 
-/// The known name that a user most likely meant: the one fewest edits away, if those are few for its length.
+/// The known name with the smallest edit distance, if that is small relative to the length of `name`.
 #[must_use]
 pub fn nearest(kind: ResourceKind, name: &str) -> Option<&'static str> {
     let close = definitions(kind).filter(|known| known.name.len().abs_diff(name.len()) <= name.len() / 3 + 1);

@@ -106,7 +106,7 @@ fn update_mode(known: &Definition, of: ResourceKind) -> &'static str {
 }
 
 #[test]
-fn the_reference_is_what_the_tables_say() {
+fn the_reference_matches_the_definitions() {
     let mut page = HEAD.to_owned();
     for (title, of, is_active) in PARTS {
         // Vltava's own topic configs are internal only so that DescribeConfigs lists the same ones as Kafka.

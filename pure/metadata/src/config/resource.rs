@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use types::Text;
 
-/// Values that were set for one resource, by name.
+/// The dynamic configs of one resource, by name.
 pub type Overrides = BTreeMap<Text, Text>;
 
-/// Kinds of resources, as the wire and ConfigRecord number them.
+/// Config resource types, with the codes of the wire protocol and `ConfigRecord`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(i8)]
 pub enum ResourceKind {
@@ -37,7 +37,7 @@ impl ResourceKind {
     }
 }
 
-/// One topic, broker, group or subscription. The broker of the empty name stands for all brokers.
+/// One topic, broker, group or subscription. A broker with an empty name is the cluster-wide default.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Resource {
     pub kind: ResourceKind,
@@ -56,7 +56,7 @@ impl Resource {
     }
 }
 
-/// Where a value came from, as DescribeConfigs numbers it.
+/// The source of a value, with the codes of DescribeConfigs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(i8)]
 pub enum Source {

@@ -7,11 +7,11 @@ use crate::image::Image;
 use std::collections::BTreeMap;
 use types::{HashMap, NodeId, Text};
 
-/// The order in which values win.
+/// In order of precedence.
 const LAYERS: [Source; 3] = [Source::DynamicBroker, Source::DynamicDefaultBroker, Source::StaticBroker];
 
-/// Validated settings. A getter of a name that is not in the registry, or of another type, panics: names are written
-/// in code, so the first test that comes by finds it.
+/// Validated settings. A getter panics on an unknown name or the wrong type: names are literals in the code, so any
+/// test that reaches the call finds the mistake.
 #[derive(Clone, Debug)]
 pub struct Settings {
     layers: [BTreeMap<&'static str, Text>; 3],
@@ -32,8 +32,8 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Takes what the operator gave; later values of a name win. The error lists every problem, each a sentence that
-    /// names the setting.
+    /// Parses static settings; the last value of a name wins. The error lists every problem, each with the name of its
+    /// setting.
     pub fn read<'a>(given: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Settings, Vec<String>> {
         let mut settings = Settings::default();
         let mut problems = Vec::new();
@@ -46,14 +46,14 @@ impl Settings {
                 },
             }
         }
-        settings.name_both_ways();
+        settings.sync_node_id_synonyms();
         settings.resolve();
         problems.extend(consistency::problems(&settings));
         if problems.is_empty() { Ok(settings) } else { Err(problems) }
     }
 
-    /// `node.id` and `broker.id` are one setting: who gives one of them is told both.
-    fn name_both_ways(&mut self) {
+    /// `node.id` and `broker.id` are synonyms: setting one sets the other.
+    fn sync_node_id_synonyms(&mut self) {
         let [_, _, given] = &mut self.layers;
         for (name, other) in [("node.id", "broker.id"), ("broker.id", "node.id")] {
             if let Some(value) = given.get(name).filter(|value| !value.starts_with('-')).cloned() {
@@ -62,7 +62,7 @@ impl Settings {
         }
     }
 
-    /// The same settings under the dynamic configurations of `image`.
+    /// The same settings with the dynamic configs of `image` applied.
     #[must_use]
     pub fn with_dynamic(&self, image: &Image) -> Settings {
         let mut settings = self.clone();
@@ -106,7 +106,7 @@ impl Settings {
         self
     }
 
-    /// The values that have a listener prefix, strongest first.
+    /// The values that have a listener prefix, in order of precedence.
     pub(super) fn listener_values(&self) -> impl Iterator<Item = (Source, &Text, &Text)> {
         let layers = LAYERS.into_iter().zip(&self.of_listeners);
         layers.flat_map(|(source, values)| values.iter().map(move |(name, value)| (source, name, value)))
@@ -124,15 +124,14 @@ impl Settings {
         found.map(|(name, value)| (name, value.clone())).collect()
     }
 
-    /// The first problem that these settings would have, and have not yet, once a broker's dynamic configurations, or those
-    /// of all brokers, are `values`.
+    /// The first new inconsistency that would result from setting the dynamic configs of `resource` to `values`.
     pub(super) fn problem_after(&self, resource: &Resource, values: &Overrides) -> Option<String> {
         let next = self.with_overrides(resource, values);
         let before = consistency::dynamic_problems(self);
         consistency::dynamic_problems(&next).into_iter().find(|problem| !before.contains(problem))
     }
 
-    /// What was given and has no effect, with the reason: to be said once at the start.
+    /// The static settings that have no effect, with the reason, to be logged once at startup.
     pub fn inactive(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
         let inactive = self.layers[2].keys().filter_map(|name| match find(ResourceKind::Broker, name)?.status {
             Status::Active => None,
@@ -141,16 +140,16 @@ impl Settings {
         inactive.chain(self.custom_assignors())
     }
 
-    /// What this node was given for a setting, and what counts, where that was set for the cluster and is another value.
+    /// The static and the effective value of a setting, if a dynamic config overrides it with a different value.
     #[must_use]
     pub fn overruled(&self, name: &str) -> Option<(Text, Text)> {
         let definition = find(ResourceKind::Broker, name)?;
         let given = self.layers[2].get(definition.name)?;
-        let counts = self.effective_text(definition)?;
-        (counts != *given).then(|| (given.clone(), counts))
+        let effective = self.effective_text(definition)?;
+        (effective != *given).then(|| (given.clone(), effective))
     }
 
-    /// The number of this node: `node.id`, or `broker.id` as it was called before.
+    /// `node.id`, or its older synonym `broker.id`.
     #[must_use]
     pub fn node_id(&self) -> NodeId {
         let old = self.i64("broker.id");
@@ -158,7 +157,7 @@ impl Settings {
         NodeId(i32::try_from(id).expect("validated as INT"))
     }
 
-    /// Whether anything but the default decides.
+    /// Whether the setting has a static or dynamic value.
     #[must_use]
     pub fn is_set(&self, name: &str) -> bool {
         self.layers.iter().any(|layer| layer.contains_key(name))
@@ -190,13 +189,13 @@ impl Settings {
         Some(self.optional(name)?.text(name))
     }
 
-    /// The value that decides, as it was given.
+    /// The effective value, unparsed.
     #[must_use]
     pub fn shown(&self, name: &str) -> Option<Text> {
         self.effective_text(find(ResourceKind::Broker, name)?)
     }
 
-    /// The elements of a list; none where it is unset.
+    /// The elements of a list; empty if it is unset.
     #[must_use]
     pub fn list(&self, name: &str) -> &[Text] {
         self.optional(name).map_or(&[], |value| value.list(name))
@@ -210,7 +209,7 @@ impl Settings {
         self.effective.get(name).unwrap_or_else(|| panic!("no configuration is called {name}")).as_ref()
     }
 
-    /// Every value of a name, strongest first, with the default last.
+    /// All values of a setting in order of precedence, ending with the default.
     pub(super) fn sources(&self, definition: &Definition) -> Vec<(Source, Text)> {
         let set = LAYERS.iter().zip(&self.layers);
         let mut found: Vec<_> =
@@ -219,7 +218,7 @@ impl Settings {
         found
     }
 
-    /// The text of the value that decides.
+    /// The effective value, unparsed.
     pub(super) fn effective_text(&self, definition: &Definition) -> Option<Text> {
         self.sources(definition).into_iter().next().map(|(_, value)| value)
     }
@@ -236,12 +235,12 @@ impl Settings {
 
 fn unknown(name: &str) -> String {
     match nearest(ResourceKind::Broker, name) {
-        Some(meant) => format!("unknown setting {name}; did you mean {meant}?"),
+        Some(suggestion) => format!("unknown setting {name}; did you mean {suggestion}?"),
         None => format!("unknown setting {name}"),
     }
 }
 
-/// Those dynamic values that this version knows, finds valid and lets change; another version may have written others.
+/// The values that this release knows, finds valid and allows to be dynamic. Another release may have stored others.
 fn known(overrides: Option<&Overrides>) -> BTreeMap<&'static str, Text> {
     let given = overrides.into_iter().flatten();
     let valid = given.filter_map(|(name, value)| {

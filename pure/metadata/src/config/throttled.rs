@@ -13,11 +13,11 @@ pub enum ThrottledReplicas {
 }
 
 impl ThrottledReplicas {
-    /// What was set for a topic under `name`: `*`, or `partition:broker` pairs.
+    /// Parses the topic config `name`: `*`, or `partition:broker` pairs.
     #[must_use]
     pub fn of(set: &Overrides, name: &str) -> ThrottledReplicas {
         let definition = find(ResourceKind::Topic, name).expect("names are written in code");
-        // What another version wrote and this one finds invalid counts as not set.
+        // An invalid value, stored by another release, counts as unset.
         let Some(Ok(Value::List(words))) = set.get(name).map(|text| definition.parse(text)) else {
             return ThrottledReplicas::None;
         };

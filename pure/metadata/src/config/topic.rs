@@ -7,12 +7,12 @@ use types::Text;
 /// The broker setting that provides a topic setting's default.
 pub(super) struct BrokerSynonym {
     pub name: &'static str,
-    /// Milliseconds of its unit, where it is a time of which a negative one means "for ever".
+    /// Milliseconds per unit, for a duration whose negative values mean no limit.
     unit_ms: Option<i64>,
 }
 
 impl BrokerSynonym {
-    /// In the unit of the topic configuration.
+    /// Converts a value to the unit of the topic config.
     fn convert(&self, value: i64) -> i64 {
         match self.unit_ms {
             None => value,
@@ -35,7 +35,7 @@ const fn hours(name: &'static str) -> BrokerSynonym {
     BrokerSynonym { name, unit_ms: Some(3_600_000) }
 }
 
-/// Which broker settings decide where a topic configuration is not set; the first that has a value wins.
+/// The broker settings that an unset topic config falls back to. The first that has a value wins.
 const SYNONYMS: &[(&str, &[BrokerSynonym])] = &[
     ("cleanup.policy", &[same("log.cleanup.policy")]),
     ("compression.gzip.level", &[same("compression.gzip.level")]),
@@ -83,7 +83,7 @@ pub(super) fn of_broker_setting(name: &str) -> Option<&'static str> {
     SYNONYMS.iter().find(|(_, synonyms)| synonyms.iter().any(|synonym| synonym.name == name)).map(|(topic, _)| *topic)
 }
 
-/// The broker settings that decide where this one is not set, strongest first and itself before them.
+/// `name`, followed by the broker settings that it falls back to, in order of precedence.
 pub(super) fn broker_synonyms(name: &'static str) -> Vec<&'static str> {
     let families = SYNONYMS.iter().map(|(_, beside)| *beside).filter(|beside| beside.len() > 1);
     let family = families.into_iter().find(|beside| beside.iter().any(|member| member.name == name));
@@ -112,7 +112,7 @@ fn default_text(settings: &Settings, definition: &Definition) -> Option<Text> {
     })
 }
 
-/// Every value beside a topic configuration, strongest first: by source, then by name.
+/// All values of the broker settings `names`, ordered by the precedence of their source, then as in `names`.
 pub(super) fn synonym_values(settings: &Settings, names: &[&'static str]) -> Vec<(&'static str, Source, Text)> {
     let mut found: Vec<_> = names
         .iter()
@@ -123,17 +123,17 @@ pub(super) fn synonym_values(settings: &Settings, names: &[&'static str]) -> Vec
     found
 }
 
-/// What becomes of old records.
+/// `cleanup.policy`
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CleanupPolicy {
     pub delete: bool,
     pub compact: bool,
 }
 
-/// How batches are stored.
+/// `compression.type`, with the codec's level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
-    /// As the producer sent them.
+    /// Keeps the producer's codec.
     Producer,
     Uncompressed,
     Gzip {
@@ -148,7 +148,7 @@ pub enum Compression {
     },
 }
 
-/// A topic's configuration: each of its values beside where it is read from.
+/// Defines the config struct, with the expression that reads each field.
 macro_rules! topic_config {
     ($(#[$about:meta])* pub struct $name:ident { $($(#[$what:meta])* pub $field:ident: $type:ty = $read:expr,)* }) => {
         $(#[$about])*
@@ -157,7 +157,7 @@ macro_rules! topic_config {
         }
 
         impl $name {
-            /// The values under `settings` where `set` was set for the topic.
+            /// Resolves the topic's overrides `set` against the broker's `settings`.
             #[must_use]
             pub fn effective(settings: &Settings, set: &Overrides) -> $name {
                 $(let $field: fn(&Values<'_>) -> $type = $read;)*
@@ -186,7 +186,7 @@ topic_config! {
         pub max_message_bytes: i32 = |values| values.i32("max.message.bytes"),
         pub message_timestamp_after_max_ms: i64 = |values| values.i64("message.timestamp.after.max.ms"),
         pub message_timestamp_before_max_ms: i64 = |values| values.i64("message.timestamp.before.max.ms"),
-        /// LogAppendTime in place of CreateTime.
+        /// `LogAppendTime` instead of `CreateTime`.
         pub log_append_time: bool = |values| values.text("message.timestamp.type") == "LogAppendTime",
         pub min_cleanable_dirty_ratio: f64 = |values| values.f64("min.cleanable.dirty.ratio"),
         pub min_compaction_lag_ms: i64 = |values| values.i64("min.compaction.lag.ms"),
@@ -230,13 +230,13 @@ impl TopicConfig {
         limits.into_iter().filter(|limit| limit.local != -2)
     }
 
-    /// `effective` of this value alone.
+    /// Like `effective`, for this config only.
     #[must_use]
     pub fn min_insync_replicas(settings: &Settings, set: &Overrides) -> i32 {
         Values { settings, set }.i32("min.insync.replicas")
     }
 
-    /// `effective` of this value alone.
+    /// Like `effective`, for this config only.
     #[must_use]
     pub fn unclean_leader_election(settings: &Settings, set: &Overrides) -> bool {
         Values { settings, set }.boolean("unclean.leader.election.enable")
@@ -251,7 +251,7 @@ struct Values<'a> {
 impl Values<'_> {
     fn optional(&self, name: &str) -> Option<Value> {
         let definition = || find(ResourceKind::Topic, name).expect("the names above are in the registry");
-        // A stored value that this version finds invalid (another version wrote it) counts as not set.
+        // An invalid value, stored by another release, counts as unset.
         if let Some(value) = self.set.get(name).and_then(|text| definition().parse(text).ok()) {
             return Some(value);
         }

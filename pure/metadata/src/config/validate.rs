@@ -6,19 +6,19 @@ use crate::api_error::refuse;
 use crate::{GroupProtocol, Refused, remote_storage};
 use types::{ErrorCode, Text};
 
-/// One step of IncrementalAlterConfigs on one name.
+/// An IncrementalAlterConfigs operation on one config.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
     Set(Text),
-    /// Back to the default.
+    /// Reverts to the default.
     Delete,
-    /// Adds the elements that a list does not hold yet.
+    /// Adds the elements that the list does not contain yet.
     Append(Text),
     Subtract(Text),
 }
 
 impl Operation {
-    /// Reads the operation as the wire carries it.
+    /// Converts the wire representation.
     pub fn read(code: i8, name: &str, value: Option<Text>) -> Result<Operation, Refused> {
         let value = || value.ok_or_else(|| null_value(name));
         match code {
@@ -41,13 +41,13 @@ pub fn alter(
     refuse_duplicates(operations.iter().map(|(name, _)| name))?;
     let mut values = current.clone();
     for (name, operation) in operations {
-        // What is not set may be unset, whatever it is.
+        // Any name may be deleted, even an unknown or unset one.
         if *operation == Operation::Delete {
             values.remove(name);
             continue;
         }
         let definition = known(resource, name)?;
-        // A request's text is a slice of the request: what is kept gets its own buffer.
+        // These strings are slices of the request's buffer, so stored ones are copied.
         match operation {
             Operation::Set(value) => drop(values.insert(name.detached(), Text::from(value.trim()))),
             Operation::Delete => (),
@@ -71,10 +71,10 @@ pub fn alter(
     Ok(values)
 }
 
-/// The values of a resource after AlterConfigs, which drops what it does not name.
+/// The configs of a resource after AlterConfigs, which removes those that it does not list.
 pub fn replace(settings: &Settings, resource: &Resource, given: &[(Text, Option<Text>)]) -> Result<Overrides, Refused> {
     refuse_duplicates(given.iter().map(|(name, _)| name))?;
-    // What a request cannot say is refused before what it says is looked at.
+    // Null values are rejected before names and values are validated.
     if let Some((name, _)) = given.iter().find(|(_, value)| value.is_none()) {
         return Err(null_value(name));
     }
@@ -88,7 +88,7 @@ pub fn replace(settings: &Settings, resource: &Resource, given: &[(Text, Option<
     Ok(values)
 }
 
-/// Longest value in bytes: what old versions of DescribeConfigs can carry.
+/// The longest string that old versions of DescribeConfigs can carry.
 const VALUE_BYTES_MAX: usize = 32_767;
 
 /// Checks all values that a resource would have.
@@ -106,7 +106,7 @@ pub fn validate(settings: &Settings, resource: &Resource, values: &Overrides) ->
     }
 }
 
-/// What does not fit with the other settings of this broker; another one's are known to itself alone.
+/// Checks consistency only with this broker's own settings: the static settings of other brokers are unknown here.
 fn validate_broker(settings: &Settings, resource: &Resource, values: &Overrides) -> Result<(), Refused> {
     for (name, value) in values {
         if listener::is_limit(name) && value.parse() == Ok(0) {
@@ -130,7 +130,7 @@ pub fn check_consistency(settings: &Settings, resource: &Resource, values: &Over
     }
 }
 
-/// What Kafka calls a value that its type or its range forbids.
+/// Kafka's error code for a value of the wrong type or out of range.
 fn invalid_value(kind: ResourceKind, name: &str) -> ErrorCode {
     match kind {
         ResourceKind::ClientMetrics if name == "match" => ErrorCode::INVALID_CONFIG,
@@ -204,7 +204,7 @@ fn known(resource: &Resource, name: &str) -> Result<&'static Definition, Refused
     })
 }
 
-/// Broker configurations change at run time only where Kafka says so.
+/// Rejects broker configs whose update mode does not allow this dynamic change.
 fn check_dynamic<'a>(resource: &Resource, names: impl Iterator<Item = &'a Text>) -> Result<(), Refused> {
     if resource.kind != ResourceKind::Broker {
         return Ok(());
@@ -251,7 +251,7 @@ fn default_text(settings: &Settings, resource: &Resource, definition: &Definitio
     }
 }
 
-/// A gap in what is appended stays one, and is refused with the list that comes of it.
+/// An appended empty element is kept, so that validation rejects the resulting list.
 fn change_list(base: &str, change: &str, append: bool) -> String {
     let mut words: Vec<&str> = split(base).collect();
     for word in change.split(',').map(str::trim) {

@@ -11,7 +11,7 @@ use types::{Rng, Text, Uuid, limits};
 /// 4.4-IV1, the first `metadata.version` whose brokers all match CIDR ranges.
 const CIDR_SINCE: i16 = 32;
 
-/// One that says what another says already is there, and makes no record.
+/// A duplicate of an existing ACL succeeds without a record.
 pub(super) fn create(image: &Image, acls: &[Acl], rng: &mut Rng) -> (Vec<Record>, Vec<Result<(), Refused>>) {
     let (mut records, mut new) = (Vec::new(), BTreeSet::new());
     let mut one = |acl: &Acl| {
@@ -31,7 +31,7 @@ pub(super) fn create(image: &Image, acls: &[Acl], rng: &mut Rng) -> (Vec<Record>
     (records, results)
 }
 
-/// All that a rule says.
+/// All fields of an ACL except its id.
 fn content(acl: &Acl) -> ([i8; 4], [Text; 3]) {
     let codes = [acl.resource_type, acl.pattern_type, acl.operation, acl.permission_type];
     (codes, [acl.resource_name.clone(), acl.principal.clone(), acl.host.clone()])
@@ -73,21 +73,21 @@ fn validate_range(image: &Image, host: &str) -> Result<(), Refused> {
     Ok(())
 }
 
-/// For each filter what it removes. Two that name the same rule both say so.
+/// Returns the ACLs that each filter deletes. An ACL that matches several filters is listed for each.
 pub(super) fn delete(image: &Image, filters: &[Filter]) -> (Vec<Record>, Vec<Result<Vec<Acl>, Refused>>) {
-    let mut gone = BTreeSet::new();
+    let mut deleted = BTreeSet::new();
     let mut one = |filter: &Filter| {
         let found: Vec<Acl> = image.rules().matching(filter).cloned().collect();
-        let more = found.iter().filter(|acl| !gone.contains(&acl.id)).count();
-        if gone.len() + more > limits::ACLS_PER_REQUEST_MAX {
+        let more = found.iter().filter(|acl| !deleted.contains(&acl.id)).count();
+        if deleted.len() + more > limits::ACLS_PER_REQUEST_MAX {
             return refuse!(POLICY_VIOLATION, "A request may delete at most {} ACLs.", limits::ACLS_PER_REQUEST_MAX);
         }
-        gone.extend(found.iter().map(|acl| acl.id));
+        deleted.extend(found.iter().map(|acl| acl.id));
         Ok(found)
     };
     let results = filters.iter().map(&mut one).collect();
     let remove = |id| RemoveAccessControlEntryRecord { id, ..Default::default() };
-    (gone.into_iter().map(|id| Record::RemoveAccessControlEntry(remove(id))).collect(), results)
+    (deleted.into_iter().map(|id| Record::RemoveAccessControlEntry(remove(id))).collect(), results)
 }
 
 #[cfg(test)]
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_is_there_once_and_goes_once() {
+    fn duplicate_acls_are_created_and_deleted_once() {
         let (mut image, mut rng) = (Image::default(), Rng::new(1));
         let (records, results) = create(&image, &[acl("User:a"), acl("User:a"), acl("User:b")], &mut rng);
         assert_eq!((records.len(), results), (2, vec![Ok(()); 3]));
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_about_nothing_is_refused() {
+    fn invalid_acls_are_rejected() {
         let image = Image::default();
         let wrong = [
             Acl { resource_type: 1, ..acl("User:a") },

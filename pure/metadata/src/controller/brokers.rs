@@ -13,10 +13,10 @@ use crate::upgrade;
 use crate::{GroupProtocol, MetadataVersion, Refused};
 use types::{ErrorCode, NodeId, ProducerId, Text};
 
-/// How many producer ids a broker is given at once.
+/// The size of the producer id block that a broker is allocated.
 pub const PRODUCER_IDS_PER_BLOCK: i32 = 1000;
 
-/// The registration that a broker acts under.
+/// A broker's registration, if `epoch` is its current broker epoch.
 pub(super) fn registered(image: &Image, id: NodeId, epoch: i64) -> Result<&Broker, Refused> {
     let Some(broker) = image.broker(id) else {
         return refuse!(BROKER_ID_NOT_REGISTERED, "Broker {id} is not registered.");
@@ -41,8 +41,8 @@ pub(super) fn allocate_producer_ids(
     Ok((vec![Record::ProducerIds(record)], block))
 }
 
-/// A broker starts. The first one of a cluster finalises its features, and what the cluster must agree on. What the broker's last run leaves behind is
-/// settled first: it leads nothing and is in no ISR until it lives again.
+/// Registers a broker. The cluster's first registration also finalizes the features and cluster-wide configs. The
+/// previous incarnation is cleaned up first: the broker leads nothing and is in no ISR until it is unfenced.
 pub(super) fn register(
     image: &Image,
     settings: &Settings,
@@ -57,7 +57,7 @@ pub(super) fn register(
     }
     let broker = &broker;
     if let Some(previous) = previous.filter(|previous| previous.incarnation == broker.incarnation) {
-        // The same run says again who it is: it goes on as it was.
+        // The same incarnation registers again, and keeps its epoch and state.
         let (fenced, in_controlled_shutdown) = (previous.fenced, previous.in_controlled_shutdown);
         let same = Broker { epoch: previous.epoch, fenced, in_controlled_shutdown, ..broker.clone() };
         return Ok((vec![broker_record(&same)], previous.epoch));
@@ -76,7 +76,7 @@ pub(super) fn register(
     let settings = &settings.with_dynamic(image);
     if broker.is_alive() {
         records.push(broker_record(broker));
-        records.extend(arrive(image, settings, broker, registration.last_stop));
+        records.extend(restart_unfenced(image, settings, broker, registration.last_stop));
     } else {
         records.extend(restart(image, settings, broker, registration.last_stop));
         records.push(broker_record(broker));
@@ -86,8 +86,8 @@ pub(super) fn register(
 
 fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) -> Result<(), Refused> {
     let broker = &registration.broker;
-    let other_run = previous.filter(|previous| previous.incarnation != broker.incarnation);
-    if other_run.is_some_and(|previous| registration.replaces_living && !previous.in_controlled_shutdown) {
+    let other_incarnation = previous.filter(|previous| previous.incarnation != broker.incarnation);
+    if other_incarnation.is_some_and(|previous| registration.replaces_living && !previous.in_controlled_shutdown) {
         let message = format!("Another broker is registered with that broker id: {}.", broker.id);
         return Err(Refused::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
     }
@@ -147,7 +147,7 @@ fn first_features(image: &Image, settings: &Settings, level: i16) -> Vec<Record>
     records.filter(|record| upgrade::check_records(level, std::slice::from_ref(record)).is_ok()).collect()
 }
 
-/// A broker registers fenced: what it led is led by others, and what it lost it no longer counts for.
+/// A broker registers fenced: its leaderships move, and it is no longer eligible for logs that it may have lost.
 fn restart(image: &Image, settings: &Settings, broker: &Broker, last_stop: LastStop) -> Vec<Record> {
     let id = broker.id;
     let was_fenced = image.broker(id).is_none_or(|previous| previous.fenced);
@@ -155,7 +155,9 @@ fn restart(image: &Image, settings: &Settings, broker: &Broker, last_stop: LastS
     walk_broker(
         &rules,
         id,
-        |partition| holds(partition, id) || partition.leader == Some(id) || partition.last_known_elr.contains(&id),
+        |partition| {
+            is_in_isr_or_elr(partition, id) || partition.leader == Some(id) || partition.last_known_elr.contains(&id)
+        },
         |change| {
             note_losses(image, change, broker, last_stop);
             if !was_fenced {
@@ -165,19 +167,19 @@ fn restart(image: &Image, settings: &Settings, broker: &Broker, last_stop: LastS
     )
 }
 
-/// A broker registers and lives at once. It leads what it led before, in a new epoch unless it stopped cleanly:
-/// what the crash cut off its logs must not be confused with what is written now.
-fn arrive(image: &Image, settings: &Settings, broker: &Broker, last_stop: LastStop) -> Vec<Record> {
+/// A broker registers unfenced and keeps its leaderships. After an unclean shutdown it gets a new leader epoch, so that
+/// new records are not confused with those that the crash lost.
+fn restart_unfenced(image: &Image, settings: &Settings, broker: &Broker, last_stop: LastStop) -> Vec<Record> {
     let id = broker.id;
     let rules = Rules::new(image, settings).with(broker);
     let is_settled = |partition: &Partition| {
         last_stop == LastStop::Clean && partition.leader == Some(id) && image.has_directory(broker, partition)
     };
-    let concerns = |partition: &Partition| {
-        let unled = partition.leader.is_none_or(|leader| !rules.is_alive(leader));
-        (unled || partition.replicas.contains(&id)) && !is_settled(partition)
+    let affects = |partition: &Partition| {
+        let leaderless = partition.leader.is_none_or(|leader| !rules.is_alive(leader));
+        (leaderless || partition.replicas.contains(&id)) && !is_settled(partition)
     };
-    walk(&rules, concerns, |change| {
+    walk(&rules, affects, |change| {
         note_losses(image, change, broker, last_stop);
         change.new_epoch = last_stop != LastStop::Clean && change.before().leader == Some(id);
     })
@@ -192,11 +194,11 @@ fn note_losses(image: &Image, change: &mut Change<'_>, broker: &Broker, last_sto
     }
 }
 
-fn holds(partition: &Partition, id: NodeId) -> bool {
+fn is_in_isr_or_elr(partition: &Partition, id: NodeId) -> bool {
     partition.isr.contains(&id) || partition.eligible_leader_replicas.contains(&id)
 }
 
-/// A heartbeat found that a broker may live: it leads what nobody leads and it holds.
+/// Unfences a broker, and elects it for the leaderless partitions that it is eligible for.
 pub(super) fn unfence(image: &Image, settings: &Settings, broker: &Broker) -> Vec<Record> {
     let alive = Broker { fenced: false, ..broker.clone() };
     let rules = Rules::new(image, settings).with(&alive);
@@ -207,7 +209,7 @@ pub(super) fn unfence(image: &Image, settings: &Settings, broker: &Broker) -> Ve
     records
 }
 
-/// A broker is dead: others lead what it led, and it leaves every ISR.
+/// Fences a broker: its leaderships move, and it leaves every ISR.
 pub(super) fn fence(image: &Image, settings: &Settings, broker: &Broker) -> Vec<Record> {
     let mut records = leave(image, settings, broker.id);
     records.push(registration_change(broker, 1, 0));
@@ -225,21 +227,22 @@ pub(super) fn fence_all(image: &Image, settings: &Settings) -> Vec<Record> {
 
 fn leave(image: &Image, settings: &Settings, id: NodeId) -> Vec<Record> {
     let rules = Rules::new(image, settings).without(id);
-    let concerns = |partition: &Partition| partition.isr.contains(&id) || partition.leader == Some(id);
-    walk_broker(&rules, id, concerns, |change| change.leave_isr(id))
+    let affects = |partition: &Partition| partition.isr.contains(&id) || partition.leader == Some(id);
+    walk_broker(&rules, id, affects, |change| change.leave_isr(id))
 }
 
-/// Moves away what others can lead, and leaves ISRs where others remain.
+/// Controlled shutdown: moves the leaderships that another replica can take, and leaves the ISRs that have other
+/// members.
 pub(super) fn hand_over(image: &Image, settings: &Settings, id: NodeId) -> Vec<Record> {
     let rules = Rules::new(image, settings).without(id);
-    let concerns = |partition: &Partition| partition.isr.contains(&id) && partition.isr.len() > 1;
-    walk_broker(&rules, id, concerns, |change| {
+    let affects = |partition: &Partition| partition.isr.contains(&id) && partition.isr.len() > 1;
+    walk_broker(&rules, id, affects, |change| {
         change.stays_led = true;
         change.leave_isr(id);
     })
 }
 
-/// `fenced` and `leaving` are 1 for yes, -1 for no, 0 for "as it is".
+/// `fenced` and `leaving` are 1 to set, -1 to clear and 0 for no change.
 pub(super) fn registration_change(broker: &Broker, fenced: i8, leaving: i8) -> Record {
     Record::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
         broker_id: broker.id.0,

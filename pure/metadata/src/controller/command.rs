@@ -33,7 +33,7 @@ pub enum Command {
     RegisterBroker(Box<Registration>),
     RegisterController(Box<RegisterControllerRecord>),
     Heartbeat(Heartbeat),
-    /// A broker is dead, as far as anybody can tell. Of an older registration than the present one this does nothing.
+    /// Fences a broker that is presumed dead. Ignored if `epoch` is stale.
     FenceBroker {
         broker: NodeId,
         epoch: i64,
@@ -51,7 +51,7 @@ pub enum Command {
     ReportBackups {
         failing: Option<NodeId>,
     },
-    /// The only broker of its cluster stops. What it leads it goes on leading.
+    /// The only broker of a cluster shuts down. It keeps its leaderships.
     Rest {
         broker: NodeId,
         epoch: i64,
@@ -64,14 +64,14 @@ pub enum Command {
         epoch: i64,
         partitions: Vec<IsrChange>,
     },
-    /// None is every partition; the answer then leaves out those that need no election.
+    /// `None` selects all partitions; the reply then omits those that need no election.
     ElectLeaders {
         kind: ElectionKind,
         partitions: Option<Vec<(Text, PartitionIndex)>>,
     },
-    /// Gives partitions back to their preferred leaders, a bounded number at once.
+    /// Moves a bounded number of leaderships back to the preferred replicas.
     BalanceLeaders,
-    /// Looks again for leaders of partitions without one.
+    /// Retries the elections of leaderless partitions.
     RetryElections,
     AlterPartitionReassignments {
         partitions: Vec<Reassignment>,
@@ -85,13 +85,13 @@ pub enum Command {
         updates: Vec<FeatureUpdate>,
         validate_only: bool,
     },
-    /// Where a broker keeps replicas: the directory of each.
+    /// Reports the log directory of each replica on a broker.
     AssignReplicasToDirs {
         broker: NodeId,
         epoch: i64,
         assignments: Vec<(TopicPartition, Uuid)>,
     },
-    /// Their ids are given here.
+    /// The controller assigns the ids.
     CreateAcls {
         acls: Vec<Acl>,
     },
@@ -101,7 +101,7 @@ pub enum Command {
     AlterPasswords {
         changes: Vec<PasswordChange>,
     },
-    /// A delegation token is new, or ends at another time.
+    /// Creates a delegation token, or changes its expiry time.
     SetToken(Box<DelegationTokenRecord>),
     RemoveTokens {
         ids: Vec<Text>,
@@ -122,12 +122,12 @@ pub struct NewTopic {
     pub replication_factor: i16,
     pub assignments: Vec<(PartitionIndex, Vec<NodeId>)>,
     pub configs: Vec<(Text, Option<Text>)>,
-    /// Refused while fewer brokers live than there are to be replicas; else fenced ones make up the number.
+    /// Fails if there are fewer unfenced brokers than replicas, instead of using fenced ones.
     pub living_only: bool,
 }
 
 impl NewTopic {
-    /// Nothing is said of it but its name.
+    /// Whether only the name is specified.
     #[must_use]
     pub fn is_shapeless(&self) -> bool {
         self.partitions == -1 && self.replication_factor == -1 && self.assignments.is_empty() && self.configs.is_empty()
@@ -145,20 +145,20 @@ pub struct TopicName {
 #[derive(Clone, Debug)]
 pub struct NewPartitions {
     pub topic: Text,
-    /// How many there are to be in all.
+    /// The new total number of partitions.
     pub count: i32,
-    /// Replicas of each added partition, where the client chooses them.
+    /// The replicas of each added partition, for a manual assignment.
     pub assignments: Option<Vec<Vec<NodeId>>>,
 }
 
 /// A change of one resource's configurations.
 #[derive(Clone, Debug)]
 pub enum ConfigChange {
-    /// AlterConfigs: what is not named returns to its default.
+    /// AlterConfigs: configs that are not listed revert to their defaults.
     Replace(Vec<(Text, Option<Text>)>),
     /// IncrementalAlterConfigs.
     Incremental(Vec<(Text, Operation)>),
-    /// A change that the request itself got wrong.
+    /// The change was already rejected while parsing the request.
     Refused(Refused),
 }
 
@@ -171,14 +171,14 @@ pub struct CreatedTopic {
     pub configs: Vec<ConfigEntry>,
 }
 
-/// How a broker's last run ended, the worst last.
+/// How a broker last shut down, in increasing order of severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LastStop {
-    /// It wrote everything out.
+    /// All data was flushed.
     Clean,
-    /// The process died; the operating system kept what it wrote.
+    /// The process died, but its writes survived in the page cache.
     Killed,
-    /// The machine died: the ends of its logs may be gone.
+    /// The machine went down, so unflushed log tails may be lost.
     PowerLost,
 }
 
@@ -192,11 +192,11 @@ impl LastStop {
     }
 }
 
-/// A broker that starts.
+/// A broker's registration request.
 #[derive(Clone, Debug)]
 pub struct Registration {
-    /// Its epoch is the offset that the first of the decision's records will have. In a cluster it starts fenced and a
-    /// heartbeat unfences it. The lone node of its cluster starts unfenced, and leads at once what it can.
+    /// Its epoch is the offset of the decision's first record. It starts fenced until a heartbeat unfences it, except
+    /// in a single-node cluster, where it starts unfenced and leads immediately.
     pub broker: Broker,
     pub last_stop: LastStop,
     /// Whether the registration that this one replaces has a session: `Liveness::is_alive`.
@@ -214,9 +214,9 @@ pub struct Heartbeat {
     pub want_shutdown: bool,
     /// Directories that failed.
     pub offline_directories: Vec<Uuid>,
-    /// Directories that are to get no new replicas; None where the broker does not say.
+    /// Directories that must get no new replicas; `None` if the broker does not report them.
     pub cordoned_directories: Option<Vec<Uuid>>,
-    /// Whether all other living brokers have applied what this broker's shutdown changed: `Liveness::heard` says.
+    /// Whether all other active brokers have applied the changes of this broker's shutdown. Set by `Liveness::heard`.
     pub others_know: bool,
 }
 
@@ -233,7 +233,7 @@ pub struct IsrChange {
     pub partition: TopicPartition,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: i32,
-    /// With the broker epoch that each replica fetches under, where that is known.
+    /// Each replica with the broker epoch of its fetches, if known.
     pub isr: Vec<(NodeId, Option<i64>)>,
     /// The leader has not recovered from its unclean election.
     pub recovering: bool,
@@ -255,12 +255,12 @@ pub type AlteredIsrs = Vec<(TopicPartition, Result<PartitionState, ErrorCode>)>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionKind {
     Preferred,
-    /// A leader at any price where there is none.
+    /// Elects any live replica for a leaderless partition, at the risk of data loss.
     Unclean,
 }
 
 impl ElectionKind {
-    /// By the wire's number.
+    /// Converts the wire code.
     #[must_use]
     pub fn from_code(code: i8) -> Option<ElectionKind> {
         match code {
@@ -275,7 +275,7 @@ impl ElectionKind {
 pub struct Reassignment {
     pub topic: Text,
     pub partition: PartitionIndex,
-    /// None cancels what is under way.
+    /// `None` cancels the reassignment in progress.
     pub replicas: Option<Vec<NodeId>>,
 }
 
@@ -287,7 +287,7 @@ pub enum UpgradeType {
 }
 
 impl UpgradeType {
-    /// By the wire's number.
+    /// Converts the wire code.
     #[must_use]
     pub fn from_code(code: i8) -> Option<UpgradeType> {
         match code {
@@ -302,7 +302,7 @@ impl UpgradeType {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeatureUpdate {
     pub name: Text,
-    /// 0 takes the feature away.
+    /// 0 disables the feature.
     pub level: i16,
     pub upgrade_type: UpgradeType,
 }
@@ -315,7 +315,7 @@ pub enum Reply {
     CreatePartitions(Vec<(Text, Result<(), Refused>)>),
     AlterConfigs(Vec<(Resource, Result<(), Refused>)>),
     AllocateProducerIds(Result<ProducerIds, Refused>),
-    /// The epoch under which it is registered.
+    /// The broker epoch.
     RegisterBroker(Result<i64, Refused>),
     RegisterController(Result<(), Refused>),
     Heartbeat(Result<HeartbeatReply, Refused>),
@@ -323,7 +323,7 @@ pub enum Reply {
     UnregisterBroker(Result<(), Refused>),
     AlterPartition(Result<AlteredIsrs, Refused>),
     ElectLeaders(Vec<(Text, PartitionIndex, Result<(), Refused>)>),
-    /// How many partitions were given back, and whether some are left for another turn.
+    /// The number of leaderships moved, and whether more remain for another round.
     BalanceLeaders {
         moved: usize,
         more: bool,
@@ -334,7 +334,7 @@ pub enum Reply {
     UpdateFeatures(Result<(), Refused>),
     AssignReplicasToDirs(Result<Vec<(TopicPartition, Uuid, ErrorCode)>, Refused>),
     CreateAcls(Vec<Result<(), Refused>>),
-    /// What each filter removed.
+    /// The ACLs that each filter deleted.
     DeleteAcls(Vec<Result<Vec<Acl>, Refused>>),
     /// By user.
     AlterPasswords(Vec<(Text, Result<(), Refused>)>),
@@ -343,7 +343,7 @@ pub enum Reply {
 }
 
 impl Reply {
-    /// Why the controller refused, where it did so as a whole.
+    /// The top-level error, if the whole command failed.
     #[must_use]
     pub fn into_refused(self) -> Option<Refused> {
         match self {
@@ -374,7 +374,7 @@ impl Reply {
     }
 }
 
-/// A block of producer ids that nobody else is given.
+/// A block of producer ids, allocated to one broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerIds {
     pub first: ProducerId,

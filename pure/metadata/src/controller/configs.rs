@@ -13,7 +13,7 @@ use types::{ErrorCode, NodeId};
 
 type Altered = Vec<(Resource, Result<(), Refused>)>;
 
-/// A resource fails or changes as a whole; one failure leaves the others alone.
+/// Each resource changes atomically, and independently of the others.
 pub(super) fn alter(
     image: &Image,
     settings: &Settings,
@@ -31,16 +31,16 @@ pub(super) fn alter(
         };
         altered.push((resource.clone(), result));
     }
-    if records.iter().any(decides_leaders) {
-        // Both in one batch: whoever sees the new configuration sees what follows from it for the partitions.
+    if records.iter().any(affects_leaders) {
+        // In one batch, so that the new configs and the resulting partition changes become visible together.
         let image = super::after(image, &records);
         records.extend(reconsider(&image, &settings.with_dynamic(&image)));
     }
     (records, altered)
 }
 
-/// Whether a change of configuration may change who leads, or who is eligible to.
-fn decides_leaders(record: &Record) -> bool {
+/// Whether a config change can affect leadership or eligible leader replicas.
+fn affects_leaders(record: &Record) -> bool {
     let Record::Config(config) = record else {
         return false;
     };
@@ -54,8 +54,8 @@ fn alter_one(
     (resource, change): (&Resource, &ConfigChange),
 ) -> Result<Vec<Record>, Refused> {
     check_name(image, resource)?;
-    let nothing = Overrides::new();
-    let current = image.overrides(resource).unwrap_or(&nothing);
+    let empty = Overrides::new();
+    let current = image.overrides(resource).unwrap_or(&empty);
     let next = match change {
         ConfigChange::Refused(refused) => return Err(refused.clone()),
         ConfigChange::Replace(given) => {
@@ -69,7 +69,7 @@ fn alter_one(
             next
         }
     };
-    // Last, as in Kafka: a wrong value for a topic that is not there is a wrong value.
+    // Last, as in Kafka: an invalid value takes precedence over an unknown topic.
     check_topic(image, resource)?;
     kafka.map_or(Ok(()), |kafka| kafka.check_configs(resource, current, &next))?;
     remote_storage::check_change(settings, kafka, resource, (current, &next))?;
@@ -79,10 +79,10 @@ fn alter_one(
     Ok(records)
 }
 
-/// Longest name of a group or of a subscription in bytes.
+/// The limit for the name of a group or a client metrics subscription.
 const NAME_BYTES_MAX: usize = 1024;
 
-/// Whether a resource of the kind may have the name, and whether there is such a broker.
+/// Validates the resource's name and, for a broker, that it is registered.
 fn check_name(image: &Image, resource: &Resource) -> Result<(), Refused> {
     let name = &resource.name;
     match resource.kind {
@@ -95,7 +95,7 @@ fn check_name(image: &Image, resource: &Resource) -> Result<(), Refused> {
         ResourceKind::Broker => match name.parse::<i32>() {
             Err(_) => refuse!(INVALID_REQUEST, "Unable to parse broker name as a base 10 number."),
             Ok(id) if id < 0 => refuse!(INVALID_REQUEST, "Invalid negative broker ID."),
-            // A broker of Kafka's knows only itself and calls any other id a wrong request.
+            // A Kafka broker accepts only its own id, and returns `INVALID_REQUEST` for any other.
             Ok(id) if image.broker(NodeId(id)).is_none() && image.controller(NodeId(id)).is_none() => {
                 refuse!(INVALID_REQUEST, "No broker with id {id} found.")
             }

@@ -14,15 +14,17 @@ type Deleted = Vec<(TopicName, Result<(), Refused>)>;
 
 pub(super) fn delete(image: &Image, settings: &Settings, topics: &[TopicName]) -> (Vec<Record>, Deleted) {
     let named = topics.iter().filter_map(|topic| Some(find(image, topic).ok()?.id));
-    let repeated = Repeated { found: repeated(named), asked: repeated(topics.iter()) };
+    let repeated = Repeated { found: repeated(named), requested: repeated(topics.iter()) };
     let mut records = Vec::new();
-    let mut answered = BTreeSet::new();
-    // Who names a topic in two ways at once is told so for each time.
-    let is_ambiguous = |asked: &TopicName| asked.name.is_some() != asked.id.is_zero();
-    let distinct = topics.iter().filter(|asked| is_ambiguous(asked) || answered.insert((&asked.name, asked.id)));
-    let answers = distinct.map(|asked| {
-        let result = decide(image, settings, &repeated, asked).map(|topic| {
-            // The image lets them go with the topic. Kafka may not, and would give them to the next one of this name.
+    let mut seen = BTreeSet::new();
+    // Every entry that has both a name and an id, or neither, gets its own error.
+    let is_ambiguous = |requested: &TopicName| requested.name.is_some() != requested.id.is_zero();
+    let distinct =
+        topics.iter().filter(|requested| is_ambiguous(requested) || seen.insert((&requested.name, requested.id)));
+    let results = distinct.map(|requested| {
+        let result = decide(image, settings, &repeated, requested).map(|topic| {
+            // Vltava removes the configs with the topic. Kafka may not, and would apply them to the next topic of this
+            // name.
             let resource = Resource::topic(topic.name.clone());
             let set = image.overrides(&resource);
             records.extend(set.into_iter().flat_map(|set| config_changes(&resource, set, &Overrides::new())));
@@ -31,31 +33,31 @@ pub(super) fn delete(image: &Image, settings: &Settings, topics: &[TopicName]) -
         });
         match result {
             Ok(deleted) => (deleted, Ok(())),
-            Err(refused) => (asked.clone(), Err(refused)),
+            Err(refused) => (requested.clone(), Err(refused)),
         }
     });
-    let answers = answers.collect();
-    (records, answers)
+    let results = results.collect();
+    (records, results)
 }
 
-/// What is named more than once: topics, and words that no topic may fit.
+/// Duplicates in a request, by resolved topic and by entry, since an entry may match no topic.
 struct Repeated<'a> {
     found: BTreeSet<TopicId>,
-    asked: BTreeSet<&'a TopicName>,
+    requested: BTreeSet<&'a TopicName>,
 }
 
 fn decide<'a>(
     image: &'a Image,
     settings: &Settings,
     repeated: &Repeated,
-    asked: &TopicName,
+    requested: &TopicName,
 ) -> Result<&'a Arc<Topic>, Refused> {
     if !settings.boolean("delete.topic.enable") {
         return refuse!(TOPIC_DELETION_DISABLED, "Topic deletion is disabled: delete.topic.enable is false.");
     }
-    let is_ambiguous = asked.name.is_some() != asked.id.is_zero();
-    let topic = match find(image, asked) {
-        Err(refused) if is_ambiguous || !repeated.asked.contains(asked) => return Err(refused),
+    let is_ambiguous = requested.name.is_some() != requested.id.is_zero();
+    let topic = match find(image, requested) {
+        Err(refused) if is_ambiguous || !repeated.requested.contains(requested) => return Err(refused),
         found => found.ok(),
     };
     let Some(topic) = topic.filter(|topic| !repeated.found.contains(&topic.id)) else {
@@ -64,16 +66,18 @@ fn decide<'a>(
     Ok(topic)
 }
 
-fn find<'a>(image: &'a Image, asked: &TopicName) -> Result<&'a Arc<Topic>, Refused> {
-    match &asked.name {
-        Some(_) if !asked.id.is_zero() => refuse!(INVALID_REQUEST, "You may not specify both topic name and topic id."),
+fn find<'a>(image: &'a Image, requested: &TopicName) -> Result<&'a Arc<Topic>, Refused> {
+    match &requested.name {
+        Some(_) if !requested.id.is_zero() => {
+            refuse!(INVALID_REQUEST, "You may not specify both topic name and topic id.")
+        }
         Some(name) => image.topic_by_name(name).ok_or_else(|| {
             let message = format!("The topic '{name}' does not exist.");
             Refused::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message)
         }),
-        None if asked.id.is_zero() => refuse!(INVALID_REQUEST, "Neither topic name nor id were specified."),
-        None => image.topic(asked.id).ok_or_else(|| {
-            Refused::new(ErrorCode::UNKNOWN_TOPIC_ID, format!("There is no topic with the id {}.", asked.id))
+        None if requested.id.is_zero() => refuse!(INVALID_REQUEST, "Neither topic name nor id were specified."),
+        None => image.topic(requested.id).ok_or_else(|| {
+            Refused::new(ErrorCode::UNKNOWN_TOPIC_ID, format!("There is no topic with the id {}.", requested.id))
         }),
     }
 }

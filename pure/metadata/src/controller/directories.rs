@@ -24,9 +24,9 @@ pub(super) fn assign(
     }
     let broker = registered(image, broker, epoch)?;
     let mut records = Vec::new();
-    let mut named = BTreeSet::new();
-    let answers = assignments.iter().map(|(partition, directory)| {
-        let result = if named.insert(*partition) {
+    let mut seen = BTreeSet::new();
+    let results = assignments.iter().map(|(partition, directory)| {
+        let result = if seen.insert(*partition) {
             assign_one(image, settings, broker, *partition, *directory)
         } else {
             Err(ErrorCode::INVALID_REQUEST)
@@ -34,8 +34,8 @@ pub(super) fn assign(
         let assigned = result.map(|record| records.extend(record));
         (*partition, *directory, assigned.err().unwrap_or(ErrorCode::NONE))
     });
-    let answers = answers.collect();
-    Ok((records, answers))
+    let results = results.collect();
+    Ok((records, results))
 }
 
 fn assign_one(
@@ -49,7 +49,7 @@ fn assign_one(
     let partition = topic.partition(of.partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
     let position = partition.replicas.iter().position(|replica| *replica == broker.id);
     let position = position.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-    // In a directory that is not there any more the replica cannot be in sync.
+    // A replica in an offline directory cannot be in sync.
     let lost = !image.is_online(broker, directory);
     let rules = Rules::new(image, settings);
     let rules = if lost { rules.without(broker.id) } else { rules };

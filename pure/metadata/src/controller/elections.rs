@@ -9,7 +9,7 @@ use crate::image::{Image, Partition, Topic};
 use std::collections::BTreeSet;
 use types::{ErrorCode, PartitionIndex, Text};
 
-/// So many partitions are given back at once, so that a balance of thousands does not hold up everything else.
+/// Bounds one decision, so that rebalancing thousands of leaders does not stall the controller.
 const MOVED_AT_ONCE_MAX: usize = 1000;
 
 type Elected = Vec<(Text, PartitionIndex, Result<(), Refused>)>;
@@ -18,36 +18,36 @@ pub(super) fn elect(
     image: &Image,
     settings: &Settings,
     kind: ElectionKind,
-    asked: Option<&[(Text, PartitionIndex)]>,
+    requested: Option<&[(Text, PartitionIndex)]>,
 ) -> (Vec<Record>, Elected) {
     let rules = Rules::new(image, settings);
     let mut records = Vec::new();
     let mut elected = Elected::new();
-    let mut answer = |name: &Text, index: PartitionIndex, result: Result<Record, Refused>| {
+    let mut add_result = |name: &Text, index: PartitionIndex, result: Result<Record, Refused>| {
         let unneeded = result.as_ref().is_err_and(|refused| refused.code == ErrorCode::ELECTION_NOT_NEEDED);
-        if asked.is_some() || !unneeded {
+        if requested.is_some() || !unneeded {
             elected.push((name.clone(), index, result.map(|record| records.push(record))));
         }
     };
-    if let Some(asked) = asked {
-        // A partition that is named twice is elected for once.
-        let mut answered = BTreeSet::new();
-        for (name, index) in asked.iter().filter(|(name, index)| answered.insert((name, *index))) {
+    if let Some(requested) = requested {
+        // A duplicate partition gets only one election.
+        let mut seen = BTreeSet::new();
+        for (name, index) in requested.iter().filter(|(name, index)| seen.insert((name, *index))) {
             let found = find(image, name, *index);
             let elected = found.and_then(|(topic, known)| elect_one(&rules, kind, topic, *index, known));
-            answer(name, *index, elected);
+            add_result(name, *index, elected);
         }
     } else {
         for topic in image.topics() {
             for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
-                answer(&topic.name, index, elect_one(&rules, kind, topic, index, partition));
+                add_result(&topic.name, index, elect_one(&rules, kind, topic, index, partition));
             }
         }
     }
     (records, elected)
 }
 
-/// A partition by the name of its topic.
+/// Looks up a partition by topic name.
 pub(super) fn find<'a>(
     image: &'a Image,
     name: &Text,
@@ -89,7 +89,7 @@ fn elect_one(
     change.record(index.0).ok_or_else(|| Refused::new(code, message))
 }
 
-/// Gives partitions back to those preferred leaders that are in sync. Says whether some are left for another turn.
+/// Elects the preferred leaders that are in sync. Also returns whether more remain for another round.
 pub(super) fn balance(image: &Image, settings: &Settings) -> (Vec<Record>, bool) {
     let rules = Rules::new(image, settings);
     let misplaced = |partition: &Partition| {
@@ -106,27 +106,26 @@ pub(super) fn balance(image: &Image, settings: &Settings) -> (Vec<Record>, bool)
     (records, more)
 }
 
-/// Looks again at partitions without a leader, and at replicas that are eligible under a min.insync.replicas that
-/// may have changed.
+/// Retries the elections of leaderless partitions, and recomputes ELRs, since `min.insync.replicas` may have changed.
 pub(super) fn reconsider(image: &Image, settings: &Settings) -> Vec<Record> {
     let rules = Rules::new(image, settings);
-    let concerns = |partition: &Partition| partition.leader.is_none() || !partition.eligible_leader_replicas.is_empty();
-    walk(&rules, concerns, |_| ())
+    let affects = |partition: &Partition| partition.leader.is_none() || !partition.eligible_leader_replicas.is_empty();
+    walk(&rules, affects, |_| ())
 }
 
-/// Eligible replicas are kept from now on: where there is no leader, those that the ISR remembers are eligible.
+/// When ELR is enabled, the last ISR of each leaderless partition becomes its ELR.
 pub(super) fn keep_eligible(image: &Image, settings: &Settings) -> Vec<Record> {
     let rules = Rules::new(image, settings);
-    let concerns = |partition: &Partition| partition.leader.is_none() && !partition.isr.is_empty();
-    walk(&rules, concerns, |change| change.after.isr.clear())
+    let affects = |partition: &Partition| partition.leader.is_none() && !partition.isr.is_empty();
+    walk(&rules, affects, |change| change.after.isr.clear())
 }
 
-/// Eligible replicas are no longer kept: where there is no leader, the ISR remembers who held everything.
+/// When ELR is disabled, the ELR of each leaderless partition becomes its ISR.
 pub(super) fn forget_eligible(image: &Image, settings: &Settings) -> Vec<Record> {
     let rules = Rules::new(image, settings);
-    let concerns =
+    let affects =
         |partition: &Partition| !partition.eligible_leader_replicas.is_empty() || !partition.last_known_elr.is_empty();
-    walk(&rules, concerns, |change| {
+    walk(&rules, affects, |change| {
         if change.after.isr.is_empty() {
             change.after.isr = change.before().eligible_leader_replicas.clone();
         }

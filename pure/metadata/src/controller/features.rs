@@ -14,10 +14,10 @@ use std::collections::BTreeSet;
 
 /// The highest level of metadata.version, that of Kafka 4.4.
 const METADATA_VERSION_LEVEL: i16 = 33;
-/// The feature that lets the quorum's voters change while it runs.
+/// The feature that allows dynamic changes of the voter set.
 const KRAFT_VERSION: &str = "kraft.version";
 
-/// How producers and brokers agree on transactions (KIP-890). It may go down: what is stored is read by every level.
+/// The transaction protocol version (KIP-890). It may be downgraded, because every level reads the stored state.
 const TRANSACTIONS: &str = upgrade::TRANSACTION_VERSION;
 
 /// Features with the lowest and highest level that a broker supports.
@@ -53,12 +53,12 @@ pub(super) fn initial(settings: &Settings) -> impl Iterator<Item = (&'static str
     })
 }
 
-/// All updates are made, or none.
+/// Applies all updates or none.
 pub(super) fn update(image: &Image, settings: &Settings, updates: &[FeatureUpdate]) -> Result<Vec<Record>, Refused> {
-    let mut named = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let mut records = Vec::new();
     for update in updates {
-        if !named.insert(&update.name) {
+        if !seen.insert(&update.name) {
             return refuse!(INVALID_REQUEST, "The request contains the feature {} more than once.", update.name);
         }
         if update.name == upgrade::FEATURE {
@@ -127,7 +127,7 @@ fn check(image: &Image, update: &FeatureUpdate) -> Result<bool, Refused> {
     let may_downgrade =
         [ELIGIBLE_REPLICAS, TRANSACTIONS].contains(&&**name) || GroupProtocol::of_feature(name).is_some();
     if level < current && !may_downgrade {
-        // What is in the metadata log already could not be said in an older version.
+        // An older level may be unable to represent the existing metadata.
         return refuse!(
             INVALID_UPDATE_VERSION,
             "{all} Unsupported {name} downgrade from {current} to {level}. Refusing to perform the requested downgrade \

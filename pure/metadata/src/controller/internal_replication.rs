@@ -66,7 +66,7 @@ fn raise(image: &Image, topic: &Topic, brokers: &[&Broker], factor: usize) -> Ve
     planned
 }
 
-/// Records the choice of who creates an internal topic with fewer replicas than the cluster could hold.
+/// Records the operator's choice if an internal topic is created with fewer replicas than the cluster could hold.
 pub(super) fn on_create(
     image: &Image,
     settings: &Settings,
@@ -77,7 +77,7 @@ pub(super) fn on_create(
     (factor < configured(settings, setting).min(image.alive_brokers().count())).then(|| choice(id, factor))
 }
 
-/// Records the choice of who changes the replication factor by a reassignment, or cancels such a change.
+/// Records the operator's choice if a reassignment, or its cancellation, changes the replication factor.
 pub(super) fn on_reassign(before: &Image, after: &Image) -> Vec<Record> {
     let factors = |topic: &Topic| -> Vec<usize> {
         topic.partitions.iter().map(|it| it.replicas.len().saturating_sub(it.removing_replicas.len())).collect()

@@ -20,19 +20,19 @@ pub(super) fn alter(
     registered(image, leader, epoch)?;
     let mut records = Vec::new();
     let mut altered = AlteredIsrs::new();
-    let mut named = BTreeSet::new();
-    for asked in changes {
-        let result = if named.insert(asked.partition) {
-            alter_one(image, settings, leader, asked)
+    let mut seen = BTreeSet::new();
+    for request in changes {
+        let result = if seen.insert(request.partition) {
+            alter_one(image, settings, leader, request)
         } else {
             Err(ErrorCode::INVALID_REQUEST)
         };
         let state = result.and_then(|(record, state)| {
             records.extend(record);
-            // A new leader was elected on the way: the one that asked must not go on as if it led.
+            // If the change elected a new leader, the requester must stop acting as leader.
             if state.leader == Some(leader) { Ok(state) } else { Err(ErrorCode::NEW_LEADER_ELECTED) }
         });
-        altered.push((asked.partition, state));
+        altered.push((request.partition, state));
     }
     Ok((records, altered))
 }
@@ -41,28 +41,28 @@ fn alter_one(
     image: &Image,
     settings: &Settings,
     leader: NodeId,
-    asked: &IsrChange,
+    request: &IsrChange,
 ) -> Result<(Option<Record>, PartitionState), ErrorCode> {
-    let Some(topic) = image.topic(asked.partition.topic) else {
+    let Some(topic) = image.topic(request.partition.topic) else {
         return Err(ErrorCode::UNKNOWN_TOPIC_ID);
     };
-    let partition = topic.partition(asked.partition.partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-    check(image, leader, partition, asked)?;
+    let partition = topic.partition(request.partition.partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+    check(image, leader, partition, request)?;
     let rules = Rules::new(image, settings);
     let topic_rules = rules.topic(topic);
     let mut change = Change::new(&rules, &topic_rules, partition);
-    let wanted: BTreeSet<NodeId> = asked.isr.iter().map(|(node, _)| *node).collect();
+    let wanted: BTreeSet<NodeId> = request.isr.iter().map(|(node, _)| *node).collect();
     if wanted != partition.isr.iter().copied().collect() {
-        change.after.isr = asked.isr.iter().map(|(node, _)| *node).collect();
+        change.after.isr = request.isr.iter().map(|(node, _)| *node).collect();
     }
     if change.after.isr.len() > 1 && image.broker(leader).is_some_and(|broker| broker.in_controlled_shutdown) {
-        // It had nobody to hand over to when it began to leave; now it has.
+        // The leader had no successor when its controlled shutdown began, but has one now.
         change.leave_isr(leader);
     }
-    // Who asks to leave itself, because its disk is full, leads on where nobody else can.
+    // A leader that removes itself, because its disk is full, stays leader if no other replica can take over.
     change.stays_led = !wanted.contains(&leader);
-    change.after.recovering = asked.recovering;
-    let record = change.record(asked.partition.partition.0);
+    change.after.recovering = request.recovering;
+    let record = change.record(request.partition.partition.0);
     let mut state = partition.clone();
     if let Some(Record::PartitionChange(change)) = &record {
         state.merge(change);
@@ -70,36 +70,36 @@ fn alter_one(
     Ok((record, PartitionState::from(state)))
 }
 
-fn check(image: &Image, leader: NodeId, partition: &Partition, asked: &IsrChange) -> Result<(), ErrorCode> {
-    // A leader that knows more than this node was told so by a newer controller.
-    if asked.leader_epoch > partition.leader_epoch || asked.partition_epoch > partition.partition_epoch {
+fn check(image: &Image, leader: NodeId, partition: &Partition, request: &IsrChange) -> Result<(), ErrorCode> {
+    // A leader with a higher epoch got it from a newer controller.
+    if request.leader_epoch > partition.leader_epoch || request.partition_epoch > partition.partition_epoch {
         return Err(ErrorCode::NOT_CONTROLLER);
     }
-    if asked.leader_epoch < partition.leader_epoch {
+    if request.leader_epoch < partition.leader_epoch {
         return Err(ErrorCode::FENCED_LEADER_EPOCH);
     }
     if partition.leader != Some(leader) {
         return Err(ErrorCode::INVALID_REQUEST);
     }
-    if asked.partition_epoch < partition.partition_epoch {
+    if request.partition_epoch < partition.partition_epoch {
         return Err(ErrorCode::INVALID_UPDATE_VERSION);
     }
     let mut members = BTreeSet::new();
-    let valid = asked.isr.iter().all(|(node, _)| partition.replicas.contains(node) && members.insert(*node));
-    let recovers_again = asked.recovering && !partition.recovering;
-    let recovers_with_others = asked.recovering && members.len() > 1;
+    let valid = request.isr.iter().all(|(node, _)| partition.replicas.contains(node) && members.insert(*node));
+    let recovers_again = request.recovering && !partition.recovering;
+    let recovers_with_others = request.recovering && members.len() > 1;
     if !valid || members.is_empty() || recovers_again || recovers_with_others {
         return Err(ErrorCode::INVALID_REQUEST);
     }
-    // Its leader may not know yet that a replica's disk has failed.
+    // The leader may not know yet that a replica's disk has failed.
     let has_log = |node: NodeId| image.broker(node).is_none_or(|broker| image.has_directory(broker, partition));
     let is_eligible = |(node, epoch): &(NodeId, Option<i64>)| {
         may_be_in_sync(image.broker(*node), *epoch, *node == leader) && (*node == leader || has_log(*node))
     };
-    if asked.isr.iter().all(is_eligible) { Ok(()) } else { Err(ErrorCode::INELIGIBLE_REPLICA) }
+    if request.isr.iter().all(is_eligible) { Ok(()) } else { Err(ErrorCode::INELIGIBLE_REPLICA) }
 }
 
-/// A leader that shuts down and has nobody to hand over to may still take somebody in, who then leads.
+/// A leader in controlled shutdown may stay in the ISR, so that it can add a follower to succeed it.
 fn may_be_in_sync(broker: Option<&Broker>, epoch: Option<i64>, is_leader: bool) -> bool {
     broker.is_some_and(|broker| {
         let current = epoch.is_none_or(|epoch| epoch == broker.epoch);

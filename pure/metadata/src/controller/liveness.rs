@@ -14,13 +14,13 @@ struct Session {
     heard: Instant,
     /// The last record that the broker is known to have applied.
     metadata_offset: Offset,
-    /// Who has applied everything below knows that this broker shuts down.
-    leaving: Option<Offset>,
+    /// Set during controlled shutdown: the other brokers must apply all records below this offset.
+    shutdown_offset: Option<Offset>,
 }
 
 impl Session {
     fn new(now: Instant) -> Session {
-        Session { heard: now, metadata_offset: Offset::NONE, leaving: None }
+        Session { heard: now, metadata_offset: Offset::NONE, shutdown_offset: None }
     }
 }
 
@@ -33,32 +33,33 @@ pub struct Liveness {
 }
 
 impl Liveness {
-    /// A term begins; `end_offset` is the offset that follows the records of `image`.
+    /// For a new controller epoch. `end_offset` is the offset after the last record of `image`.
     #[must_use]
     pub fn new(image: &Image, end_offset: Offset, session_timeout_ms: u64, now: Instant) -> Liveness {
         let unfenced = image.brokers().filter(|broker| !broker.fenced);
         let session = |broker: &Broker| {
-            // When it began to leave is not known, only that it did before this term.
-            let leaving = broker.in_controlled_shutdown.then_some(end_offset);
-            (broker.id, Session { leaving, ..Session::new(now) })
+            // The shutdown began before this controller epoch, at an unknown offset.
+            let shutdown_offset = broker.in_controlled_shutdown.then_some(end_offset);
+            (broker.id, Session { shutdown_offset, ..Session::new(now) })
         };
         Liveness { session_timeout_ms, sessions: unfenced.map(session).collect() }
     }
 
-    /// Whether a broker was heard of within its session: then nobody else may register under its id.
+    /// Whether the broker's session is still valid. If so, no other process may register with its id.
     #[must_use]
     pub fn is_alive(&self, broker: NodeId, now: Instant) -> bool {
         self.sessions.get(&broker).is_some_and(|session| now < self.end(session))
     }
 
-    /// The broker of the controller itself lives as long as that decides, though its heartbeats may wait behind what cannot be committed.
+    /// Renews the session of the controller's own broker, whose heartbeats may be queued behind records that cannot
+    /// commit.
     pub fn is_here(&mut self, broker: NodeId, now: Instant) {
         if let Some(session) = self.sessions.get_mut(&broker) {
             session.heard = now;
         }
     }
 
-    /// Before a heartbeat is decided. `image` is that of the controller.
+    /// Records a heartbeat before the controller handles it. `image` is the controller's.
     pub fn heard(&mut self, image: &Image, heartbeat: &mut Heartbeat, now: Instant) {
         let id = heartbeat.broker;
         let current = image.broker(id).filter(|broker| broker.epoch == heartbeat.epoch);
@@ -69,12 +70,12 @@ impl Liveness {
         let session = self.sessions.entry(id).or_insert_with(|| Session::new(now));
         session.heard = now;
         session.metadata_offset = session.metadata_offset.max(heartbeat.metadata_offset);
-        let Some(leaving) = session.leaving else {
+        let Some(shutdown_offset) = session.shutdown_offset else {
             return;
         };
         heartbeat.others_know = image.alive_brokers().filter(|other| other.id != id).all(|other| {
             let session = self.sessions.get(&other.id);
-            session.is_some_and(|session| session.metadata_offset.0.saturating_add(1) >= leaving.0)
+            session.is_some_and(|session| session.metadata_offset.0.saturating_add(1) >= shutdown_offset.0)
         });
     }
 
@@ -94,20 +95,20 @@ impl Liveness {
                 } else if record.in_controlled_shutdown > 0
                     && let Some(session) = self.sessions.get_mut(&id)
                 {
-                    session.leaving = Some(end_offset);
+                    session.shutdown_offset = Some(end_offset);
                 }
             }
         }
     }
 
-    /// Brokers that are not fenced and were not heard of for a whole session, with their epochs: to be fenced.
+    /// The unfenced brokers whose sessions have expired, with their epochs. They must be fenced.
     #[must_use]
     pub fn expired(&self, image: &Image, now: Instant) -> Vec<(NodeId, i64)> {
         let unfenced = image.brokers().filter(|broker| !broker.fenced);
         unfenced.filter(|broker| !self.is_alive(broker.id, now)).map(|broker| (broker.id, broker.epoch)).collect()
     }
 
-    /// When the next session runs out.
+    /// When the next session expires.
     #[must_use]
     pub fn next_wake(&self, image: &Image) -> Option<Instant> {
         let unfenced = image.brokers().filter(|broker| !broker.fenced);

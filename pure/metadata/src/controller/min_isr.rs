@@ -15,8 +15,8 @@ use types::Text;
 
 pub(super) const MINIMUM: &str = "min.insync.replicas";
 
-/// The records that make it one where it is not yet: nothing was written down so far, or a broker has its own. The
-/// strictest value that this controller knows of counts, so that no promise becomes weaker than it was.
+/// The records that establish a single value, if none is stored yet or a broker overrides it. The highest value known
+/// to this controller wins, so that no durability guarantee is weakened.
 pub(super) fn unify(image: &Image, settings: &Settings) -> Vec<Record> {
     if !keeps_eligible(image) {
         return Vec::new();
@@ -40,7 +40,7 @@ pub(super) fn unify(image: &Image, settings: &Settings) -> Vec<Record> {
     std::iter::once(common).chain(removed).collect()
 }
 
-/// Refuses what would make it more than one value. `named` are the configurations that a change speaks of.
+/// Rejects a change that would let brokers use different values. `named` are the configs that the change lists.
 pub(super) fn check<'a>(
     image: &Image,
     resource: &Resource,

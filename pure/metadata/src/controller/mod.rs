@@ -49,7 +49,7 @@ pub use users::PasswordChange;
 
 #[derive(Clone, Debug)]
 pub struct Decision {
-    /// To be appended as one batch; none where nothing changes.
+    /// To be appended as one batch. Empty if nothing changes.
     pub records: Vec<Record>,
     pub reply: Reply,
 }
@@ -58,11 +58,11 @@ pub struct Decision {
 #[derive(Clone, Debug)]
 pub struct Controller {
     image: Image,
-    /// The last controller left a transaction open, which the first decision ends.
+    /// The previous controller left a metadata transaction open, which the first decision aborts.
     aborts: bool,
-    /// As the operator gave them.
+    /// The static settings.
     given: Settings,
-    /// Under the dynamic configurations of the image.
+    /// With the image's dynamic configs applied.
     settings: Settings,
     /// Parsed once, because every heartbeat checks it.
     initial_admin: Vec<UserScramCredentialRecord>,
@@ -78,7 +78,7 @@ impl Controller {
         Controller { image: image.decided(), aborts, given, settings, initial_admin, voters: Vec::new() }
     }
 
-    /// The quorum's current voters, which tell the controller registrations that count from stale ones.
+    /// Sets the quorum's current voters, which distinguish current controller registrations from stale ones.
     pub fn set_voters(&mut self, voters: impl IntoIterator<Item = NodeId>) {
         self.voters.clear();
         self.voters.extend(voters);
@@ -88,15 +88,15 @@ impl Controller {
         self.image.oldest_kafka(self.voters.iter().copied())
     }
 
-    /// The image under everything decided so far, committed or not.
+    /// The image with all decisions so far, committed or not.
     #[must_use]
     pub fn image(&self) -> &Image {
         &self.image
     }
 
-    /// Decides, and counts on the records being committed.
+    /// Handles a command, and applies its records to the controller's image before they are committed.
     pub fn decide(&mut self, command: &Command, rng: &mut Rng) -> Decision {
-        let (mut records, reply) = self.answer(command, rng);
+        let (mut records, reply) = self.dispatch(command, rng);
         let (level, had_vltava) = (self.image.finalized_level(), self.image.has_run_vltava());
         let before = records.iter().any(|record| matches!(record, Record::Config(_))).then(|| self.image.clone());
         self.apply(&records);
@@ -113,7 +113,7 @@ impl Controller {
         Decision { records, reply }
     }
 
-    fn answer(&self, command: &Command, rng: &mut Rng) -> (Vec<Record>, Reply) {
+    fn dispatch(&self, command: &Command, rng: &mut Rng) -> (Vec<Record>, Reply) {
         let (image, settings) = (&self.image, &self.settings);
         match command {
             Command::CreateTopics { topics, validate_only } => {
@@ -233,8 +233,8 @@ impl Controller {
         }
     }
 
-    /// A topic that is created because a client asked for it: an internal one with its own shape, any other with the
-    /// defaults. `voters` is how many nodes the quorum has: so many brokers are to be expected.
+    /// The specification of an auto-created topic: internal topics have their own settings, others use the defaults.
+    /// `voters` is the size of the quorum, and so the number of brokers to expect.
     #[must_use]
     pub fn auto_topic(&self, name: &Text, voters: usize) -> NewTopic {
         topics::auto(&self.image, &self.settings, name, voters)
@@ -251,18 +251,18 @@ impl Controller {
     }
 }
 
-/// A refusal has no records.
+/// Splits a result into records and a reply. An error has no records.
 fn split<T>(
-    answer: Result<(Vec<Record>, T), Refused>,
+    result: Result<(Vec<Record>, T), Refused>,
     reply: impl FnOnce(Result<T, Refused>) -> Reply,
 ) -> (Vec<Record>, Reply) {
-    match answer {
-        Ok((records, answered)) => (records, reply(Ok(answered))),
+    match result {
+        Ok((records, value)) => (records, reply(Ok(value))),
         Err(refused) => (Vec::new(), reply(Err(refused))),
     }
 }
 
-/// The image once these are applied, for a decision that goes on from there.
+/// The image after `records`, for a decision that builds on them.
 fn after(image: &Image, records: &[Record]) -> Image {
     let mut next = image.clone();
     let mut delta = Delta::default();
@@ -272,7 +272,7 @@ fn after(image: &Image, records: &[Record]) -> Image {
     next
 }
 
-/// Those that are named more than once.
+/// The keys that occur more than once.
 fn repeated<K: Ord + Clone>(named: impl IntoIterator<Item = K>) -> BTreeSet<K> {
     let mut seen = BTreeSet::new();
     named.into_iter().filter(|one| !seen.insert(one.clone())).collect()

@@ -18,18 +18,18 @@ pub(super) fn keeps_eligible(image: &Image) -> bool {
     image.feature(ELIGIBLE_REPLICAS).is_some_and(|level| level > 0)
 }
 
-/// The cluster as a change sees it.
+/// The cluster state that partition changes are computed against.
 pub(super) struct Rules<'a> {
     pub image: &'a Image,
     settings: &'a Settings,
     keeps_eligible: bool,
-    /// Counts as dead, whatever the image says.
-    gone: Option<NodeId>,
-    /// Counts as living, and as it is here.
-    arrived: Option<&'a Broker>,
+    /// Treated as fenced, regardless of the image.
+    excluded: Option<NodeId>,
+    /// Replaces this broker's registration in the image.
+    replacement: Option<&'a Broker>,
 }
 
-/// The configurations of one topic that decide.
+/// The topic configs that affect elections.
 pub(super) struct TopicRules {
     pub id: TopicId,
     min_isr: usize,
@@ -38,22 +38,22 @@ pub(super) struct TopicRules {
 
 impl<'a> Rules<'a> {
     pub fn new(image: &'a Image, settings: &'a Settings) -> Rules<'a> {
-        Rules { image, settings, keeps_eligible: keeps_eligible(image), gone: None, arrived: None }
+        Rules { image, settings, keeps_eligible: keeps_eligible(image), excluded: None, replacement: None }
     }
 
-    /// As if this node were dead.
+    /// Treats `node` as fenced.
     pub fn without(self, node: NodeId) -> Rules<'a> {
-        Rules { gone: Some(node), ..self }
+        Rules { excluded: Some(node), ..self }
     }
 
-    /// As if this broker lived, as it is here.
+    /// Uses this registration instead of the image's.
     pub fn with(self, broker: &'a Broker) -> Rules<'a> {
-        Rules { arrived: Some(broker), ..self }
+        Rules { replacement: Some(broker), ..self }
     }
 
     pub fn topic(&self, topic: &Topic) -> TopicRules {
-        let nothing = Overrides::new();
-        let set = self.image.overrides(&Resource::topic(topic.name.clone())).unwrap_or(&nothing);
+        let empty = Overrides::new();
+        let set = self.image.overrides(&Resource::topic(topic.name.clone())).unwrap_or(&empty);
         TopicRules {
             id: topic.id,
             min_isr: usize::try_from(TopicConfig::min_insync_replicas(self.settings, set)).unwrap_or(1),
@@ -62,9 +62,9 @@ impl<'a> Rules<'a> {
     }
 
     fn broker(&self, node: NodeId) -> Option<&Broker> {
-        match self.arrived {
-            Some(arrived) if arrived.id == node => Some(arrived),
-            _ if self.gone == Some(node) => None,
+        match self.replacement {
+            Some(replacement) if replacement.id == node => Some(replacement),
+            _ if self.excluded == Some(node) => None,
             _ => self.image.broker(node),
         }
     }
@@ -79,29 +79,29 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// Which leader is looked for.
+/// The election strategy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Election {
-    /// The present one if it can stay, else the first that holds everything committed.
+    /// Keeps the current leader if possible, or else elects the first replica that has all committed records.
     Online,
-    /// The first replica if it is in sync.
+    /// Elects the first replica if it is in sync.
     Preferred,
-    /// Where nobody holds everything committed, anybody.
+    /// Elects any live replica if none has all committed records.
     Unclean,
 }
 
-/// A change in the making: say in `after` what is wanted, then ask for the record.
+/// Builds a partition change: set the target state in `after`, then call `record`.
 pub(super) struct Change<'a> {
     rules: &'a Rules<'a>,
     topic: &'a TopicRules,
     before: &'a Partition,
     pub after: Partition,
     pub election: Election,
-    /// The leader starts a new epoch even where it stays.
+    /// Bumps the leader epoch even if the leader does not change.
     pub new_epoch: bool,
-    /// No change at all where it would leave the partition without the leader that it has.
+    /// Discards the change if it would make the partition leaderless.
     pub stays_led: bool,
-    /// Does not hold what it held.
+    /// A replica that may have lost records.
     damaged: Option<NodeId>,
 }
 
@@ -112,7 +112,7 @@ impl<'a> Change<'a> {
         Change { rules, topic, before, after, election, new_epoch: false, stays_led: false, damaged: None }
     }
 
-    /// The partition as it is.
+    /// The state before the change.
     pub fn before(&self) -> &Partition {
         self.before
     }
@@ -121,8 +121,8 @@ impl<'a> Change<'a> {
         self.after.isr.retain(|member| *member != node);
     }
 
-    /// The end of its log may be gone. It no longer counts as holding everything, unless nobody else does: then what
-    /// it has is the best there is.
+    /// The replica may have lost its log tail. It leaves the ISR and ELR unless it is their only member, in which case
+    /// its log is the best that remains.
     pub fn lost_end(&mut self, node: NodeId) {
         let mut holders = self.before.isr.iter().chain(&self.before.eligible_leader_replicas);
         if holders.any(|holder| *holder != node) {
@@ -131,38 +131,39 @@ impl<'a> Change<'a> {
         }
     }
 
-    /// All of its log is gone. Where nobody else holds the records, nobody leads until an operator decides.
+    /// The replica has lost its whole log. If no other has the records, the partition stays leaderless until an
+    /// operator intervenes.
     pub fn lost_log(&mut self, node: NodeId) {
         self.leave_isr(node);
         self.after.last_known_elr.retain(|member| *member != node);
         self.damaged = Some(node);
     }
 
-    /// The record that makes the change; None where nothing changes.
+    /// The `PartitionChangeRecord`, or `None` if nothing changes.
     pub fn record(mut self, index: i32) -> Option<Record> {
         self.complete_reassignment();
         if !self.rules.keeps_eligible && self.after.isr.is_empty() {
-            // Without eligible replicas the ISR remembers who held everything last.
+            // Without ELR, the last ISR is kept to record which replicas have all committed records.
             self.after.isr.clone_from(&self.before.isr);
         }
-        self.leave_dead();
-        self.count_eligible();
+        self.remove_fenced();
+        self.compute_elr();
         self.elect();
         self.remember_leader();
         if self.stays_led && self.before.leader.is_some() && self.after.leader.is_none() {
             return None;
         }
-        // A replica that was taken away must not go on under the epoch that it followed in.
+        // A new leader epoch fences a removed replica.
         let dropped = self.before.replicas.iter().any(|replica| !self.after.replicas.contains(replica));
-        // Leaders of that time keep a removed follower out of the ISR only by a new epoch.
+        // At these metadata versions, leaders need a new epoch to keep a removed follower out of the ISR.
         let bumps_on_shrink = self.rules.image.metadata_version() < MetadataVersion::STABLE_EPOCH_ON_ISR_SHRINK;
         let shrinks = || self.before.isr.iter().any(|member| !self.after.isr.contains(member));
         self.new_epoch |= dropped || bumps_on_shrink && shrinks();
         self.difference(index)
     }
 
-    /// A reassignment is done when all that are added are in sync, and somebody who stays is. Where it takes away more
-    /// than it adds, all that stay must be: else the copies that go would be some of the few that there are.
+    /// A reassignment completes when all adding replicas, and at least one target replica, are in sync. If it lowers
+    /// the replication factor, all target replicas must be, or it would remove some of the few up-to-date copies.
     fn complete_reassignment(&mut self) {
         let after = &mut self.after;
         if !after.is_reassigning() {
@@ -183,20 +184,20 @@ impl<'a> Change<'a> {
         after.adding_replicas.clear();
     }
 
-    /// Where anybody in the ISR lives, the dead leave it: a leader must not wait for them.
-    fn leave_dead(&mut self) {
-        let lives = |node: &NodeId| self.rules.broker(*node).is_some_and(|broker| !broker.fenced);
-        if self.after.isr.iter().any(lives) {
-            self.after.isr.retain(lives);
+    /// Removes fenced brokers from the ISR if an unfenced one remains, so that the leader does not wait for them.
+    fn remove_fenced(&mut self) {
+        let is_unfenced = |node: &NodeId| self.rules.broker(*node).is_some_and(|broker| !broker.fenced);
+        if self.after.isr.iter().any(is_unfenced) {
+            self.after.isr.retain(is_unfenced);
         }
     }
 
-    /// Who holds everything committed without being in the ISR.
-    fn count_eligible(&mut self) {
-        let enough = self.topic.min_isr.min(self.after.replicas.len());
+    /// Computes the ELR: the replicas outside the ISR that have all committed records.
+    fn compute_elr(&mut self) {
+        let min_isr = self.topic.min_isr.min(self.after.replicas.len());
         let (before, after) = (self.before, &mut self.after);
         after.eligible_leader_replicas.clear();
-        if !self.rules.keeps_eligible || after.isr.len() >= enough {
+        if !self.rules.keeps_eligible || after.isr.len() >= min_isr {
             return;
         }
         for node in before.eligible_leader_replicas.iter().chain(&before.isr) {
@@ -214,12 +215,12 @@ impl<'a> Change<'a> {
         let preferred = self.after.replicas.first().filter(|_| self.election == Election::Preferred);
         let in_sync = [preferred, self.before.leader.as_ref()].into_iter().flatten().copied();
         let in_sync = in_sync.into_iter().find(|node| wins(node, isr)).or_else(|| first(isr));
-        if let Some(leader) = in_sync.or_else(|| self.leaving_leader()) {
+        if let Some(leader) = in_sync.or_else(|| self.shutting_down_leader()) {
             self.after.leader = Some(leader);
         } else if let Some(leader) = first(&self.after.eligible_leader_replicas) {
             self.after.leader = Some(leader);
             self.after.isr = vec![leader];
-            self.count_eligible();
+            self.compute_elr();
         } else if let Some(leader) = self.unclean_leader() {
             self.after.leader = Some(leader);
             self.after.isr = vec![leader];
@@ -230,20 +231,21 @@ impl<'a> Change<'a> {
         }
     }
 
-    /// A leader that shuts down and that nobody in the ISR can replace goes on until it is gone.
-    fn leaving_leader(&self) -> Option<NodeId> {
+    /// A leader in controlled shutdown that no ISR member can replace stays leader until it is fenced.
+    fn shutting_down_leader(&self) -> Option<NodeId> {
         let leader = self.before.leader.filter(|leader| self.after.isr.contains(leader))?;
         self.rules.broker(leader).is_some_and(|broker| !broker.fenced).then_some(leader)
     }
 
-    /// One who may lack committed records: the last leader where nobody is known to hold them, else anybody.
+    /// A leader that may lack committed records: the last known leader if the ISR and ELR are empty, or else any live
+    /// replica in an unclean election.
     fn unclean_leader(&self) -> Option<NodeId> {
         let after = &self.after;
         let may_lead = |node: &NodeId| self.rules.may_lead(after, *node);
-        let nobody = after.isr.is_empty() && after.eligible_leader_replicas.is_empty();
-        let last = after.last_known_elr.first().copied().filter(|last| nobody && after.replicas.contains(last));
-        let anybody = || after.replicas.iter().copied().find(may_lead);
-        last.filter(may_lead).or_else(|| (self.election == Election::Unclean).then(anybody).flatten())
+        let none_eligible = after.isr.is_empty() && after.eligible_leader_replicas.is_empty();
+        let last = after.last_known_elr.first().copied().filter(|last| none_eligible && after.replicas.contains(last));
+        let any_replica = || after.replicas.iter().copied().find(may_lead);
+        last.filter(may_lead).or_else(|| (self.election == Election::Unclean).then(any_replica).flatten())
     }
 
     fn remember_leader(&mut self) {
@@ -288,23 +290,23 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Goes through all partitions: those that `concerns` names are prepared, and changed where that leads to a change.
+/// Calls `prepare` for every partition that `affects` selects, and returns the records of those that change.
 pub(super) fn walk<'a>(
     rules: &'a Rules<'a>,
-    concerns: impl Fn(&Partition) -> bool,
+    affects: impl Fn(&Partition) -> bool,
     prepare: impl Fn(&mut Change<'_>),
 ) -> Vec<Record> {
-    walk_topics(rules, &mut rules.image.topics(), usize::MAX, concerns, prepare)
+    walk_topics(rules, &mut rules.image.topics(), usize::MAX, affects, prepare)
 }
 
-/// As `walk`, if only partitions with a replica on `broker` are concerned.
+/// Like `walk`, but visits only the topics with a replica on `broker`.
 pub(super) fn walk_broker<'a>(
     rules: &'a Rules<'a>,
     broker: NodeId,
-    concerns: impl Fn(&Partition) -> bool,
+    affects: impl Fn(&Partition) -> bool,
     prepare: impl Fn(&mut Change<'_>),
 ) -> Vec<Record> {
-    walk_topics(rules, &mut rules.image.topics_of(broker), usize::MAX, concerns, prepare)
+    walk_topics(rules, &mut rules.image.topics_of(broker), usize::MAX, affects, prepare)
 }
 
 /// Stops after `records_max` changes.
@@ -312,13 +314,13 @@ pub(super) fn walk_topics<'a>(
     rules: &'a Rules<'a>,
     topics: &mut dyn Iterator<Item = &'a Arc<Topic>>,
     records_max: usize,
-    concerns: impl Fn(&Partition) -> bool,
+    affects: impl Fn(&Partition) -> bool,
     prepare: impl Fn(&mut Change<'_>),
 ) -> Vec<Record> {
     let mut records = Vec::new();
     for topic in topics {
         let mut topic_rules = None;
-        for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| concerns(partition)) {
+        for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| affects(partition)) {
             let topic_rules = topic_rules.get_or_insert_with(|| rules.topic(topic));
             let mut change = Change::new(rules, topic_rules, partition);
             prepare(&mut change);

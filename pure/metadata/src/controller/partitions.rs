@@ -15,12 +15,12 @@ type Created = Vec<(Text, Result<(), Refused>)>;
 
 pub(super) fn create(image: &Image, topics: &[NewPartitions], rng: &mut Rng) -> (Vec<Record>, Created) {
     let repeated = repeated(topics.iter().map(|topic| &topic.topic));
-    let mut answered = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let mut budget = PartitionBudget::default();
     let mut placer = Placer::new(image);
     let mut records = Vec::new();
     let mut created = Created::new();
-    for topic in topics.iter().filter(|topic| answered.insert(&topic.topic)) {
+    for topic in topics.iter().filter(|topic| seen.insert(&topic.topic)) {
         let result = if repeated.contains(&topic.topic) {
             Err(Refused::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name."))
         } else {
@@ -33,12 +33,12 @@ pub(super) fn create(image: &Image, topics: &[NewPartitions], rng: &mut Rng) -> 
 
 fn grow(
     image: &Image,
-    asked: &NewPartitions,
+    request: &NewPartitions,
     budget: &mut PartitionBudget,
     placer: &mut Placer<'_>,
     rng: &mut Rng,
 ) -> Result<Vec<Record>, Refused> {
-    let (name, count) = (&asked.topic, asked.count);
+    let (name, count) = (&request.topic, request.count);
     let Some(topic) = image.topic_by_name(name) else {
         return refuse!(UNKNOWN_TOPIC_OR_PARTITION, "The topic '{name}' does not exist.");
     };
@@ -54,7 +54,7 @@ fn grow(
     let added = count - current;
     budget.take(count, added)?;
     let replicas = topic.partitions.first().map_or(1, |first| first.replicas.len());
-    let partitions: Vec<Partition> = match &asked.assignments {
+    let partitions: Vec<Partition> = match &request.assignments {
         Some(chosen) if i32::try_from(chosen.len()) != Ok(added) => {
             let message = format!(
                 "Attempted to add {added} additional partition(s), but only {} assignment(s) were specified.",

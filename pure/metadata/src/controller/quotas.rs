@@ -8,23 +8,23 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use types::{Text, limits};
 
-/// Most limits that one request sets or takes away: they are one batch of the metadata log.
+/// The quotas that one request sets or removes must fit in one batch of the metadata log.
 const LIMITS_PER_REQUEST_MAX: usize = 10_000;
 
-/// Limits of one entity by their names; none takes a limit away.
+/// Changes to the quotas of one entity, by key. `None` removes a quota.
 #[derive(Clone, Debug, PartialEq)]
 pub struct QuotaChange {
     pub entity: Entity,
     pub limits: Vec<(Text, Option<f64>)>,
 }
 
-/// One answer for each change, in their order.
+/// Returns one result per change, in order.
 pub(super) fn alter(image: &Image, changes: &[QuotaChange]) -> (Vec<Record>, Vec<Result<(), Refused>>) {
     let (mut records, mut seen) = (Vec::new(), BTreeSet::new());
     let mut one = |change: &QuotaChange| {
         let names: BTreeSet<&Text> = change.limits.iter().map(|(name, _)| name).collect();
         if !seen.insert(change.entity.clone()) || names.len() < change.limits.len() {
-            return refuse!(INVALID_REQUEST, "Ignoring duplicate entity {}", written(&change.entity));
+            return refuse!(INVALID_REQUEST, "Ignoring duplicate entity {}", format_entity(&change.entity));
         }
         validate(change)?;
         if records.len() + change.limits.len() > LIMITS_PER_REQUEST_MAX {
@@ -40,8 +40,8 @@ pub(super) fn alter(image: &Image, changes: &[QuotaChange]) -> (Vec<Record>, Vec
     (records, results)
 }
 
-/// An entity as Kafka's messages have it.
-fn written(entity: &Entity) -> String {
+/// Formats an entity as in Kafka's error messages.
+fn format_entity(entity: &Entity) -> String {
     let part = |(kind, name): &(Text, Option<Text>)| format!("{kind}={}", name.as_deref().unwrap_or("null"));
     format!("ClientQuotaEntity(entries={{{}}})", entity.iter().map(part).collect::<Vec<_>>().join(", "))
 }
@@ -63,14 +63,14 @@ fn validate(change: &QuotaChange) -> Result<(), Refused> {
     match address {
         None if change.entity.is_empty() => return refuse!(INVALID_REQUEST, "Invalid empty client quota entity"),
         Some(_) if change.entity.len() > 1 => {
-            // Kafka's own words lack a blank, too.
+            // Kafka's message lacks the space too.
             return refuse!(
                 INVALID_REQUEST,
                 "Invalid quota entity combination, IP entity should\
                  not be combined with User or ClientId"
             );
         }
-        // Kafka looks names of hosts up, each broker for itself; here an address is an address.
+        // Each Kafka broker resolves host names itself; Vltava accepts only IP addresses.
         Some((_, Some(ip))) if ip.parse::<IpAddr>().is_err() => {
             return refuse!(INVALID_REQUEST, "{ip} is not a valid IP or resolvable host.");
         }
@@ -91,7 +91,7 @@ fn validate_limit(name: &Text, value: f64, of_address: bool) -> Result<(), Refus
     let (max, kind) = match limit {
         Limit::Time | Limit::Mutations => return Ok(()),
         Limit::Connections => (f64::from(i32::MAX), "an INT"),
-        // The next number above `i64::MAX` that there is.
+        // `i64::MAX`, rounded up to the next `f64`.
         Limit::Produce | Limit::Fetch => (9_223_372_036_854_775_808.0, "a LONG"),
     };
     if value > max {
@@ -108,8 +108,8 @@ mod tests {
     use super::*;
     use expect_test::{Expect, expect};
 
-    /// `user=alice client-id: producer_byte_rate=1 consumer_byte_rate`: a kind without a name is its default, and a limit
-    /// without a value goes.
+    /// Parses `user=alice client-id: producer_byte_rate=1 consumer_byte_rate`. An entity type without a name is its
+    /// default, and a quota without a value is removed.
     fn change(text: &str) -> QuotaChange {
         let (entity, limits) = text.split_once(':').expect("an entity and its limits");
         let pair = |word: &str| match word.split_once('=') {
@@ -127,16 +127,16 @@ mod tests {
         let changes: Vec<QuotaChange> = changes.iter().map(|text| change(text)).collect();
         let (records, results) = alter(image, &changes);
         image.apply_all(&records).expect("they fit");
-        let said = results.into_iter().map(|result| match result {
+        let lines = results.into_iter().map(|result| match result {
             Ok(()) => "ok\n".to_owned(),
             Err(refused) => format!("{}: {}\n", refused.code, refused.message),
         });
         let records = format!("{} records, {} limits\n", records.len(), image.quotas().count());
-        expected.assert_eq(&said.chain([records]).collect::<String>());
+        expected.assert_eq(&lines.chain([records]).collect::<String>());
     }
 
     #[test]
-    fn limits_are_set_and_taken_away() {
+    fn quotas_are_set_and_removed() {
         let mut image = Image::default();
         check(
             &mut image,
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_limit_is_refused_as_kafka_does() {
+    fn invalid_quotas_are_rejected_as_in_kafka() {
         let wrong = [
             ": producer_byte_rate=1",
             "group=g: producer_byte_rate=1",

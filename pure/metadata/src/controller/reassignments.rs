@@ -17,30 +17,30 @@ type Reassigned = Vec<(Text, PartitionIndex, Result<(), Refused>)>;
 pub(super) fn alter(
     image: &Image,
     settings: &Settings,
-    asked: &[Reassignment],
+    request: &[Reassignment],
     allow_replication_factor_change: bool,
 ) -> (Vec<Record>, Reassigned) {
     let rules = Rules::new(image, settings);
-    let repeated = repeated(asked.iter().map(|asked| (&asked.topic, asked.partition)));
+    let repeated = repeated(request.iter().map(|request| (&request.topic, request.partition)));
     let mut records = Vec::new();
-    let answers = asked.iter().map(|asked| {
-        let result = if repeated.contains(&(&asked.topic, asked.partition)) {
+    let results = request.iter().map(|request| {
+        let result = if repeated.contains(&(&request.topic, request.partition)) {
             Err(Refused::new(ErrorCode::INVALID_REQUEST, "The request contains the partition more than once."))
         } else {
-            alter_one(&rules, asked, allow_replication_factor_change).map(|record| records.extend(record))
+            alter_one(&rules, request, allow_replication_factor_change).map(|record| records.extend(record))
         };
-        (asked.topic.clone(), asked.partition, result)
+        (request.topic.clone(), request.partition, result)
     });
-    let answers = answers.collect();
-    (records, answers)
+    let results = results.collect();
+    (records, results)
 }
 
-fn alter_one(rules: &Rules<'_>, asked: &Reassignment, allow_other_factor: bool) -> Result<Option<Record>, Refused> {
-    let (topic, partition) = find(rules.image, &asked.topic, asked.partition)?;
+fn alter_one(rules: &Rules<'_>, request: &Reassignment, allow_other_factor: bool) -> Result<Option<Record>, Refused> {
+    let (topic, partition) = find(rules.image, &request.topic, request.partition)?;
     let topic_rules = rules.topic(topic);
     let mut change = Change::new(rules, &topic_rules, partition);
-    match &asked.replicas {
-        None => cancel(&mut change, asked, topic_rules.unclean)?,
+    match &request.replicas {
+        None => cancel(&mut change, request, topic_rules.unclean)?,
         Some(target) => {
             check_replicas(rules.image, target)?;
             let current = partition.replicas.len().saturating_sub(partition.removing_replicas.len());
@@ -54,14 +54,14 @@ fn alter_one(rules: &Rules<'_>, asked: &Reassignment, allow_other_factor: bool) 
             reassign(&mut change, rules.image, target);
         }
     }
-    Ok(change.record(asked.partition.0))
+    Ok(change.record(request.partition.0))
 }
 
-/// The new replicas come first, in their order, and then those that go once the new ones are in sync.
+/// Lists the target replicas first, in order, and then those to remove once the new ones are in sync.
 fn reassign(change: &mut Change<'_>, image: &Image, target: &[NodeId]) {
     let before = change.before().clone();
     let leaving = |node: &NodeId| !target.contains(node);
-    // One that an earlier reassignment adds is still awaited.
+    // A replica that an earlier reassignment is still adding stays in `adding_replicas`.
     let awaited = |node: &NodeId| before.adding_replicas.contains(node) && !before.isr.contains(node);
     let removing: Vec<NodeId> = before.replicas.iter().copied().filter(leaving).collect();
     let after = &mut change.after;
@@ -76,8 +76,8 @@ fn directory(image: &Image, before: &Partition, node: NodeId) -> types::Uuid {
     before.directory(node).unwrap_or_else(|| only_directory(image.broker(node)))
 }
 
-/// What was added goes, what was to be removed stays.
-fn cancel(change: &mut Change<'_>, asked: &Reassignment, may_be_unclean: bool) -> Result<(), Refused> {
+/// Removes the adding replicas and keeps the removing ones.
+fn cancel(change: &mut Change<'_>, request: &Reassignment, may_be_unclean: bool) -> Result<(), Refused> {
     let before = change.before().clone();
     if !before.is_reassigning() {
         return refuse!(NO_REASSIGNMENT_IN_PROGRESS, "No partition reassignment is in progress.");
@@ -87,7 +87,7 @@ fn cancel(change: &mut Change<'_>, asked: &Reassignment, may_be_unclean: bool) -
     if !holders.iter().any(stays) && !may_be_unclean {
         let message = format!(
             "Unable to revert partition assignment for {}-{} because it would require an unclean leader election.",
-            asked.topic, asked.partition
+            request.topic, request.partition
         );
         return Err(Refused::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     }

@@ -33,9 +33,9 @@ pub(super) fn create(
         placer: Placer::new(image),
         records: Vec::new(),
     };
-    let mut answered = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let mut created = Created::new();
-    for topic in topics.iter().filter(|topic| answered.insert(&topic.name)) {
+    for topic in topics.iter().filter(|topic| seen.insert(&topic.name)) {
         let result = if topics.len() > TOPICS_PER_REQUEST_MAX {
             refuse!(POLICY_VIOLATION, "A request may contain at most {TOPICS_PER_REQUEST_MAX} topics.")
         } else {
@@ -46,12 +46,13 @@ pub(super) fn create(
     (batch.records, created)
 }
 
-/// An internal topic of as many replicas as asked for, where there are or are to be brokers for them: one node must
-/// work without a setting, and a cluster of three that is just starting must not begin with a topic on one.
+/// An internal topic gets its configured replication factor, capped at the number of registered or expected brokers: a
+/// single node must work without configuration, and three nodes that are still starting must not create it with one
+/// replica.
 #[must_use]
 pub fn auto(image: &Image, settings: &Settings, name: &Text, voters: usize) -> NewTopic {
     let defaults = NewTopic { name: name.clone(), partitions: -1, replication_factor: -1, ..NewTopic::default() };
-    let Some(shape) = internal(settings, name) else {
+    let Some(spec) = internal(settings, name) else {
         // As in Kafka, what is set on the requesting broker overrides the controller's defaults.
         let explicit = |name: &str| if settings.is_set(name) { settings.i64(name) } else { -1 };
         return NewTopic {
@@ -61,17 +62,17 @@ pub fn auto(image: &Image, settings: &Settings, name: &Text, voters: usize) -> N
         };
     };
     let brokers = i64::try_from(image.brokers().count().max(voters)).unwrap_or(i64::MAX).max(1);
-    let replicas = settings.i64(shape.replication_factor).min(brokers);
+    let replicas = settings.i64(spec.replication_factor).min(brokers);
     NewTopic {
-        partitions: i32::try_from(settings.i64(shape.partitions)).expect("an INT configuration"),
+        partitions: i32::try_from(settings.i64(spec.partitions)).expect("an INT configuration"),
         replication_factor: i16::try_from(replicas).expect("a SHORT configuration"),
-        configs: shape.configs.into_iter().map(|(name, value)| (Text::from_static(name), Some(value))).collect(),
+        configs: spec.configs.into_iter().map(|(name, value)| (Text::from_static(name), Some(value))).collect(),
         living_only: true,
         ..defaults
     }
 }
 
-/// How an internal topic is made.
+/// The specification of an internal topic.
 struct Internal {
     /// Names of settings.
     partitions: &'static str,
@@ -134,7 +135,7 @@ fn internal(settings: &Settings, name: &Text) -> Option<Internal> {
     None
 }
 
-/// The configurations that a new topic is to have; where one is named twice, its last value counts.
+/// The configs of a new topic. The last value of a duplicate name wins.
 fn given_configs(topic: &NewTopic) -> Result<Vec<(Text, Option<Text>)>, Refused> {
     let mut given = BTreeMap::new();
     for (name, value) in &topic.configs {
@@ -146,7 +147,7 @@ fn given_configs(topic: &NewTopic) -> Result<Vec<(Text, Option<Text>)>, Refused>
     Ok(given.into_iter().collect())
 }
 
-/// The topics of one request, each decided in the light of those before it.
+/// Creates the topics of one request, each taking the earlier ones into account.
 struct Batch<'a> {
     image: &'a Image,
     settings: &'a Settings,
@@ -269,7 +270,7 @@ impl Batch<'_> {
     }
 }
 
-/// How many more partitions a request may create. What is too much is refused before anything is reserved for it.
+/// How many more partitions a request may create. An excess is rejected before memory is allocated for it.
 pub(super) struct PartitionBudget(i32);
 
 impl Default for PartitionBudget {
@@ -279,7 +280,7 @@ impl Default for PartitionBudget {
 }
 
 impl PartitionBudget {
-    /// Takes room for `added` partitions of a topic that will have `total`.
+    /// Reserves `added` partitions for a topic that will have `total`.
     pub(super) fn take(&mut self, total: i32, added: i32) -> Result<(), Refused> {
         if total > PARTITIONS_PER_TOPIC_MAX {
             let message =
@@ -294,7 +295,7 @@ impl PartitionBudget {
     }
 }
 
-/// A partition whose replicas the client chose.
+/// Builds a partition from a manual assignment.
 pub(super) fn assign(
     image: &Image,
     index: PartitionIndex,
@@ -319,7 +320,7 @@ pub(super) fn assign(
     })
 }
 
-/// Whether these can be the replicas of one partition.
+/// Validates the replica list of one partition.
 pub(super) fn check_replicas(image: &Image, replicas: &[NodeId]) -> Result<(), Refused> {
     let wrong = |message: String| Err(Refused::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     if replicas.is_empty() {

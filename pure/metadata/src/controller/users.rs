@@ -13,10 +13,10 @@ use base64ct::{Base64, Encoding};
 use std::collections::{BTreeMap, BTreeSet};
 use types::Text;
 
-/// As in Kafka: fewer are worth nothing, and more let one login hold up others.
+/// As in Kafka: fewer are insecure, and more let one authentication delay others.
 const ITERATIONS: std::ops::RangeInclusive<i32> = 4096..=16_384;
 
-/// A user's password for one mechanism is set to this, or taken away.
+/// Sets or removes a user's SCRAM credential for one mechanism.
 #[derive(Clone, Debug, PartialEq)]
 pub enum PasswordChange {
     Set(Box<UserScramCredentialRecord>),
@@ -32,10 +32,10 @@ impl PasswordChange {
     }
 }
 
-/// One for each user, in the order in which they are named first.
-type Answers = Vec<(Text, Result<(), Refused>)>;
+/// One result per user, in order of first appearance.
+type UserResults = Vec<(Text, Result<(), Refused>)>;
 
-pub(super) fn alter(image: &Image, changes: &[PasswordChange]) -> (Vec<Record>, Answers) {
+pub(super) fn alter(image: &Image, changes: &[PasswordChange]) -> (Vec<Record>, UserResults) {
     let mut named: BTreeMap<&Text, usize> = BTreeMap::new();
     changes.iter().for_each(|change| *named.entry(change.subject().0).or_default() += 1);
     let (mut records, mut results, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
@@ -130,16 +130,16 @@ fn configured(settings: &Settings, setting: &str) -> impl Iterator<Item = UserSc
     entries.split(';').filter_map(credential)
 }
 
-/// Makes a token, or changes when it ends.
+/// Creates a token, or changes its expiry time.
 pub(super) fn set_token(token: &DelegationTokenRecord) -> Vec<Record> {
     vec![Record::DelegationToken(token.clone())]
 }
 
-/// Takes away those of them that are there.
+/// Removes the tokens that exist.
 pub(super) fn remove_tokens(image: &Image, ids: &[Text]) -> Vec<Record> {
-    let there = ids.iter().filter(|id| image.users().token(id).is_some());
+    let existing = ids.iter().filter(|id| image.users().token(id).is_some());
     let record = |id: &Text| RemoveDelegationTokenRecord { token_id: id.clone(), ..Default::default() };
-    there.map(|id| Record::RemoveDelegationToken(record(id))).collect()
+    existing.map(|id| Record::RemoveDelegationToken(record(id))).collect()
 }
 
 #[cfg(test)]
@@ -157,9 +157,9 @@ mod tests {
     }
 
     #[test]
-    fn passwords_are_set_and_taken_away_as_in_kafka() {
+    fn scram_credentials_are_set_and_removed_as_in_kafka() {
         let mut image = Image::default();
-        let mut ask = |changes: &[PasswordChange]| {
+        let mut apply = |changes: &[PasswordChange]| {
             let (records, results) = alter(&image, changes);
             image.apply_all(&records).expect("they fit");
             let code = |result: Result<(), Refused>| result.map_or_else(|refused| refused.code, |()| ErrorCode::NONE);
@@ -167,28 +167,28 @@ mod tests {
             (results, image.users().credentials().count())
         };
         let one = |user: &str, code, left| (vec![(user.to_owned(), code)], left);
-        assert_eq!(ask(&[set("alice", 1, 4096)]), one("alice", ErrorCode::NONE, 1));
-        assert_eq!(ask(&[set("alice", 2, 16_384)]), one("alice", ErrorCode::NONE, 2));
-        assert_eq!(ask(&[set("alice", 1, 4095)]), one("alice", ErrorCode::UNACCEPTABLE_CREDENTIAL, 2));
-        assert_eq!(ask(&[set("alice", 1, 16_385)]), one("alice", ErrorCode::UNACCEPTABLE_CREDENTIAL, 2));
-        assert_eq!(ask(&[set("", 1, 4096)]), one("", ErrorCode::UNACCEPTABLE_CREDENTIAL, 2));
-        assert_eq!(ask(&[set("alice", 3, 4096)]), one("alice", ErrorCode::UNSUPPORTED_SASL_MECHANISM, 2));
-        assert_eq!(ask(&[remove("bob", 1)]), one("bob", ErrorCode::RESOURCE_NOT_FOUND, 2));
-        let twice = ask(&[remove("alice", 1), set("bob", 1, 4096), set("alice", 2, 4096)]);
+        assert_eq!(apply(&[set("alice", 1, 4096)]), one("alice", ErrorCode::NONE, 1));
+        assert_eq!(apply(&[set("alice", 2, 16_384)]), one("alice", ErrorCode::NONE, 2));
+        assert_eq!(apply(&[set("alice", 1, 4095)]), one("alice", ErrorCode::UNACCEPTABLE_CREDENTIAL, 2));
+        assert_eq!(apply(&[set("alice", 1, 16_385)]), one("alice", ErrorCode::UNACCEPTABLE_CREDENTIAL, 2));
+        assert_eq!(apply(&[set("", 1, 4096)]), one("", ErrorCode::UNACCEPTABLE_CREDENTIAL, 2));
+        assert_eq!(apply(&[set("alice", 3, 4096)]), one("alice", ErrorCode::UNSUPPORTED_SASL_MECHANISM, 2));
+        assert_eq!(apply(&[remove("bob", 1)]), one("bob", ErrorCode::RESOURCE_NOT_FOUND, 2));
+        let twice = apply(&[remove("alice", 1), set("bob", 1, 4096), set("alice", 2, 4096)]);
         let (alice, bob) = (("alice".to_owned(), ErrorCode::DUPLICATE_RESOURCE), ("bob".to_owned(), ErrorCode::NONE));
         assert_eq!(twice, (vec![alice, bob], 3));
-        assert_eq!(ask(&[remove("alice", 1)]), one("alice", ErrorCode::NONE, 2));
+        assert_eq!(apply(&[remove("alice", 1)]), one("alice", ErrorCode::NONE, 2));
     }
 
     #[test]
-    fn a_token_is_there_until_it_is_taken_away() {
+    fn tokens_are_created_and_removed() {
         let mut image = Image::default();
         let token = DelegationTokenRecord { token_id: Text::from_static("one"), ..Default::default() };
         image.apply_all(&set_token(&token)).expect("it is new");
         assert_eq!(image.users().token("one").map(|known| &**known), Some(&token));
-        let gone = remove_tokens(&image, &[Text::from_static("one"), Text::from_static("two")]);
-        assert_eq!(gone.len(), 1);
-        image.apply_all(&gone).expect("it is there");
+        let removed = remove_tokens(&image, &[Text::from_static("one"), Text::from_static("two")]);
+        assert_eq!(removed.len(), 1);
+        image.apply_all(&removed).expect("it is there");
         assert_eq!(image, Image::default());
     }
 }

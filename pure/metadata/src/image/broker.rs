@@ -7,9 +7,9 @@ use types::{NodeId, Text, Uuid};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broker {
     pub id: NodeId,
-    /// The registration's number, higher at each.
+    /// The broker epoch, which increases with each registration.
     pub epoch: i64,
-    /// One run of the broker's process.
+    /// Identifies one run of the broker's process.
     pub incarnation: Uuid,
     pub endpoints: Vec<Endpoint>,
     /// Name, lowest and highest level that the broker supports.
@@ -28,19 +28,19 @@ impl Broker {
         !self.fenced && !self.in_controlled_shutdown
     }
 
-    /// Where it is reached through its listener of this name.
+    /// The endpoint of the listener with this name.
     #[must_use]
     pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
         self.endpoints.iter().find(|endpoint| *endpoint.name == *listener)
     }
 
-    /// Whether it has the directory that its replica was put in. One that was not assigned yet is anywhere.
+    /// Whether the directory of its replica is online. An unassigned directory counts as online.
     #[must_use]
     pub fn has_directory(&self, partition: &Partition) -> bool {
         partition.directory(self.id).is_none_or(|directory| self.is_online(directory))
     }
 
-    /// A broker that registered no directories, as before 3.7-IV2, has any.
+    /// If the broker registered no directories, as before 3.7-IV2, all but `LOST` count as online.
     pub(crate) fn is_online(&self, directory: Uuid) -> bool {
         let is_registered = self.directories.is_empty() || self.directories.contains(&directory);
         directory.is_zero() || directory == UNASSIGNED || directory != LOST && is_registered
@@ -54,6 +54,6 @@ pub struct Endpoint {
     pub name: Text,
     pub host: Text,
     pub port: u16,
-    /// Kafka's number of the security protocol; 0 is PLAINTEXT.
+    /// Kafka's security protocol id; 0 is PLAINTEXT.
     pub security_protocol: i16,
 }

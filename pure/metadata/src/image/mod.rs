@@ -36,15 +36,15 @@ pub struct Leadership {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Image {
-    /// The cluster's id. Not in the log: its holder knows it from the data directory.
+    /// Not in the log: the image's owner sets it from the data directory.
     pub cluster_id: Text,
-    /// The active controller, if one is known. Not in the log: its holder knows it from the quorum.
+    /// The active controller, if known. Not in the log: the image's owner sets it from the quorum.
     pub leadership: Option<Leadership>,
     /// The offset of the last applied record, set when the image is published to the shards.
     pub offset: i64,
     topics: OrdMap<TopicId, Arc<Topic>>,
     names: OrdMap<Text, TopicId>,
-    /// Names of topics by what they are called in metrics.
+    /// Topic names by collision key.
     collisions: OrdMap<Text, Text>,
     configs: OrdMap<Resource, Arc<Overrides>>,
     brokers: OrdMap<NodeId, Arc<Broker>>,
@@ -54,9 +54,9 @@ pub struct Image {
     users: Users,
     quotas: Quotas,
     preserved: PreservedRecords,
-    /// The records of a transaction of the metadata log that has not ended (KIP-868): nobody sees them before.
+    /// The records of an open metadata transaction (KIP-868), which are invisible until it ends.
     open_transaction: Option<Arc<Vec<Record>>>,
-    /// How many partitions each node leads; follows from the topics. None is not kept.
+    /// The number of partitions that each node leads, derived from the topics. Zero counts are omitted.
     leaderships: OrdMap<NodeId, usize>,
     partition_count: usize,
     by_broker: BrokerIndex,
@@ -109,7 +109,7 @@ impl Image {
         self.leaderships.get(&node).copied().unwrap_or(0)
     }
 
-    /// Partitions whose replicas move to other brokers.
+    /// Partitions with a reassignment in progress.
     pub fn reassigning(&self) -> impl Iterator<Item = (&Arc<Topic>, PartitionIndex, &Partition)> {
         self.topics().flat_map(|topic| {
             let numbered = (0..).map(PartitionIndex).zip(topic.partitions.iter().map(AsRef::as_ref));
@@ -124,19 +124,19 @@ impl Image {
         self.topic(of.topic)?.partition(of.partition)
     }
 
-    /// The topic that cannot be told from `name` in metrics, if there is one.
+    /// The topic whose metric name collides with that of `name`, if any.
     #[must_use]
     pub fn colliding_topic(&self, name: &str) -> Option<&Text> {
         self.collisions.get(&collision_key(name)?)
     }
 
-    /// What was set for a resource.
+    /// The dynamic configs of a resource.
     #[must_use]
     pub fn overrides(&self, resource: &Resource) -> Option<&Overrides> {
         self.configs.get(resource).map(AsRef::as_ref)
     }
 
-    /// Resources that have configurations, with these.
+    /// All resources that have dynamic configs, with those configs.
     pub fn configured(&self) -> impl Iterator<Item = (&Resource, &Overrides)> {
         self.configs.iter().map(|(resource, overrides)| (resource, overrides.as_ref()))
     }
@@ -179,7 +179,7 @@ impl Image {
         self.brokers().filter(|broker| broker.is_alive())
     }
 
-    /// Those of a partition's replicas that nobody can reach now: their broker is fenced or gone, or their disk failed.
+    /// The replicas whose broker is fenced or unregistered, or whose log directory is offline.
     #[must_use]
     pub fn offline_replicas(&self, partition: &Partition) -> Vec<NodeId> {
         let is_online = |broker: &Broker| !broker.fenced && self.has_directory(broker, partition);
@@ -203,7 +203,7 @@ impl Image {
         self.next_producer_id
     }
 
-    /// The records of a transaction that was not ended by who began it.
+    /// The records of the open metadata transaction, if any.
     pub(crate) fn open_transaction(&self) -> Option<&[Record]> {
         self.open_transaction.as_ref().map(|records| records.as_slice())
     }
@@ -214,7 +214,7 @@ impl Image {
         self.open_transaction.is_some()
     }
 
-    /// The image without them.
+    /// The image without its open transaction.
     pub(crate) fn decided(self) -> Image {
         Image { open_transaction: None, ..self }
     }

@@ -31,7 +31,7 @@ fn inconsistent<T>(what: impl Into<String>) -> Result<T, Inconsistent> {
 }
 
 impl Image {
-    /// Applies a batch; the image is unchanged where a record does not fit.
+    /// Applies a batch atomically: on an error, the image is unchanged.
     pub fn apply_all<'a>(&mut self, records: impl IntoIterator<Item = &'a Record>) -> Result<Delta, Inconsistent> {
         let mut next = self.clone();
         let mut delta = Delta::default();
@@ -116,13 +116,13 @@ impl Image {
                 Ok(())
             }
             Record::RemoveAccessControlEntry(record) => {
-                if let Some(gone) = self.rules.remove(record.id) {
-                    delta.acls.insert((gone.resource_type, gone.pattern_type, gone.resource_name.clone()));
+                if let Some(removed) = self.rules.remove(record.id) {
+                    delta.acls.insert((removed.resource_type, removed.pattern_type, removed.resource_name.clone()));
                 }
                 Ok(())
             }
             Record::NoOp(_) => Ok(()),
-            // These were taken above, and transactions end before.
+            // Handled above, or by `apply` for transaction markers.
             Record::ZkMigrationState(_)
             | Record::RegisterController(_)
             | Record::UnregisterController(_)
@@ -137,7 +137,7 @@ impl Image {
         }
     }
 
-    /// A topic, or all where none is named, has no eligible replicas any more.
+    /// Clears the ELRs of a topic, or of all topics if `name` is empty.
     fn forget_eligible(&mut self, name: &Text, delta: &mut Delta) -> Result<(), Inconsistent> {
         let named: Vec<TopicId> = match name.is_empty() {
             true => self.topics.keys().copied().collect(),
@@ -233,7 +233,7 @@ impl Image {
         Ok(())
     }
 
-    /// A partition's leader was `before` and is `after`.
+    /// Updates the leadership counts for a leader change.
     fn count_leader(&mut self, before: Option<NodeId>, after: Option<NodeId>) {
         if before == after {
             return;
@@ -262,7 +262,7 @@ impl Image {
         if let Some(key) = collision_key(&topic.name) {
             self.collisions.remove(&key);
         }
-        // Its configurations go with it: no records remove them one by one.
+        // A topic's configs are removed with it, without records of their own.
         self.configs.remove(&Resource::topic(topic.name.clone()));
         delta.deleted(topic);
         Ok(())

@@ -8,7 +8,7 @@ use types::{LeaderEpoch, NodeId, PartitionIndex, Text, TopicId, Uuid};
 pub(crate) const UNASSIGNED: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 /// The directory of an offline replica. Brokers report `Image::lost_directory`, which older releases understand too.
 pub const LOST: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]);
-/// What a PartitionChangeRecord carries for "the leader stays".
+/// The `leader` of a `PartitionChangeRecord` that does not change the leader.
 pub(crate) const LEADER_STAYS: i32 = -2;
 
 /// A topic. Its partitions are numbered from 0 without a gap.
@@ -25,7 +25,7 @@ impl Topic {
         self.partitions.get(usize::try_from(index.0).ok()?).map(AsRef::as_ref)
     }
 
-    /// How many partitions, as the wire counts.
+    /// The number of partitions, as the wire protocol's `i32`.
     #[must_use]
     pub fn partition_count(&self) -> i32 {
         i32::try_from(self.partitions.len()).expect("partition numbers are i32")
@@ -37,26 +37,27 @@ impl Topic {
 pub struct Partition {
     /// The first is the preferred leader.
     pub replicas: Vec<NodeId>,
-    /// The directory of each replica; `Uuid::ZERO` where its broker has not said.
+    /// The directory of each replica; `Uuid::ZERO` until its broker reports one.
     pub directories: Vec<Uuid>,
     pub isr: Vec<NodeId>,
     pub removing_replicas: Vec<NodeId>,
     pub adding_replicas: Vec<NodeId>,
-    /// Replicas outside the ISR that hold everything committed (KIP-966).
+    /// Replicas outside the ISR that have all committed records (KIP-966).
     pub eligible_leader_replicas: Vec<NodeId>,
     pub last_known_elr: Vec<NodeId>,
     pub leader: Option<NodeId>,
-    /// Its leader was elected unclean and has not recovered.
+    /// The leader was elected uncleanly and has not recovered yet.
     pub recovering: bool,
-    /// The last epoch whose leader was elected unclean: what older epochs committed may be given up for it. -1 where none was.
+    /// The last epoch with an uncleanly elected leader, or -1. Records committed in older epochs may be truncated to
+    /// match it.
     pub unclean_epoch: LeaderEpoch,
     pub leader_epoch: LeaderEpoch,
-    /// Counts every change.
+    /// Incremented by every change.
     pub partition_epoch: i32,
 }
 
 impl Partition {
-    /// Whether replicas move to other brokers.
+    /// Whether a reassignment is in progress.
     #[must_use]
     pub fn is_reassigning(&self) -> bool {
         !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()
@@ -107,7 +108,7 @@ impl From<&PartitionRecord> for Partition {
     fn from(record: &PartitionRecord) -> Partition {
         let recovering = record.leader_recovery_state != 0;
         let mut directories = record.directories.clone();
-        // Before directories were recorded, none was assigned.
+        // Records from before KIP-858 have no directories, so all replicas are unassigned.
         directories.resize(record.replicas.len(), Uuid::ZERO);
         Partition {
             replicas: nodes(&record.replicas),

@@ -5,11 +5,11 @@ use crate::generated::{Record, RegisterControllerRecord};
 use imbl::OrdMap;
 use std::sync::Arc;
 
-/// What a record is about; a later one about the same replaces it.
+/// The key of a record. A later record with the same key replaces it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
     Controller(i32),
-    /// How far a cluster has come on its way from ZooKeeper.
+    /// The ZooKeeper migration state.
     Migration,
 }
 
@@ -17,7 +17,7 @@ enum Subject {
 pub(crate) struct PreservedRecords(OrdMap<Subject, Arc<Record>>);
 
 impl PreservedRecords {
-    /// Takes a record of these things; false where it is none.
+    /// Applies a record of a preserved type. Returns false for any other.
     pub fn take(&mut self, record: &Record) -> bool {
         let subject = match record {
             Record::RegisterController(one) => Subject::Controller(one.controller_id),

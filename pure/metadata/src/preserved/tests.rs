@@ -24,7 +24,7 @@ fn user(name: &'static str, iterations: i32) -> Record {
     Record::UserScramCredential(UserScramCredentialRecord { name: text(name), iterations, ..Default::default() })
 }
 
-fn right(id: u8) -> Record {
+fn acl(id: u8) -> Record {
     Record::AccessControlEntry(AccessControlEntryRecord { id: Uuid([id; 16]), ..Default::default() })
 }
 
@@ -35,7 +35,7 @@ fn after(records: &[Record]) -> Image {
 }
 
 #[test]
-fn what_others_need_stays_in_every_snapshot() {
+fn snapshots_keep_credentials_quotas_acls_tokens_and_migration_state() {
     let image = after(&[
         user("alice", 4096),
         user("alice", 8192),
@@ -45,18 +45,18 @@ fn what_others_need_stays_in_every_snapshot() {
         quota("alice", 2.0, false),
         quota("bob", 1.0, false),
         quota("bob", 0.0, true),
-        right(1),
-        right(2),
+        acl(1),
+        acl(2),
         Record::RemoveAccessControlEntry(RemoveAccessControlEntryRecord { id: Uuid([1; 16]), ..Default::default() }),
         Record::DelegationToken(DelegationTokenRecord { token_id: text("one"), ..Default::default() }),
         Record::ZkMigrationState(ZkMigrationStateRecord { zk_migration_state: 4, ..Default::default() }),
     ]);
-    let left = image.snapshot();
-    for record in [user("alice", 8192), quota("alice", 2.0, false), right(2)] {
-        assert!(left.contains(&record), "{record:?} is gone");
+    let snapshot = image.snapshot();
+    for record in [user("alice", 8192), quota("alice", 2.0, false), acl(2)] {
+        assert!(snapshot.contains(&record), "{record:?} is gone");
     }
-    assert_eq!(left.len(), 5, "{left:?}");
-    assert_eq!(after(&left), image);
+    assert_eq!(snapshot.len(), 5, "{snapshot:?}");
+    assert_eq!(after(&snapshot), image);
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn an_unregistered_controller_leaves_no_record_in_snapshots() {
 }
 
 #[test]
-fn what_differs_between_two_images_is_what_was_changed() {
+fn the_delta_between_two_images_equals_the_replayed_delta() {
     let topic =
         |name, id| Record::Topic(TopicRecord { name: text(name), topic_id: Uuid([id; 16]), ..Default::default() });
     let partition = |id, leader| {
@@ -85,7 +85,7 @@ fn what_differs_between_two_images_is_what_was_changed() {
     };
     let common =
         [topic("stays", 1), partition(1, 1), topic("goes", 2), partition(2, 1), topic("moves", 3), partition(3, 1)];
-    let old = after(&[&common[..], &[user("alice", 4096), quota("alice", 1.0, false), right(1), right(2)]].concat());
+    let old = after(&[&common[..], &[user("alice", 4096), quota("alice", 1.0, false), acl(1), acl(2)]].concat());
     let mut new = old.clone();
     let changes = [
         Record::RemoveTopic(RemoveTopicRecord { topic_id: Uuid([2; 16]), ..Default::default() }),
@@ -106,13 +106,13 @@ fn what_differs_between_two_images_is_what_was_changed() {
             ..Default::default()
         }),
     ];
-    let told = new.apply_all(&changes).expect("they fit");
-    assert_eq!(Delta::between(&old, &new), told);
+    let delta = new.apply_all(&changes).expect("they fit");
+    assert_eq!(Delta::between(&old, &new), delta);
     assert_eq!(Delta::between(&old, &after(&old.snapshot())), Delta::default());
 }
 
 #[test]
-fn a_transaction_of_the_metadata_log_is_seen_as_a_whole_or_never() {
+fn a_metadata_transaction_is_applied_atomically() {
     let topic = |name| Record::Topic(TopicRecord { name: text(name), topic_id: Uuid([7; 16]), ..Default::default() });
     let begin = Record::BeginTransaction(BeginTransactionRecord::default());
     let mut image = after(&[begin.clone(), topic("half")]);

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::hash::Hasher;
 use types::{FixedHasher, Rng, Text, Uuid};
 
-/// Names with Kafka's numbers for them.
+/// Names in znodes, with their Kafka codes.
 const RESOURCES: [(&str, i8); 6] =
     [("Topic", 2), ("Group", 3), ("Cluster", 4), ("TransactionalId", 5), ("DelegationToken", 6), ("User", 7)];
 const OPERATIONS: [(&str, i8); 13] = [
@@ -30,7 +30,7 @@ const PERMISSIONS: [(&str, i8); 2] = [("Deny", 2), ("Allow", 3)];
 const ROOTS: [(PatternType, &str); 2] =
     [(PatternType::Literal, "/kafka-acl"), (PatternType::Prefixed, "/kafka-acl-extended/prefixed")];
 
-/// Where the rules about resources of a type are, by Kafka's numbers.
+/// The parent znode of the ACLs with this resource type code and pattern type code.
 #[must_use]
 pub fn folder(resource: i8, pattern: i8) -> Option<String> {
     let (_, root) = ROOTS.iter().find(|(known, _)| known.code() == pattern)?;
@@ -45,19 +45,19 @@ pub fn is_znode_name(name: &str) -> bool {
     !matches!(name, "" | "." | "..") && !name.contains(is_illegal)
 }
 
-/// Each of them.
+/// The parent znodes of all ACLs.
 pub fn folders() -> impl Iterator<Item = String> {
     ROOTS.iter().flat_map(|(_, root)| RESOURCES.iter().map(move |(name, _)| format!("{root}/{name}")))
 }
 
-/// A node and all above it, from above.
+/// A path's ancestors from the top down, followed by the path itself.
 #[must_use]
 pub fn above(path: &str) -> Vec<String> {
     let ends = path.match_indices('/').map(|(at, _)| at).skip(1).chain([path.len()]);
     ends.map(|end| path[..end].to_owned()).collect()
 }
 
-/// A rule in its resource's node; none where Kafka before 4 would not know it.
+/// An ACL's JSON entry in its resource's znode. `None` if Kafka before 4.0 does not know its operation or permission.
 #[must_use]
 pub fn entry(acl: &Acl) -> Option<Value> {
     let word =
@@ -82,7 +82,7 @@ pub(super) fn import(tree: &Tree, records: &mut Vec<Record>) -> Result<(), Strin
                         found.ok_or_else(|| format!("znode {path} has an ACL with the unknown {field} `{word}`"))
                     };
                     let text = |field: &str| Text::from(entry[field].as_str().unwrap_or_default());
-                    // All nodes that read this tree must give it the same id.
+                    // Every node that imports this tree must derive the same id.
                     let mut hasher = FixedHasher::default();
                     hasher.write(format!("{path} {entry}").as_bytes());
                     records.push(Record::AccessControlEntry(AccessControlEntryRecord {

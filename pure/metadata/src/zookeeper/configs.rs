@@ -9,14 +9,14 @@ use base64ct::{Base64, Encoding};
 use bytes::Bytes;
 use types::Text;
 
-/// What ends a name that stands for all without settings of their own.
+/// The znode name of a default entity.
 const DEFAULT: &str = "<default>";
 
 pub(super) fn import_configs(tree: &Tree, records: &mut Vec<Record>) -> Result<(), String> {
-    for (folder, kind) in [("topics", ResourceKind::Topic), ("brokers", ResourceKind::Broker)] {
-        for (name, _) in children(tree, &format!("/config/{folder}")) {
+    for (parent, kind) in [("topics", ResourceKind::Topic), ("brokers", ResourceKind::Broker)] {
+        for (name, _) in children(tree, &format!("/config/{parent}")) {
             let resource = if name == DEFAULT { Text::default() } else { unescaped(name) };
-            for (setting, value) in values(tree, &format!("/config/{folder}/{name}"))? {
+            for (setting, value) in values(tree, &format!("/config/{parent}/{name}"))? {
                 records.push(config_record(kind, &resource, &setting, Some(&value)));
             }
         }
@@ -24,7 +24,7 @@ pub(super) fn import_configs(tree: &Tree, records: &mut Vec<Record>) -> Result<(
     Ok(())
 }
 
-/// Quotas of users, of clients, of both and of addresses, and users' passwords.
+/// Imports the quotas of users, client ids and IP addresses, and users' SCRAM credentials.
 pub(super) fn import_quotas_and_credentials(tree: &Tree, records: &mut Vec<Record>) -> Result<(), String> {
     let part = |kind: &'static str, name: &str| EntityData {
         entity_type: Text::from_static(kind),
@@ -32,9 +32,9 @@ pub(super) fn import_quotas_and_credentials(tree: &Tree, records: &mut Vec<Recor
         ..Default::default()
     };
     let mut found = Vec::new();
-    for (folder, kind) in [("users", "user"), ("clients", "client-id"), ("ips", "ip")] {
-        for (name, _) in children(tree, &format!("/config/{folder}")) {
-            let path = format!("/config/{folder}/{name}");
+    for (parent, kind) in [("users", "user"), ("clients", "client-id"), ("ips", "ip")] {
+        for (name, _) in children(tree, &format!("/config/{parent}")) {
+            let path = format!("/config/{parent}/{name}");
             for (client, _) in children(tree, &format!("{path}/clients")) {
                 let entity = vec![part("user", name), part("client-id", client)];
                 found.push((entity, values(tree, &format!("{path}/clients/{client}"))?));
@@ -61,7 +61,7 @@ pub(super) fn import_quotas_and_credentials(tree: &Tree, records: &mut Vec<Recor
     Ok(())
 }
 
-/// The values of a node below `/config`.
+/// The configs in a znode under `/config`.
 fn values(tree: &Tree, path: &str) -> Result<Vec<(Text, Text)>, String> {
     let known = read_json(tree, path)?;
     let set = known["config"].as_object().into_iter().flatten();
@@ -83,7 +83,7 @@ fn password(user: &Text, mechanism: i8, text: &str) -> Option<Record> {
     }))
 }
 
-/// As `password` reads it, with the name of the setting.
+/// Formats a credential as its config name and value. The inverse of `password`.
 #[must_use]
 pub fn stored_password(known: &UserScramCredentialRecord) -> (&'static str, String) {
     let name = if known.mechanism == crate::users::SCRAM_SHA_512 { "SCRAM-SHA-512" } else { "SCRAM-SHA-256" };

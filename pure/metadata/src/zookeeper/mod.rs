@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use tree::{children, read_json};
 use types::{Text, Timestamp};
 
-/// What has to be read of the tree.
+/// The subtrees that an import reads.
 pub const WANTED: [&str; 10] = [
     "/cluster/id",
     "/controller_epoch",
@@ -33,11 +33,11 @@ pub const WANTED: [&str; 10] = [
     "/vltava",
 ];
 
-/// Where brokers of ours keep the metadata of a cluster, this is there.
-const KEPT: &str = "/vltava/snapshot";
-/// How many producer ids are left to a Kafka that goes on from the same ZooKeeper, and to each takeover.
+/// Exists if Vltava uses this ZooKeeper as its metadata store.
+const VLTAVA_SNAPSHOT: &str = "/vltava/snapshot";
+/// The size of the producer id range reserved for each migration, and for Kafka if it resumes from the same ZooKeeper.
 const PRODUCER_IDS_APART: i64 = 1 << 40;
-/// How many such ranges there are.
+/// The number of such ranges.
 const RANGES: i64 = i64::MAX / PRODUCER_IDS_APART;
 
 /// The topic configuration that enables tiered storage.
@@ -45,14 +45,14 @@ pub const REMOTE_STORAGE: &str = crate::remote_storage::ENABLE;
 /// The parent of the topics' configuration znodes.
 pub const TOPIC_CONFIGS: &str = "/config/topics";
 
-/// A cluster as ZooKeeper has it.
+/// A cluster's metadata, as read from ZooKeeper.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Cluster {
     pub id: String,
     pub records: Vec<Record>,
-    /// Whether brokers of ours keep it there.
+    /// Whether Vltava already stores the cluster's metadata in ZooKeeper.
     pub is_kept: bool,
-    /// What is left behind, in words for people.
+    /// Messages for the operator about what is not migrated.
     pub notes: Vec<String>,
 }
 
@@ -86,13 +86,13 @@ pub fn is_encrypted(value: &str) -> bool {
     ["encryptedPassword:", "cipherAlgorithm:"].iter().all(|key| value.split(',').any(|field| field.starts_with(key)))
 }
 
-/// The cluster's id, out of `/cluster/id`.
+/// Parses the cluster id from the data of `/cluster/id`.
 #[must_use]
 pub fn cluster_id(data: &[u8]) -> Option<Text> {
     serde_json::from_slice::<Value>(data).ok()?["id"].as_str().map(Text::from)
 }
 
-/// A broker as Kafka's tools find it below `/brokers/ids`.
+/// A broker's znode under `/brokers/ids`, in the format that Kafka's tools read.
 #[must_use]
 pub fn registration(broker: &Broker, now: Timestamp) -> Bytes {
     let protocol = |number: i16| match number {
@@ -144,7 +144,7 @@ pub fn refuse_tiered(topics: &BTreeSet<String>) -> Result<(), String> {
     ))
 }
 
-/// Reads the tree of a cluster of which no broker runs.
+/// Imports the tree of a cluster whose brokers are all stopped.
 pub fn read(tree: &Tree) -> Result<Cluster, String> {
     let id = read_json(tree, "/cluster/id")?["id"]
         .as_str()
@@ -174,11 +174,12 @@ pub fn read(tree: &Tree) -> Result<Cluster, String> {
     if tokens > 0 {
         notes.push(format!("{tokens} delegation tokens are not migrated; their owners must create new ones"));
     }
-    Ok(Cluster { id, records, is_kept: tree.contains_key(KEPT), notes })
+    Ok(Cluster { id, records, is_kept: tree.contains_key(VLTAVA_SNAPSHOT), notes })
 }
 
-/// What was given to producers here must not be handed out once more, neither by a Kafka that goes on from this ZooKeeper nor
-/// after another takeover: records would be taken for repeated ones. Each controller raises the epoch.
+/// Producer ids that Vltava allocates must not be reused, by Kafka resuming from this ZooKeeper or after another
+/// migration, or new records would be dropped as duplicates. So the range follows the controller epoch, which every
+/// controller increments.
 fn producer_ids(tree: &Tree) -> Result<ProducerIdsRecord, String> {
     let epoch = read_json(tree, "/controller_epoch")?.as_i64().unwrap_or(0).max(0);
     let next_producer_id = PRODUCER_IDS_APART * (1 + epoch % (RANGES - 1));

@@ -15,7 +15,7 @@ fn tree() -> Tree {
 }
 
 #[test]
-fn all_that_kafka_had_is_there() {
+fn all_kafka_metadata_is_imported() {
     let cluster = read(&tree()).expect("Kafka wrote it");
     let mut image = Image::default();
     image.apply_all(&cluster.records).expect("it fits together");
@@ -34,7 +34,7 @@ fn all_that_kafka_had_is_there() {
 }
 
 #[test]
-fn what_is_not_ready_is_left_alone() {
+fn running_or_invalid_clusters_are_rejected() {
     let with = |path: &str, data: &str| {
         let mut tree = tree();
         tree.insert(path.to_owned(), data.as_bytes().to_vec());
@@ -52,9 +52,9 @@ fn what_is_not_ready_is_left_alone() {
     );
 }
 
-/// Kafka knows nothing of the ids that were handed out here, and may go on between two takeovers.
+/// Kafka does not know the ids that Vltava allocated, and may run between two migrations.
 #[test]
-fn no_takeover_hands_out_the_producer_ids_of_another() {
+fn each_migration_gets_its_own_producer_id_range() {
     let mut last = 0;
     for epoch in ["1", "2", "7", "4000000"] {
         let tree = Tree::from([("/controller_epoch".to_owned(), epoch.as_bytes().to_vec())]);
@@ -65,6 +65,6 @@ fn no_takeover_hands_out_the_producer_ids_of_another() {
 }
 
 #[test]
-fn names_are_as_people_gave_them() {
+fn entity_names_are_percent_decoded() {
     assert_eq!(configs::unescaped("CN%3Dalice%2CO%3Drivers%"), "CN=alice,O=rivers%");
 }

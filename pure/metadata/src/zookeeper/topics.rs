@@ -5,7 +5,7 @@ use crate::generated::{PartitionRecord, Record, TopicRecord};
 use serde_json::Value;
 use types::{Text, Uuid};
 
-/// Leader epochs that are left to each takeover, and the highest epoch that a takeover raises them to.
+/// The leader epochs reserved for each migration, and the highest epoch that a migration raises them to.
 const LEADER_EPOCHS_APART: i32 = 10_000;
 const LEADER_EPOCH_FLOOR_MAX: i32 = 1 << 30;
 
@@ -32,12 +32,12 @@ pub(super) fn import(tree: &Tree, name: &str, records: &mut Vec<Record>) -> Resu
             partition_id,
             topic_id,
             directories: vec![Uuid::ZERO; replicas.len()],
-            // One that no broker has ever led is empty everywhere.
+            // A partition that never had a leader is empty on all replicas.
             isr: if isr.is_empty() { replicas.clone() } else { isr },
             replicas,
             adding_replicas: ids(&known["adding_replicas"][&key]),
             removing_replicas: ids(&known["removing_replicas"][&key]),
-            // No broker runs: the first of those in sync that comes back leads.
+            // No broker is running. The first ISR member to return becomes leader.
             leader: -1,
             leader_epoch: number("leader_epoch").unwrap_or(-1).saturating_add(1).max(floor),
             partition_epoch: 0,

@@ -3,14 +3,14 @@
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// The nodes with their data; below these paths everything is wanted.
+/// The data of each znode, by path.
 pub type Tree = BTreeMap<String, Vec<u8>>;
 
-/// The nodes right below a path, with the ends of their names.
+/// The direct children of a path, with their names and data.
 pub(super) fn children<'a>(tree: &'a Tree, path: &str) -> impl Iterator<Item = (&'a str, &'a [u8])> + use<'a> {
-    let lead = format!("{path}/");
-    let begun = tree.range(lead.clone()..);
-    let within = begun.map_while(move |(node, data)| Some((node.strip_prefix(&lead)?, data.as_slice())));
+    let prefix = format!("{path}/");
+    let following = tree.range(prefix.clone()..);
+    let within = following.map_while(move |(node, data)| Some((node.strip_prefix(&prefix)?, data.as_slice())));
     within.filter(|(name, _)| !name.contains('/'))
 }
 

@@ -1,7 +1,7 @@
 //! Names found in Kafka properties files that are not Kafka 4.3 broker settings. They are logged at startup and
 //! ignored.
 
-/// Why, and the names.
+/// Pairs of a reason and the names that it applies to.
 pub const NON_BROKER: &[(&str, &[&str])] = &[
     (
         "ZooKeeper is not used, because zookeeper.connect is not set",

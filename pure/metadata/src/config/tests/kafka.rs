@@ -6,14 +6,14 @@ use types::Text;
 
 const KAFKA: &str = include_str!("../kafka_changes.txt");
 
-/// Where we differ on purpose: how the change begins that it is about, and why.
+/// Intentional differences: a prefix of the change, and the reason.
 const OURS: &[(&str, &str)] = &[
     ("own cordoned.log.dirs=x", "the directories of these settings are not known here"),
     ("own config.providers=", "Kafka refuses it at the next start"),
     ("all config.providers=", "Kafka refuses it at the next start"),
 ];
 
-/// Kafka resizes its pools of threads by a factor of two at the most; there are none here.
+/// Kafka at most halves or doubles a thread pool in one change. Vltava does not have these pools.
 const POOLS: &[&str] = &[
     "background.threads",
     "num.io.threads",
@@ -26,8 +26,8 @@ const POOLS: &[&str] = &[
     "remote.log.reader.threads",
 ];
 
-/// Classes of Java are not looked for, and what is no number is no setting.
-fn is_of_java(name: &str, value: &str) -> bool {
+/// Java-specific cases: Vltava does not load classes, rejects NaN, and has no thread pools to resize.
+fn is_java_specific(name: &str, value: &str) -> bool {
     name.ends_with(".class") || name == "metric.reporters" || value == "NaN" || POOLS.contains(&name)
 }
 
@@ -43,23 +43,23 @@ fn refusal(kind: &str, name: &str, value: &str) -> Option<String> {
 }
 
 #[test]
-fn a_change_that_kafka_refuses_is_refused() {
+fn changes_are_validated_as_in_kafka() {
     let (mut differ, mut used) = (Vec::new(), BTreeSet::new());
     for line in KAFKA.lines().filter(|line| line.starts_with(['+', '-'])) {
         let words: Vec<&str> = line.split('\t').collect();
         let [takes, kind, name, ..] = words[..] else { panic!("{line}") };
         for value in words[3..].iter().map(|value| if *value == "\"\"" { "" } else { value }) {
             let (ours, change) = (refusal(kind, name, value), format!("{kind} {name}={value}"));
-            if ours.is_none() == (takes == "+") || is_of_java(name, value) {
+            if ours.is_none() == (takes == "+") || is_java_specific(name, value) {
                 continue;
             }
-            match OURS.iter().find(|(begin, _)| change.starts_with(begin)) {
-                Some((begin, _)) => drop(used.insert(*begin)),
+            match OURS.iter().find(|(prefix, _)| change.starts_with(prefix)) {
+                Some((prefix, _)) => drop(used.insert(*prefix)),
                 None => differ.push(format!("{change}: Kafka says {takes}, but {ours:?}")),
             }
         }
     }
     assert!(differ.is_empty(), "{}", differ.join("\n"));
-    let stale: Vec<_> = OURS.iter().filter(|(begin, _)| !used.contains(begin)).collect();
+    let stale: Vec<_> = OURS.iter().filter(|(prefix, _)| !used.contains(prefix)).collect();
     assert!(stale.is_empty(), "these are no differences any more: {stale:?}");
 }

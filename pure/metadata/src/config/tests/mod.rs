@@ -14,10 +14,10 @@ use types::{Text, Uuid};
 const KINDS: [ResourceKind; 4] =
     [ResourceKind::Broker, ResourceKind::Topic, ResourceKind::Group, ResourceKind::ClientMetrics];
 
-/// How many configurations Kafka 4.4.0 has of each kind.
+/// The counts are those of Kafka 4.4.0, per resource type.
 #[test]
 fn the_registry_is_complete_and_well_formed() {
-    // Kafka's authorizer reads its own settings, which its brokers do not know.
+    // In Kafka, these belong to the authorizer and are not broker configs.
     let is_authorizers = |name| ["allow.everyone.if.no.acl.found", "super.users"].contains(&name);
     let is_kafkas =
         |definition: &&Definition| !definition.name.starts_with("vltava.") && !is_authorizers(definition.name);
@@ -68,7 +68,7 @@ fn refusal(kind: ResourceKind, name: &str, value: &str) -> String {
 }
 
 #[test]
-fn wrong_values_are_refused_in_words_of_kafka() {
+fn invalid_values_are_rejected_with_kafkas_messages() {
     let check = |changes: &[&str], expected: Expect| {
         let lines = changes.iter().map(|change| {
             let (name, value) = change.split_once('=').expect("a pair");
@@ -128,7 +128,7 @@ fn wrong_values_are_refused_in_words_of_kafka() {
 }
 
 #[test]
-fn broker_configurations_change_only_where_kafka_lets_them() {
+fn only_dynamic_broker_configs_can_be_altered() {
     assert_eq!(refusal(ResourceKind::Broker, "log.cleaner.threads", "2"), "ok");
     let read_only = "INVALID_REQUEST: Cannot update these configs dynamically: [node.id]";
     assert_eq!(refusal(ResourceKind::Broker, "node.id", "2"), read_only);
@@ -159,13 +159,13 @@ fn a_group_stays_within_the_bounds_of_its_broker() {
     );
     assert!(refusal(ResourceKind::Group, session, "60001").contains("group.consumer.max.session.timeout.ms is 60000"));
     for definition in definitions(ResourceKind::Group) {
-        // None has bounds of another type than its own.
+        // Panics if a bound has a different type than its config.
         refusal(ResourceKind::Group, definition.name, "1");
     }
 }
 
 #[test]
-fn what_is_not_set_may_be_unset() {
+fn deleting_an_unset_config_succeeds() {
     for (kind, name) in [(ResourceKind::Topic, "nope"), (ResourceKind::Broker, "node.id")] {
         let operations = [(Text::from(name), Operation::Delete)];
         let altered = alter(&Settings::default(), &Resource::new(kind, "1"), &Overrides::new(), &operations);
@@ -174,7 +174,7 @@ fn what_is_not_set_may_be_unset() {
 }
 
 #[test]
-fn lists_grow_and_shrink_from_their_default() {
+fn append_and_subtract_start_from_the_default() {
     let resource = Resource::topic("t");
     let settings = Settings::default();
     let step = |current: &Overrides, operation: Operation| {
@@ -193,7 +193,7 @@ fn lists_grow_and_shrink_from_their_default() {
 }
 
 #[test]
-fn settings_say_every_problem_at_once() {
+fn all_invalid_settings_are_reported_together() {
     let problems = Settings::read([
         ("log.retention.hour", "1"),
         ("num.partitions", "none"),
@@ -278,7 +278,7 @@ fn check(kind: ResourceKind, name: &str, given: &[(&str, &str)], configs: &[&str
 }
 
 #[test]
-fn descriptions_say_where_values_come_from() {
+fn described_configs_have_sources_and_synonyms() {
     use ResourceKind::{Broker, ClientMetrics, Group, Topic};
     check(
         Topic,
@@ -365,7 +365,7 @@ fn descriptions_say_where_values_come_from() {
         "ssl.key.password",
         expect!["ssl.key.password=null StaticBroker [ssl.key.password=null StaticBroker]"],
     );
-    // What decides in another's stead is told of that other, and of nobody else.
+    // A setting lists only its own fallbacks as synonyms, not the settings that override it.
     let dynamic = ["broker/1/log.retention.ms=5"];
     check(
         Broker,
@@ -409,11 +409,11 @@ fn descriptions_say_where_values_come_from() {
         "interval.ms",
         expect!["interval.ms=100 ClientMetrics [interval.ms=100 ClientMetrics]"],
     );
-    // A default of its own is what counts, and no synonym of anything.
+    // A resource's own default applies, but is not listed as a synonym.
     check(ClientMetrics, "m", &[], &[], "interval.ms", expect!["interval.ms=300000 Default []"]);
     let throttled = "leader.replication.throttled.replicas";
     check(Topic, "t", &[], &[], throttled, expect!["leader.replication.throttled.replicas= Default []"]);
-    // Who gives one of the two names is told both.
+    // Setting `node.id` also sets `broker.id`.
     let node = [("node.id", "7")];
     check(
         Broker,
@@ -426,7 +426,7 @@ fn descriptions_say_where_values_come_from() {
 }
 
 #[test]
-fn everything_but_the_internal_is_described() {
+fn all_configs_except_internal_ones_are_described() {
     let (image, settings) = (image(&[]), Settings::default());
     let count = |kind, name: &str| describe(&Resource::new(kind, name), &image, &settings, None).expect("there").len();
     assert_eq!(count(ResourceKind::Topic, "t"), 37);

@@ -4,7 +4,7 @@ use super::*;
 use std::collections::BTreeMap;
 use types::{Instant, LeaderEpoch, Offset, TopicPartition};
 
-/// A cluster whose brokers are played by a script of words.
+/// A cluster whose brokers are driven by a text script.
 pub(super) struct Scene {
     pub cluster: Cluster,
     /// The next offset of the metadata log.
@@ -18,7 +18,7 @@ impl Scene {
         Scene { cluster: Cluster::new(&[], &[]), offset: 0, runs: 0, racks: BTreeMap::new() }
     }
 
-    /// So many brokers that live.
+    /// A cluster with this many unfenced brokers.
     pub fn of(brokers: i32) -> Scene {
         let mut scene = Scene::new();
         for id in 1..=brokers {
@@ -71,8 +71,8 @@ impl Scene {
         (Text::from(name), TopicPartition { topic: topic.id, partition }, found)
     }
 
-    /// A wish of the present leader.
-    pub fn wish(&self, name: &str, isr: &[i32]) -> (NodeId, IsrChange) {
+    /// An ISR change as the current leader would propose it.
+    pub fn proposal(&self, name: &str, isr: &[i32]) -> (NodeId, IsrChange) {
         let (_, partition, found) = self.find(name);
         let member = |id: &i32| (NodeId(*id), Some(self.epoch(*id)));
         let change = IsrChange {
@@ -88,8 +88,8 @@ impl Scene {
     pub fn alter_isr(&mut self, leader: NodeId, change: IsrChange) -> String {
         let epoch = self.epoch(leader.0);
         match self.decide(Command::AlterPartition { broker: leader, epoch, partitions: vec![change] }) {
-            Reply::AlterPartition(Ok(answers)) => {
-                answers[0].1.as_ref().map_or_else(|code| format!("{code:?}"), |_| "ok".to_owned())
+            Reply::AlterPartition(Ok(outcomes)) => {
+                outcomes[0].1.as_ref().map_or_else(|code| format!("{code:?}"), |_| "ok".to_owned())
             }
             Reply::AlterPartition(Err(refused)) => shown(&refused),
             other => panic!("{other:?}"),
@@ -161,7 +161,7 @@ impl Scene {
                 let assignments = (0..).map(PartitionIndex).zip(words[2..].iter().map(replicas)).collect();
                 let topics = vec![NewTopic { assignments, ..topic(words[1], -1, -1) }];
                 match self.decide(Command::CreateTopics { topics, validate_only: false }) {
-                    Reply::CreateTopics(answers) => answers[0].1.as_ref().map_or_else(shown, |_| String::new()),
+                    Reply::CreateTopics(outcomes) => outcomes[0].1.as_ref().map_or_else(shown, |_| String::new()),
                     other => panic!("{other:?}"),
                 }
             }
@@ -172,7 +172,7 @@ impl Scene {
             }
             "isr" => {
                 let isr: Vec<i32> = nodes(words[2]).into_iter().map(|node| node.0).collect();
-                let (leader, mut change) = self.wish(words[1], &isr);
+                let (leader, mut change) = self.proposal(words[1], &isr);
                 change.recovering &= !has("recovered");
                 self.alter_isr(leader, change)
             }
@@ -184,7 +184,7 @@ impl Scene {
                 };
                 let partitions = (!has("all")).then(|| words[2..].iter().map(|name| partition(name)).collect());
                 match self.decide(Command::ElectLeaders { kind, partitions }) {
-                    Reply::ElectLeaders(answers) => results(&answers),
+                    Reply::ElectLeaders(outcomes) => results(&outcomes),
                     other => panic!("{other:?}"),
                 }
             }
@@ -196,7 +196,7 @@ impl Scene {
                 let allow_replication_factor_change = has("any-factor");
                 match self.decide(Command::AlterPartitionReassignments { partitions, allow_replication_factor_change })
                 {
-                    Reply::AlterPartitionReassignments(answers) => results(&answers),
+                    Reply::AlterPartitionReassignments(outcomes) => results(&outcomes),
                     other => panic!("{other:?}"),
                 }
             }
@@ -220,7 +220,7 @@ impl Scene {
         }
     }
 
-    /// What the steps answered, each on a line.
+    /// Runs a script, and returns each step's output on a line.
     pub fn play(&mut self, script: &str) -> String {
         let steps = script.split(';').map(|step| step.split_whitespace().collect::<Vec<_>>());
         let lines: Vec<String> = steps.map(|words| self.step(&words)).filter(|line| !line.is_empty()).collect();
@@ -233,19 +233,19 @@ impl Scene {
     }
 }
 
-fn results(answers: &[(Text, PartitionIndex, Result<(), Refused>)]) -> String {
+fn results(outcomes: &[(Text, PartitionIndex, Result<(), Refused>)]) -> String {
     let line = |(name, index, result): &(Text, PartitionIndex, Result<(), Refused>)| match result {
         Ok(()) => format!("{name}-{index} ok"),
         Err(refused) => format!("{name}-{index} {}", shown(refused)),
     };
-    answers.iter().map(line).collect::<Vec<_>>().join(", ")
+    outcomes.iter().map(line).collect::<Vec<_>>().join(", ")
 }
 
 fn nodes(list: &str) -> Vec<NodeId> {
     list.split(',').filter(|id| !id.is_empty()).map(|id| NodeId(id.parse().expect("a number"))).collect()
 }
 
-/// `leader@epoch [replicas] isr [..]`, and what else there is to say.
+/// Formats `leader@epoch [replicas] isr [..]`, followed by any other non-empty fields.
 fn state(it: &crate::Partition) -> String {
     let ids = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     let leader = it.leader.map_or("none".to_owned(), |leader| leader.to_string());
@@ -301,7 +301,7 @@ fn registrations_are_checked() {
     old.broker.features.retain(|(name, _, _)| name != "eligible.leader.replicas.version");
     let Reply::RegisterBroker(Err(refused)) = scene.decide(Command::RegisterBroker(Box::new(old))) else { panic!() };
     assert_eq!(refused.code, ErrorCode::UNSUPPORTED_VERSION);
-    // The same run may register again, and keeps its epoch.
+    // The same incarnation may register again, and keeps its epoch.
     let same = scene.cluster.committed.broker(NodeId(1)).cloned().expect("registered");
     let again = Registration { broker: same.clone(), last_stop: LastStop::Clean, replaces_living: true };
     let again = Registration { broker: Broker { epoch: 99, fenced: true, ..again.broker }, ..again };
@@ -311,7 +311,7 @@ fn registrations_are_checked() {
 }
 
 #[test]
-fn leaders_move_to_the_living_and_come_back() {
+fn leadership_moves_to_unfenced_brokers_and_back() {
     check(
         Scene::of(3),
         "create t 1,2,3 2,3,1; set t min.insync.replicas 2; fence 1; show t; fence 2; show t; fence 3; show t;
@@ -334,7 +334,7 @@ fn leaders_move_to_the_living_and_come_back() {
 }
 
 #[test]
-fn a_power_loss_takes_a_broker_out_of_what_others_hold() {
+fn a_power_loss_removes_a_broker_from_shared_isrs_and_elrs() {
     check(
         Scene::of(3),
         "create t 1,2,3; create alone 1; set t min.insync.replicas 2; register 1 power; show t; show alone; beat 1; show alone;
@@ -351,7 +351,7 @@ fn a_power_loss_takes_a_broker_out_of_what_others_hold() {
 }
 
 #[test]
-fn a_broker_with_an_empty_disk_holds_nothing() {
+fn a_broker_with_an_empty_disk_is_not_electable() {
     check(
         Scene::of(2),
         "create t 1,2; create alone 1; register 1 wiped; show t; show alone; beat 1; show alone; elect preferred alone-0;
@@ -367,7 +367,7 @@ fn a_broker_with_an_empty_disk_holds_nothing() {
 }
 
 #[test]
-fn a_lone_node_is_usable_by_one_decision() {
+fn a_single_node_leads_as_soon_as_it_registers() {
     check(
         Scene::new(),
         "register 1 alone; create t 1 1; register 1 alone; show t; register 1 alone killed; show t; register 1 alone power; show t",
@@ -379,7 +379,7 @@ fn a_lone_node_is_usable_by_one_decision() {
 }
 
 #[test]
-fn a_broker_leaves_in_good_order() {
+fn controlled_shutdown_moves_leaderships_first() {
     check(
         Scene::of(3),
         "create t 1,2,3 2,1,3; create alone 1; beat 1 shutdown; show t; show alone; create u 1,2; show u; beat 1 shutdown;
@@ -396,7 +396,7 @@ fn a_broker_leaves_in_good_order() {
             ok
             2@1 [1,2,3] isr [1,2,3]; 2@0 [2,1,3] isr [2,3]"#]],
     );
-    // One that leads nothing stops at once.
+    // A broker without leaderships may shut down immediately.
     check(
         Scene::of(3),
         "create t 1,2; beat 2 shutdown; show t",
@@ -404,7 +404,7 @@ fn a_broker_leaves_in_good_order() {
         fenced stop
         1@0 [1,2] isr [1]"#]],
     );
-    // A leader that leaves and has nobody may still take somebody in, who leads from then on.
+    // A leader in controlled shutdown that is alone in its ISR may still add a follower, which then takes over.
     check(
         Scene::of(2),
         "create t 1,2; isr t-0 1; beat 1 shutdown; show t; isr t-0 1,2; show t; beat 1 shutdown known; show t",
@@ -430,34 +430,35 @@ fn a_failed_directory_takes_its_replicas_down() {
 }
 
 #[test]
-fn a_leader_changes_its_isr_or_is_told_why_not() {
+fn alter_partition_is_validated() {
     let mut scene = Scene::of(4);
     scene.play("create t 1,2,3; fence 3");
-    let (leader, wish) = scene.wish("t-0", &[1, 2]);
-    let mut answers = Vec::new();
-    let mut ask = |scene: &mut Scene, leader: NodeId, change: IsrChange| answers.push(scene.alter_isr(leader, change));
-    let with = |isr: &[i32], scene: &Scene| scene.wish("t-0", isr).1;
-    ask(&mut scene, leader, IsrChange { leader_epoch: LeaderEpoch(9), ..wish.clone() });
-    ask(&mut scene, leader, IsrChange { leader_epoch: LeaderEpoch(-1), ..wish.clone() });
-    ask(&mut scene, leader, IsrChange { partition_epoch: 99, ..wish.clone() });
-    ask(&mut scene, leader, IsrChange { partition_epoch: 0, ..wish.clone() });
-    ask(&mut scene, NodeId(2), wish.clone());
+    let (leader, proposal) = scene.proposal("t-0", &[1, 2]);
+    let mut outcomes = Vec::new();
+    let mut propose =
+        |scene: &mut Scene, leader: NodeId, change: IsrChange| outcomes.push(scene.alter_isr(leader, change));
+    let with = |isr: &[i32], scene: &Scene| scene.proposal("t-0", isr).1;
+    propose(&mut scene, leader, IsrChange { leader_epoch: LeaderEpoch(9), ..proposal.clone() });
+    propose(&mut scene, leader, IsrChange { leader_epoch: LeaderEpoch(-1), ..proposal.clone() });
+    propose(&mut scene, leader, IsrChange { partition_epoch: 99, ..proposal.clone() });
+    propose(&mut scene, leader, IsrChange { partition_epoch: 0, ..proposal.clone() });
+    propose(&mut scene, NodeId(2), proposal.clone());
     let change = with(&[1, 4], &scene);
-    ask(&mut scene, leader, change);
+    propose(&mut scene, leader, change);
     let change = with(&[], &scene);
-    ask(&mut scene, leader, change);
+    propose(&mut scene, leader, change);
     let change = with(&[1, 2, 3], &scene);
-    ask(&mut scene, leader, change);
+    propose(&mut scene, leader, change);
     let isr = vec![(NodeId(1), None), (NodeId(2), Some(1))];
-    ask(&mut scene, leader, IsrChange { isr, ..wish.clone() });
-    ask(&mut scene, leader, IsrChange { recovering: true, ..wish.clone() });
-    let unknown = TopicPartition { topic: Uuid([3; 16]), ..wish.partition };
-    ask(&mut scene, leader, IsrChange { partition: unknown, ..wish.clone() });
-    let unknown = TopicPartition { partition: PartitionIndex(5), ..wish.partition };
-    ask(&mut scene, leader, IsrChange { partition: unknown, ..wish.clone() });
-    ask(&mut scene, leader, wish.clone());
+    propose(&mut scene, leader, IsrChange { isr, ..proposal.clone() });
+    propose(&mut scene, leader, IsrChange { recovering: true, ..proposal.clone() });
+    let unknown = TopicPartition { topic: Uuid([3; 16]), ..proposal.partition };
+    propose(&mut scene, leader, IsrChange { partition: unknown, ..proposal.clone() });
+    let unknown = TopicPartition { partition: PartitionIndex(5), ..proposal.partition };
+    propose(&mut scene, leader, IsrChange { partition: unknown, ..proposal.clone() });
+    propose(&mut scene, leader, proposal.clone());
     let epoch = scene.epoch(1) - 1;
-    let stale = Command::AlterPartition { broker: leader, epoch, partitions: vec![wish] };
+    let stale = Command::AlterPartition { broker: leader, epoch, partitions: vec![proposal] };
     let Reply::AlterPartition(Err(refused)) = scene.decide(stale) else { panic!() };
     assert_eq!(refused.code, ErrorCode::STALE_BROKER_EPOCH);
     expect![[r#"
@@ -474,25 +475,25 @@ fn a_leader_changes_its_isr_or_is_told_why_not() {
         UNKNOWN_TOPIC_ID
         UNKNOWN_TOPIC_OR_PARTITION
         ok"#]]
-    .assert_eq(&answers.join("\n"));
+    .assert_eq(&outcomes.join("\n"));
 }
 
-/// Its disk is full.
+/// As it does when its disk is full.
 #[test]
-fn a_leader_may_leave_for_another_in_sync() {
+fn a_leader_may_hand_over_to_an_in_sync_replica() {
     let mut scene = Scene::of(3);
     scene.play("create t 1,2,3; create u 1,2; fence 2");
-    let (leader, wish) = scene.wish("t-0", &[3]);
-    assert_eq!(scene.alter_isr(leader, wish), "NEW_LEADER_ELECTED");
-    let (leader, wish) = scene.wish("t-0", &[1, 3]);
-    assert_eq!((leader, scene.alter_isr(leader, wish)), (NodeId(3), "ok".to_owned()));
-    // Who is fenced cannot take over.
-    let (leader, wish) = scene.wish("u-0", &[2]);
-    assert_eq!((leader, scene.alter_isr(leader, wish)), (NodeId(1), "INELIGIBLE_REPLICA".to_owned()));
+    let (leader, proposal) = scene.proposal("t-0", &[3]);
+    assert_eq!(scene.alter_isr(leader, proposal), "NEW_LEADER_ELECTED");
+    let (leader, proposal) = scene.proposal("t-0", &[1, 3]);
+    assert_eq!((leader, scene.alter_isr(leader, proposal)), (NodeId(3), "ok".to_owned()));
+    // A fenced broker cannot take over.
+    let (leader, proposal) = scene.proposal("u-0", &[2]);
+    assert_eq!((leader, scene.alter_isr(leader, proposal)), (NodeId(1), "INELIGIBLE_REPLICA".to_owned()));
 }
 
 #[test]
-fn leaders_are_elected_when_asked() {
+fn leaders_are_elected_on_request() {
     check(
         Scene::of(3),
         "create t 1,2; elect preferred t-0 t-7 u-0; isr t-0 1; fence 1; show t; elect preferred t-0; elect unclean t-0; show t;
@@ -509,7 +510,7 @@ fn leaders_are_elected_when_asked() {
             t-0 ELECTION_NOT_NEEDED: Leader election not needed for topic partition.
             t-0 PREFERRED_LEADER_NOT_AVAILABLE: The preferred leader was not available."#]],
     );
-    // Where the topic allows it, nobody needs to ask.
+    // With `unclean.leader.election.enable`, the election is automatic.
     check(
         Scene::of(2),
         "create t 1,2; isr t-0 1; fence 1; show t; set t unclean.leader.election.enable true; show t",
@@ -521,7 +522,7 @@ fn leaders_are_elected_when_asked() {
 }
 
 #[test]
-fn leaders_are_given_back() {
+fn leadership_returns_to_preferred_replicas() {
     check(
         Scene::of(2),
         "create t 1,2 2,1 1,2; fence 1; register 1; beat 1; isr t-0 1,2; show t; balance; show t; balance",
@@ -585,7 +586,7 @@ fn replicas_move_once_the_new_ones_are_in_sync() {
 }
 
 #[test]
-fn a_lower_minimum_ends_eligibility() {
+fn lowering_min_isr_clears_the_elr() {
     check(
         Scene::of(3),
         "create t 1,2,3; set t min.insync.replicas 2; fence 2; fence 3; show t; set t min.insync.replicas 1; show t",
@@ -595,9 +596,9 @@ fn a_lower_minimum_ends_eligibility() {
     );
 }
 
-/// A topic with two replicas fewer must not lose one of the few copies that are up to date.
+/// Lowering the replication factor must not remove one of the few up-to-date copies.
 #[test]
-fn fewer_replicas_wait_for_all_that_stay() {
+fn lowering_the_replication_factor_waits_for_all_target_replicas() {
     check(
         Scene::of(5),
         "create t 1,2,3; fence 3; reassign t-0 1,3 any-factor; show t; fence 1; show t; register 3; beat 3; isr t-0 2,3; show t;
@@ -611,7 +612,7 @@ fn fewer_replicas_wait_for_all_that_stay() {
             NEW_LEADER_ELECTED
             1@2 [1,3] isr [3,1]"#]],
     );
-    // All that stay are there.
+    // All target replicas are in sync.
     check(
         Scene::of(3),
         "create t 1,2,3; fence 3; reassign t-0 2,1 any-factor; show t",
@@ -619,7 +620,7 @@ fn fewer_replicas_wait_for_all_that_stay() {
         t-0 ok
         1@1 [2,1] isr [1,2]"#]],
     );
-    // Replaced by fewer, of which one is down; and taken back.
+    // A smaller replica set with one broker down, and the cancellation of that reassignment.
     check(
         Scene::of(5),
         "create t 1,2,3; fence 3; reassign t-0 4,3 any-factor; isr t-0 1,2,4; show t; cancel t-0; show t; reassign t-0 4,3 any-factor;
@@ -635,7 +636,7 @@ fn fewer_replicas_wait_for_all_that_stay() {
             NEW_LEADER_ELECTED
             4@2 [4,3] isr [3,4]"#]],
     );
-    // As many as before: what is down is down before and after.
+    // The replication factor is unchanged, so the replica that is down does not block completion.
     check(
         Scene::of(5),
         "create t 1,2,3; fence 3; reassign t-0 1,4,3; isr t-0 1,2,4; show t",
@@ -646,7 +647,7 @@ fn fewer_replicas_wait_for_all_that_stay() {
     );
 }
 
-/// The values of `min.insync.replicas` that the metadata has, besides those of topics.
+/// The stored broker-level and cluster-wide values of `min.insync.replicas`.
 fn minimums(image: &Image) -> String {
     let of_brokers = image.configured().filter(|(resource, _)| resource.kind == ResourceKind::Broker);
     let shown = of_brokers
@@ -655,13 +656,13 @@ fn minimums(image: &Image) -> String {
 }
 
 #[test]
-fn a_cluster_has_one_minimum_of_replicas_in_sync() {
+fn min_isr_is_cluster_wide_with_elr() {
     let mut cluster = Cluster::new(&[broker(1, None), broker(2, None)], &[("min.insync.replicas", "2")]);
     let (all, second) = (Resource::new(ResourceKind::Broker, ""), Resource::new(ResourceKind::Broker, "2"));
     assert_eq!(minimums(&cluster.committed), r#"""=2"#);
     let name = Text::from("min.insync.replicas");
     let other = || vec![(Text::from("message.max.bytes"), Some(Text::from("1000")))];
-    let answers = [
+    let outcomes = [
         cluster.alter(second.clone(), set(&name, "1")),
         cluster.alter(second.clone(), ConfigChange::Incremental(vec![(name.clone(), Operation::Delete)])),
         cluster.alter(second.clone(), ConfigChange::Replace(other())),
@@ -676,11 +677,11 @@ fn a_cluster_has_one_minimum_of_replicas_in_sync() {
         INVALID_CONFIG: Cluster-level min.insync.replicas cannot be removed while ELR is enabled.
         INVALID_CONFIG: Cluster-level min.insync.replicas cannot be removed while ELR is enabled.
         ok"#]]
-    .assert_eq(&answers.join("\n"));
+    .assert_eq(&outcomes.join("\n"));
 }
 
 #[test]
-fn what_brokers_had_of_their_own_becomes_one_minimum() {
+fn per_broker_min_isr_overrides_become_one_cluster_wide_value() {
     let name = Text::from("min.insync.replicas");
     let feature = |level, upgrade_type| FeatureUpdate {
         name: Text::from("eligible.leader.replicas.version"),
@@ -691,13 +692,13 @@ fn what_brokers_had_of_their_own_becomes_one_minimum() {
     let update = |cluster: &mut Cluster, update| {
         cluster.decide(Command::UpdateFeatures { updates: vec![update], validate_only: false });
     };
-    // Without eligible replicas every broker may have its own.
+    // Without ELR, each broker may have its own value.
     update(&mut cluster, feature(0, UpgradeType::SafeDowngrade));
     assert_eq!(cluster.alter(Resource::new(ResourceKind::Broker, "2"), set(&name, "3")), "ok");
     assert_eq!(minimums(&cluster.committed), r#"""=1 "2"=3"#);
     update(&mut cluster, feature(1, UpgradeType::Upgrade));
     assert_eq!(minimums(&cluster.committed), r#"""=3"#);
-    // The metadata of a version that wrote none down.
+    // Metadata from a release that stored no cluster-wide value.
     let remove = crate::snapshot::config_record(ResourceKind::Broker, &Text::default(), &name, None);
     let own = crate::snapshot::config_record(ResourceKind::Broker, &Text::from("1"), &name, Some(&Text::from("2")));
     let old = [remove, own];
@@ -708,7 +709,7 @@ fn what_brokers_had_of_their_own_becomes_one_minimum() {
 }
 
 #[test]
-fn features_are_updated_within_what_all_support() {
+fn feature_updates_are_limited_to_supported_levels() {
     check(
         Scene::of(2),
         "create t 1,2; create u 1,2; fence 2; fence 1; show t; feature eligible.leader.replicas.version 0 1; feature eligible.leader.replicas.version 0 2;
@@ -733,7 +734,7 @@ fn features_are_updated_within_what_all_support() {
 }
 
 #[test]
-fn the_dead_do_not_come_back_into_an_isr() {
+fn fenced_brokers_leave_the_isr_when_a_leader_is_elected() {
     check(
         Scene::of(3),
         "create t 1,2,3; set t min.insync.replicas 2; fence 1; fence 2; fence 3;
@@ -800,7 +801,7 @@ fn internal_topics_wait_for_the_brokers_of_the_quorum() {
 }
 
 #[test]
-fn leaders_are_even_and_those_of_a_dead_broker_fall_to_all() {
+fn leaderships_are_balanced_also_after_a_broker_fails() {
     let mut scene = Scene::of(3);
     for name in ["a", "b", "c", "d", "e", "f"] {
         scene.cluster.create(vec![topic(name, 1, 3)]);
@@ -827,7 +828,7 @@ fn uneven_racks_are_all_used() {
 }
 
 #[test]
-fn sessions_run_out_and_start_anew_with_a_controller() {
+fn broker_sessions_expire_and_restart_with_a_new_controller() {
     let mut scene = Scene::of(3);
     let at = |ms: u64| Instant(0).plus_ms(ms);
     let mut liveness = Liveness::new(&scene.cluster.committed, Offset(scene.offset), 9000, at(0));
@@ -849,7 +850,7 @@ fn sessions_run_out_and_start_anew_with_a_controller() {
 }
 
 #[test]
-fn a_broker_that_leaves_waits_until_the_others_know() {
+fn controlled_shutdown_waits_for_other_brokers_to_catch_up() {
     let mut scene = Scene::of(3);
     scene.play("create t 1,2,3; fence 3");
     let at = Instant(0);

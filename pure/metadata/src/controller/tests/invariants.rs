@@ -3,15 +3,15 @@
 use super::*;
 use crate::{Partition, Topic};
 
-/// What became of the image by a command.
+/// Checks the image after a command, and the transition to it.
 pub(super) fn check(before: &Image, after: &Image, command: &Command) {
     for topic in after.topics() {
         let previous = before.topic(topic.id);
         for (index, partition) in topic.partitions.iter().enumerate() {
             let of = format!("{}-{index} after {command:?}: {partition:?}", topic.name);
-            is_whole(after, topic, partition, &of);
+            check_partition(after, topic, partition, &of);
             if let Some(previous) = previous.and_then(|topic| topic.partitions.get(index)) {
-                follows(before, previous, partition, command, &of);
+                check_transition(before, previous, partition, command, &of);
             }
         }
     }
@@ -28,7 +28,7 @@ pub(super) fn check(before: &Image, after: &Image, command: &Command) {
     assert_eq!(&replayed, after, "the snapshot is not the image after {command:?}");
 }
 
-fn is_whole(image: &Image, topic: &Topic, partition: &Partition, of: &str) {
+fn check_partition(image: &Image, topic: &Topic, partition: &Partition, of: &str) {
     let distinct = |nodes: &[NodeId]| nodes.iter().collect::<BTreeSet<_>>().len() == nodes.len();
     let within = |nodes: &[NodeId]| distinct(nodes) && nodes.iter().all(|node| partition.replicas.contains(node));
     assert!(distinct(&partition.replicas) && !partition.replicas.is_empty(), "replicas of {of}");
@@ -51,18 +51,21 @@ fn is_whole(image: &Image, topic: &Topic, partition: &Partition, of: &str) {
     assert_eq!(partition.leader.is_none(), partition.isr.is_empty(), "a leader and in-sync replicas go together: {of}");
     let fenced = |node: &NodeId| image.broker(*node).is_none_or(|broker| broker.fenced);
     assert!(!partition.isr.iter().any(fenced), "a dead broker is in sync: {of}");
-    assert!(eligible.is_empty() || partition.isr.len() < enough(image, topic, partition), "too many eligible: {of}");
+    assert!(
+        eligible.is_empty() || partition.isr.len() < effective_min_isr(image, topic, partition),
+        "too many eligible: {of}"
+    );
 }
 
-/// So many in-sync replicas make a record committed.
-pub(super) fn enough(image: &Image, topic: &Topic, partition: &Partition) -> usize {
+/// The effective minimum ISR size for committing a record.
+pub(super) fn effective_min_isr(image: &Image, topic: &Topic, partition: &Partition) -> usize {
     let set = |resource: Resource| image.overrides(&resource)?.get("min.insync.replicas")?.parse::<usize>().ok();
-    // All leaders read the same, whatever the settings of their nodes are.
+    // Static settings are ignored, so that all leaders use the same value.
     let minimum = set(Resource::topic(topic.name.clone())).or_else(|| set(Resource::new(ResourceKind::Broker, "")));
     partition.replicas.len().min(minimum.expect("the cluster has one"))
 }
 
-fn follows(image: &Image, before: &Partition, after: &Partition, command: &Command, of: &str) {
+fn check_transition(image: &Image, before: &Partition, after: &Partition, command: &Command, of: &str) {
     if before == after {
         return;
     }
@@ -84,10 +87,10 @@ fn is_unclean(image: &Image, command: &Command) -> bool {
     let allowed = |(_, set): (&Resource, &Overrides)| {
         set.get("unclean.leader.election.enable").is_some_and(|value| value.as_str() == "true")
     };
-    let asked = match command {
+    let requested = match command {
         Command::ElectLeaders { kind, .. } => *kind == ElectionKind::Unclean,
         Command::AlterConfigs { .. } => true,
         _ => false,
     };
-    asked || image.configured().any(allowed)
+    requested || image.configured().any(allowed)
 }

@@ -42,7 +42,7 @@ fn start(broker: Broker, last_stop: LastStop) -> Command {
     Command::RegisterBroker(Box::new(Registration { broker, last_stop, replaces_living: false }))
 }
 
-/// A controller and the image that its committed records make.
+/// A controller, and the image built from its committed records.
 struct Cluster {
     controller: Controller,
     committed: Image,
@@ -70,7 +70,7 @@ impl Cluster {
         Cluster::new(&[broker(1, None)], &[])
     }
 
-    /// Decides, and commits through the bytes of the metadata log.
+    /// Handles a command, and commits its records through an encoding round trip.
     fn decide(&mut self, command: Command) -> Reply {
         let decision = self.controller.decide(&command, &mut self.rng);
         let stored = decision.records.iter().map(|record| record.encode(wire_version(record)));
@@ -109,7 +109,7 @@ impl Cluster {
     fn alter(&mut self, resource: Resource, change: ConfigChange) -> String {
         let changes = vec![(resource, change)];
         match self.decide(Command::AlterConfigs { changes, validate_only: false }) {
-            Reply::AlterConfigs(answers) => answers[0].1.as_ref().map_or_else(shown, |()| "ok".to_owned()),
+            Reply::AlterConfigs(results) => results[0].1.as_ref().map_or_else(shown, |()| "ok".to_owned()),
             other => panic!("{other:?}"),
         }
     }
@@ -134,7 +134,7 @@ fn set(name: &str, value: &str) -> ConfigChange {
 }
 
 #[test]
-fn topics_are_created_or_refused_in_words_of_kafka() {
+fn topics_are_created_or_rejected_with_kafkas_messages() {
     let mut cluster = Cluster::one();
     let mut check = |topics: Vec<NewTopic>, expected: Expect| expected.assert_eq(&cluster.create(topics));
     check(
@@ -183,15 +183,15 @@ fn topics_are_created_or_refused_in_words_of_kafka() {
 }
 
 #[test]
-fn a_request_cannot_ask_for_more_than_fits() {
+fn oversized_requests_are_rejected() {
     let mut cluster = Cluster::one();
     let huge = (0..3).map(|index| topic(&format!("t{index}"), 60_000, 1)).collect();
-    let answer = cluster.create(huge);
+    let outcome = cluster.create(huge);
     expect![[r#"
         t0: 60000 partitions, 1 replicas
         t1: POLICY_VIOLATION: A request may create at most 100000 partitions.
         t2: POLICY_VIOLATION: A request may create at most 100000 partitions."#]]
-    .assert_eq(&answer);
+    .assert_eq(&outcome);
     let long = "x".repeat(40_000);
     let refused = cluster.alter(Resource::topic("t0"), set("cleanup.policy", &long));
     assert_eq!(refused, "INVALID_CONFIG: The value of cleanup.policy is longer than 32767 bytes.");
@@ -241,7 +241,7 @@ fn replicas_spread_over_racks_and_leaders_over_brokers() {
 }
 
 #[test]
-fn validation_alone_changes_nothing() {
+fn validate_only_changes_nothing() {
     let mut cluster = Cluster::one();
     let before = cluster.committed.clone();
     cluster.decide(Command::CreateTopics { topics: vec![topic("t", 1, 1)], validate_only: true });
@@ -249,7 +249,7 @@ fn validation_alone_changes_nothing() {
 }
 
 #[test]
-fn internal_topics_have_their_own_shape() {
+fn internal_topics_use_their_own_settings() {
     let mut cluster = Cluster::one();
     let offsets = cluster.controller.auto_topic(&Text::from(CONSUMER_OFFSETS), 1);
     expect!["__consumer_offsets: 50 partitions, 1 replicas"].assert_eq(&cluster.create(vec![offsets]));
@@ -271,7 +271,7 @@ fn topics_are_deleted_by_name_or_id() {
     let (b, c) = (id(&cluster, "b"), id(&cluster, "c"));
     let both = TopicName { name: Some(Text::from("a")), id: b };
     let topics = vec![by_name("a"), by_id(b), by_name("c"), by_id(c), by_name("d"), by_id(Uuid([7; 16])), both];
-    let Reply::DeleteTopics(answers) = cluster.decide(Command::DeleteTopics { topics }) else { panic!() };
+    let Reply::DeleteTopics(results) = cluster.decide(Command::DeleteTopics { topics }) else { panic!() };
     let line =
         |(_, result): &(TopicName, Result<(), Refused>)| result.as_ref().map_or_else(shown, |()| "ok".to_owned());
     expect![[r#"
@@ -282,17 +282,17 @@ fn topics_are_deleted_by_name_or_id() {
         UNKNOWN_TOPIC_OR_PARTITION: The topic 'd' does not exist.
         UNKNOWN_TOPIC_ID: There is no topic with the id BwcHBwcHBwcHBwcHBwcHBw.
         INVALID_REQUEST: You may not specify both topic name and topic id."#]]
-    .assert_eq(&answers.iter().map(line).collect::<Vec<_>>().join("\n"));
+    .assert_eq(&results.iter().map(line).collect::<Vec<_>>().join("\n"));
     assert_eq!(cluster.committed.topics().map(|topic| topic.name.to_string()).collect::<Vec<_>>(), ["c"]);
     let left = cluster.committed.configured().filter(|(resource, _)| resource.kind == ResourceKind::Topic);
     assert_eq!(left.count(), 0, "configurations go with their topic");
 
     let mut forbidden = Cluster::new(&[broker(1, None)], &[("delete.topic.enable", "false")]);
     forbidden.create(vec![topic("a", 1, 1)]);
-    let Reply::DeleteTopics(answers) = forbidden.decide(Command::DeleteTopics { topics: vec![by_name("a")] }) else {
+    let Reply::DeleteTopics(results) = forbidden.decide(Command::DeleteTopics { topics: vec![by_name("a")] }) else {
         panic!()
     };
-    assert_eq!(answers[0].1.as_ref().expect_err("disabled").code, ErrorCode::TOPIC_DELETION_DISABLED);
+    assert_eq!(results[0].1.as_ref().expect_err("disabled").code, ErrorCode::TOPIC_DELETION_DISABLED);
 }
 
 #[test]
@@ -302,11 +302,11 @@ fn partitions_only_grow() {
     let mut grow = |name: &str, count, assignments: Option<Vec<Vec<NodeId>>>| {
         let topics = vec![NewPartitions { topic: Text::from(name), count, assignments }];
         match cluster.decide(Command::CreatePartitions { topics, validate_only: false }) {
-            Reply::CreatePartitions(answers) => answers[0].1.as_ref().map_or_else(shown, |()| "ok".to_owned()),
+            Reply::CreatePartitions(results) => results[0].1.as_ref().map_or_else(shown, |()| "ok".to_owned()),
             other => panic!("{other:?}"),
         }
     };
-    let answers = [
+    let results = [
         grow("t", 2, None),
         grow("t", 1, None),
         grow("nope", 3, None),
@@ -321,7 +321,7 @@ fn partitions_only_grow() {
         INVALID_REPLICA_ASSIGNMENT: Attempted to add 2 additional partition(s), but only 1 assignment(s) were specified.
         ok
         ok"#]]
-    .assert_eq(&answers.join("\n"));
+    .assert_eq(&results.join("\n"));
     assert_eq!(cluster.committed.topic_by_name("t").expect("there").partition_count(), 5);
 }
 
@@ -331,7 +331,7 @@ fn configurations_change_one_resource_at_a_time() {
     cluster.create(vec![topic("t", 1, 1)]);
     let of = |kind, name: &str| Resource::new(kind, name);
     use ResourceKind::{Broker, BrokerLogger, ClientMetrics, Group, Topic};
-    let answers = [
+    let results = [
         cluster.alter(of(Topic, "t"), set("retention.ms", "5")),
         cluster.alter(of(Topic, "nope"), set("retention.ms", "5")),
         cluster.alter(of(Topic, "nope"), set("retention.ms", "soon")),
@@ -358,29 +358,29 @@ fn configurations_change_one_resource_at_a_time() {
         INVALID_REQUEST: Log levels must be altered on the broker itself, not through the controller.
         ok
         INVALID_REQUEST: Subscription name can't be empty"#]]
-    .assert_eq(&answers.join("\n"));
+    .assert_eq(&results.join("\n"));
     let replaced = ConfigChange::Replace(vec![(Text::from("max.message.bytes"), Some(Text::from("50000")))]);
     assert_eq!(cluster.alter(of(Topic, "t"), replaced), "ok");
-    // A value that is missing is seen before a name that nobody knows.
+    // A null value is reported before an unknown name.
     let null =
         ConfigChange::Replace(vec![(Text::from("nope"), Some(Text::from("1"))), (Text::from("segment.ms"), None)]);
     assert_eq!(cluster.alter(of(Topic, "t"), null), "INVALID_REQUEST: Null value not supported for : segment.ms");
     let now = cluster.committed.overrides(&of(Topic, "t")).expect("configured");
     assert_eq!(format!("{now:?}"), r#"{"max.message.bytes": "50000"}"#);
     let twice = vec![(of(Topic, "t"), set("retention.ms", "1")), (of(Topic, "t"), set("retention.ms", "2"))];
-    let Reply::AlterConfigs(answers) = cluster.decide(Command::AlterConfigs { changes: twice, validate_only: false })
+    let Reply::AlterConfigs(results) = cluster.decide(Command::AlterConfigs { changes: twice, validate_only: false })
     else {
         panic!()
     };
-    assert!(answers.iter().all(|(_, result)| result.as_ref().is_err_and(|it| it.code == ErrorCode::INVALID_REQUEST)));
+    assert!(results.iter().all(|(_, result)| result.as_ref().is_err_and(|it| it.code == ErrorCode::INVALID_REQUEST)));
     assert_eq!(cluster.committed.config_resources(Group), [of(Group, "g")]);
     assert_eq!(cluster.committed.config_resources(Topic), [of(Topic, "t")]);
     assert_eq!(cluster.committed.config_resources(Broker), [of(Broker, "1")]);
 }
 
-/// Bytes that Kafka 4.3.1's own reader of the metadata log was seen to read, and its writer to write.
+/// The expected bytes were verified against Kafka 4.3.1's metadata log reader and writer.
 #[test]
-fn records_are_bytes_of_kafka() {
+fn records_are_encoded_as_in_kafka() {
     let mut cluster = Cluster::new(&[broker(1, Some("r")), broker(2, None)], &[]);
     cluster.create(vec![topic("t", 2, 2)]);
     let hex = |record: &Record| {
@@ -453,7 +453,7 @@ fn a_delta_names_what_changed() {
 }
 
 #[test]
-fn records_that_do_not_fit_are_refused_and_change_nothing() {
+fn inconsistent_records_are_rejected_and_change_nothing() {
     let mut cluster = Cluster::one();
     cluster.create(vec![topic("t", 1, 1)]);
     let before = cluster.committed.clone();
@@ -469,7 +469,7 @@ fn records_that_do_not_fit_are_refused_and_change_nothing() {
 }
 
 #[test]
-fn clients_are_chosen_by_all_patterns_of_a_subscription() {
+fn a_subscription_selects_clients_that_match_all_its_patterns() {
     let mut cluster = Cluster::one();
     let mut subscribe = |name: &str, configs: &[(&str, &str)]| {
         let set = |(name, value): &(&str, &str)| (Text::from(*name), Operation::Set(Text::from(*value)));
@@ -531,7 +531,7 @@ fn random_command(cluster: &mut Cluster) -> Command {
 }
 
 #[test]
-fn random_commands_keep_the_image_whole() {
+fn random_commands_keep_the_image_consistent() {
     for seed in 0..40 {
         let mut cluster = Cluster::one();
         cluster.rng = Rng::new(seed);
@@ -554,9 +554,9 @@ fn random_commands_keep_the_image_whole() {
     }
 }
 
-/// A controller of Kafka's died in the midst of a transaction of the metadata log.
+/// A Kafka controller died in the middle of a metadata transaction.
 #[test]
-fn the_first_decision_ends_what_the_last_controller_left_open() {
+fn the_first_decision_aborts_an_open_metadata_transaction() {
     let mut cluster = Cluster::one();
     let half = crate::TopicRecord { name: Text::from("half"), topic_id: Uuid([9; 16]), ..Default::default() };
     let left = [Record::BeginTransaction(crate::generated::BeginTransactionRecord::default()), Record::Topic(half)];

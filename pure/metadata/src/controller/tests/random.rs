@@ -2,7 +2,7 @@
 //! the election was unclean or all replicas that had it lost power.
 
 use super::cluster::Scene;
-use super::invariants::enough;
+use super::invariants::effective_min_isr;
 use super::*;
 use crate::{Partition, Topic};
 use std::collections::BTreeMap;
@@ -12,12 +12,12 @@ const BROKERS: i32 = 5;
 /// A few seconds' worth.
 const SEEDS: u64 = 40;
 
-/// What the replicas of all partitions hold: each record is a number of its own.
+/// A model of all replicas' logs. Each record is a unique number.
 #[derive(Default)]
 struct Logs {
     logs: BTreeMap<(TopicPartition, NodeId), Vec<u64>>,
     committed: BTreeMap<TopicPartition, Vec<u64>>,
-    /// Logs whose end a power loss took, until they are in sync again.
+    /// Logs truncated by a power loss, until they are in sync again.
     damaged: BTreeSet<(TopicPartition, NodeId)>,
     next: u64,
 }
@@ -36,7 +36,7 @@ impl Logs {
         self.logs.entry((of, node)).or_default()
     }
 
-    /// Leaders write, followers fetch, and what enough of them hold is committed.
+    /// Leaders append, followers fetch, and records on a large enough ISR are committed.
     fn run(&mut self, image: &Image, rng: &mut Rng) {
         for (topic, of, partition) in partitions(image) {
             let Some(leader) = partition.leader else { continue };
@@ -55,7 +55,7 @@ impl Logs {
                     *log = leading[..leading.len().min(same + fetched)].to_vec();
                 }
             }
-            if partition.isr.len() < enough(image, &topic, &partition) {
+            if partition.isr.len() < effective_min_isr(image, &topic, &partition) {
                 continue;
             }
             let shared = partition.isr.iter().map(|node| {
@@ -80,7 +80,7 @@ impl Logs {
         }
     }
 
-    /// Looks at who leads now.
+    /// Checks that each new leader has all committed records.
     fn check(&mut self, before: &Image, after: &Image, seed: u64, command: &Command) {
         for (_, of, partition) in partitions(after) {
             let Some(leader) = partition.leader else { continue };
@@ -92,7 +92,7 @@ impl Logs {
             let committed = self.committed.entry(of).or_default();
             let lost = self.damaged.remove(&(of, leader));
             if lost && !partition.recovering {
-                // Only where nobody else held everything may one lead that lost its end.
+                // A replica that lost its log tail may lead only if no other was in the ISR or ELR.
                 let held = previous.iter().flat_map(|it| it.isr.iter().chain(&it.eligible_leader_replicas));
                 let others: Vec<_> = held.filter(|node| **node != leader).collect();
                 assert!(others.is_empty(), "seed {seed}: {leader} leads {of:?} before {others:?}, by {command:?}");
@@ -106,7 +106,7 @@ impl Logs {
         }
     }
 
-    /// Whether a follower holds all that counts, as its leader sees it.
+    /// Whether a follower has all committed records and does not diverge from its leader.
     fn is_in_sync(&mut self, of: TopicPartition, node: NodeId, leader: NodeId) -> bool {
         let committed = self.committed.get(&of).map_or(0, Vec::len);
         let log = self.log(of, node).clone();
@@ -114,8 +114,8 @@ impl Logs {
     }
 }
 
-/// A wish of a leader that a real one could have.
-fn wish(scene: &mut Scene, logs: &mut Logs) -> Option<Command> {
+/// A random ISR change that a real leader could propose.
+fn proposal(scene: &mut Scene, logs: &mut Logs) -> Option<Command> {
     let all = partitions(&scene.cluster.committed);
     let rng = &mut scene.cluster.rng;
     let (topic, of, partition) = all.get(usize::try_from(rng.below(all.len() as u64)).ok()?)?;
@@ -129,7 +129,7 @@ fn wish(scene: &mut Scene, logs: &mut Logs) -> Option<Command> {
         }
     }
     let name = format!("{}-{}", topic.name, of.partition);
-    let (leader, mut change) = scene.wish(&name, &isr);
+    let (leader, mut change) = scene.proposal(&name, &isr);
     change.recovering = partition.recovering && scene.cluster.rng.one_in(2);
     let joined = change.isr.iter().map(|(node, _)| *node).filter(|node| !partition.isr.contains(node));
     let eligible = |node: &NodeId| scene.cluster.committed.broker(*node).is_some_and(Broker::is_alive);
@@ -168,7 +168,7 @@ fn random_command(scene: &mut Scene, logs: &mut Logs) -> Option<Command> {
             Command::Heartbeat(beat)
         }
         14..18 => Command::FenceBroker { broker: NodeId(id), epoch: scene.epoch(id) },
-        18..28 => wish(scene, logs)?,
+        18..28 => proposal(scene, logs)?,
         28 => Command::BalanceLeaders,
         29..32 => {
             let kind = if scene.cluster.rng.one_in(6) { ElectionKind::Unclean } else { ElectionKind::Preferred };
@@ -214,7 +214,7 @@ fn random_command(scene: &mut Scene, logs: &mut Logs) -> Option<Command> {
 }
 
 #[test]
-fn whoever_is_elected_holds_what_is_committed() {
+fn an_elected_leader_has_all_committed_records() {
     for seed in 0..SEEDS {
         let mut scene = Scene::of(BROKERS);
         scene.cluster.rng = Rng::new(seed);
