@@ -69,7 +69,7 @@ pub enum Target {
     Any,
     Controller,
     Node(NodeId),
-    /// A node in its role as coordinator: on a connection of its own, so that a rebalance that waits holds up nothing.
+    /// A node in its coordinator role. It has a separate connection, so that a pending rebalance blocks nothing else.
     Coordinator(NodeId),
 }
 
@@ -80,17 +80,17 @@ pub struct Call(pub u64);
 /// Why a request has no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// The request never left: nobody was there to take it.
+    /// The request was never sent, because no broker was available.
     NotSent,
-    /// The connection broke before the answer; the broker may have done what was asked.
+    /// The connection closed before the response. The request may have taken effect.
     Disconnected,
-    /// No answer in time; the broker may yet do what was asked.
+    /// No response arrived in time. The request may still take effect.
     TimedOut,
-    /// The broker does not speak a version of this request that we do.
+    /// The broker and this client have no version of this request in common.
     Unsupported,
-    /// The request was sent and has no answer (produce with acks=0).
+    /// The request was sent and expects no response (Produce with acks=0).
     Unanswered,
-    /// The request never left: the broker does not let this client in, or the client does not trust the broker.
+    /// The request was never sent, because the client or the broker failed authentication.
     Denied,
 }
 
@@ -101,8 +101,8 @@ enum Peer {
     Coordinator(NodeId),
 }
 
-/// How long a broker may take to answer at all before another one is tried beside it, where either will do.
-const ALONE_MS: u64 = 500;
+/// How long to wait for a broker's first response before also connecting to another, when any broker will do.
+const CONNECT_STAGGER_MS: u64 = 500;
 
 #[derive(Debug, Default)]
 struct Attempts {
@@ -119,30 +119,30 @@ pub struct Cluster {
     pub options: Options,
     pub rng: Rng,
     discovery: Discovery,
-    /// Why the controllers could not be listed the last time.
+    /// The error of the last attempt to list the controllers.
     discovery_error: Option<Refused>,
     metadata: Metadata,
     links: BTreeMap<LinkId, (Peer, Connection)>,
     attempts: BTreeMap<Peer, Attempts>,
     held: VecDeque<(Target, Waiting)>,
-    answers: Vec<Answer>,
+    results: Vec<Answer>,
     transmits: VecDeque<Transmit>,
     next_link: u64,
     next_call: u64,
     pub wanted: BTreeSet<Text>,
     wants_all: bool,
-    /// The question that is under way, and whether it is for all topics.
+    /// The metadata request in flight, and whether it is for all topics.
     refresh: Option<(Call, bool)>,
     refresh_at: Instant,
     refresh_failed: u32,
-    /// The latest moment that was heard of.
+    /// The latest time that a caller has passed in.
     now: Instant,
-    /// Counts answers about metadata, so that callers can tell whether something may have changed.
+    /// Counts metadata responses, so that callers can tell whether anything may have changed.
     epoch: u64,
-    /// The epoch of the features that a broker told last, and their `transaction.version`.
+    /// The newest finalized features epoch that a broker has reported, and its `transaction.version`.
     transaction_version: (i64, i16),
-    /// When another broker is tried beside those that do not answer.
-    beside_at: Instant,
+    /// When to connect to another broker in parallel with those that have not responded.
+    next_connect_at: Instant,
 }
 
 impl Cluster {
@@ -162,7 +162,7 @@ impl Cluster {
             links: BTreeMap::new(),
             attempts: BTreeMap::new(),
             held: VecDeque::new(),
-            answers: Vec::new(),
+            results: Vec::new(),
             transmits: VecDeque::new(),
             next_link: 0,
             next_call: 0,
@@ -174,23 +174,23 @@ impl Cluster {
             now: Instant(0),
             epoch: 0,
             transaction_version: (-1, 0),
-            beside_at: Instant(0),
+            next_connect_at: Instant(0),
         }
     }
 
-    /// Sends a request; its answer or failure comes out of `take_answers`.
+    /// Sends a request. `take_answers` returns its response or failure.
     pub fn call(&mut self, now: Instant, target: Target, request: impl Into<Request>) -> Call {
         self.call_for(now, target, request, self.options.request_timeout_ms)
     }
 
-    /// As `call`, with an answer expected within `timeout_ms`.
+    /// Like `call`, with a timeout of `timeout_ms`.
     pub fn call_for(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> Call {
         let request = request.into();
         let versions = versions_of(&request);
         self.hold(target, request, versions, now.plus_ms(timeout_ms), now)
     }
 
-    /// As `call`, in none but these versions of the request: what it means differs from one to the next.
+    /// Like `call`, restricted to these request versions, for a request whose meaning depends on its version.
     pub fn call_in(&mut self, now: Instant, target: Target, request: impl Into<Request>, versions: Range) -> Call {
         self.call_delayed(now, target, request, (versions, 0))
     }
@@ -204,8 +204,8 @@ impl Cluster {
         (versions, delay_ms): (Range, u64),
     ) -> Call {
         let request = request.into();
-        let (least, most) = versions_of(&request);
-        let versions = (versions.0.max(least), versions.1.min(most));
+        let (min, max) = versions_of(&request);
+        let versions = (versions.0.max(min), versions.1.min(max));
         self.hold(target, request, versions, now.plus_ms(self.options.request_timeout_ms).plus_ms(delay_ms), now)
     }
 
@@ -213,21 +213,21 @@ impl Cluster {
         let call = Call(self.next_call);
         self.next_call += 1;
         self.held.push_back((target, Waiting { call, request, versions, deadline }));
-        self.place(now);
+        self.dispatch(now);
         call
     }
 
-    /// What has been answered or has failed since the last time.
+    /// Takes the results of the requests that have completed or failed.
     pub fn take_answers(&mut self) -> Vec<Answer> {
-        std::mem::take(&mut self.answers)
+        std::mem::take(&mut self.results)
     }
 
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
         self.transmits.pop_front()
     }
 
-    /// Whether a request to a node would leave at once, and how many wait there for their answers; connects to it where
-    /// nobody has.
+    /// The number of outstanding requests to a node, or `None` unless its connection is ready. Connects if there is no
+    /// connection.
     pub fn load(&mut self, now: Instant, node: NodeId) -> Option<usize> {
         let id = self.link_to(now, Peer::Node(node))?;
         let (_, link) = self.links.get(&id)?;
@@ -248,27 +248,27 @@ impl Cluster {
             Target::Any | Target::Controller => return,
         };
         for (id, (_, link)) in self.links.extract_if(.., |_, (known, _)| *known == peer) {
-            link.close(Failure::Disconnected, &mut self.answers);
+            link.close(Failure::Disconnected, &mut self.results);
             self.transmits.push_back(Transmit::Close { link: id, why: None, is_denied: false });
         }
         let (cancelled, held): (VecDeque<_>, _) = self.held.drain(..).partition(|(known, _)| *known == target);
         self.held = held;
-        self.answers.extend(cancelled.into_iter().map(|(_, waiting)| (waiting.call, Err(Failure::NotSent))));
+        self.results.extend(cancelled.into_iter().map(|(_, waiting)| (waiting.call, Err(Failure::NotSent))));
     }
 
-    /// In which version the brokers that are connected all take a request.
+    /// The lowest of the request versions negotiated with the connected brokers.
     pub fn version(&self, key: ApiKey) -> Option<i16> {
         self.links.values().filter_map(|(_, link)| link.version(key, ANY_VERSION)).min()
     }
 
-    /// Waits longer after each failure, with some chance in it.
+    /// The exponential retry backoff, with jitter.
     pub fn backoff_ms(&mut self, failed: u32) -> u64 {
         let range = self.options.retry_backoff_ms;
-        self.spread(range, failed)
+        self.jittered_backoff(range, failed)
     }
 
-    fn spread(&mut self, (first, most): (u64, u64), failed: u32) -> u64 {
-        let full = first.saturating_mul(1 << failed.min(10)).min(most).max(1);
+    fn jittered_backoff(&mut self, (first, max): (u64, u64), failed: u32) -> u64 {
+        let full = first.saturating_mul(1 << failed.min(10)).min(max).max(1);
         full - full / 5 + self.rng.below(full * 2 / 5 + 1)
     }
 
@@ -283,8 +283,8 @@ impl Cluster {
             Event::Received(id, bytes) => {
                 if let Some((peer, link)) = self.links.get_mut(&id) {
                     let was_ready = link.is_ready();
-                    let received = link.received(now, bytes, &mut self.answers);
-                    // Brokers learn of a new level one after the other.
+                    let received = link.received(now, bytes, &mut self.results);
+                    // Brokers learn of a new level at different times.
                     self.transaction_version = self.transaction_version.max(link.transaction_version);
                     match received {
                         Err(broken) => self.drop_link(now, id, broken),
@@ -303,28 +303,28 @@ impl Cluster {
             Event::Wake => {}
         }
         self.expire(now);
-        self.metadata_answered(now);
+        self.on_metadata_response(now);
         self.refresh(now);
-        self.place(now);
+        self.dispatch(now);
     }
 
     pub fn next_wake(&self) -> Option<Instant> {
         let links = self.links.values().filter_map(|(_, link)| link.deadline().or(self.idle_at(link)));
         let held = self.held.iter().map(|(_, held)| held.deadline);
         let attempts = self.attempts.values().map(|attempts| attempts.not_before);
-        let attempts = attempts.chain([self.beside_at]).filter(|at| !self.held.is_empty() && *at > self.now);
+        let attempts = attempts.chain([self.next_connect_at]).filter(|at| !self.held.is_empty() && *at > self.now);
         let awaited = self.attempts.values().filter(|attempts| attempts.is_awaited && attempts.not_before > self.now);
         let attempts = attempts.chain(awaited.map(|attempts| attempts.not_before));
         let refresh = self.refresh.is_none().then_some(self.refresh_at).filter(|at| at.0 != u64::MAX);
-        // What is sent without an answer is answered for at once, and looked at when next woken; what is to be sent, too.
-        let answered = (!self.answers.is_empty() || !self.transmits.is_empty()).then_some(self.now);
-        links.chain(held).chain(attempts).chain(refresh).chain(answered).min()
+        // Wake immediately if results, such as those of acks=0 requests, or transmits are waiting to be taken.
+        let completed = (!self.results.is_empty() || !self.transmits.is_empty()).then_some(self.now);
+        links.chain(held).chain(attempts).chain(refresh).chain(completed).min()
     }
 }
 
 /// Metadata.
 impl Cluster {
-    /// Asks about a topic from now on. True where it is known already.
+    /// Adds a topic to future metadata requests. Returns whether its metadata is already cached.
     pub fn want(&mut self, now: Instant, topic: &Text) -> bool {
         if !self.wanted.contains(topic.as_str()) {
             self.wanted.insert(topic.detached());
@@ -334,28 +334,28 @@ impl Cluster {
         self.metadata.topic(topic).is_some()
     }
 
-    /// Asks who the brokers are, whatever topics are wanted.
+    /// Requests metadata now, to discover the brokers even if no topic is wanted.
     pub fn learn(&mut self, now: Instant) {
         self.refresh_at = now;
         self.refresh(now);
     }
 
-    /// Asks about all topics from now on, or only about wanted ones again.
+    /// Switches between requesting metadata for all topics and only for the wanted ones.
     pub fn want_all(&mut self, now: Instant, wants_all: bool) {
         self.wants_all = wants_all;
         self.refresh_at = now;
         self.refresh(now);
     }
 
-    /// Something that was known turned out to be wrong: asks again soon.
+    /// Schedules a refresh after the backoff, because the cached metadata is stale.
     pub fn refresh_soon(&mut self, now: Instant) {
         let at = now.plus_ms(self.backoff_ms(self.refresh_failed));
         self.refresh_at = self.refresh_at.min(at);
     }
 
-    /// Takes note that a partition had a leader in this epoch.
-    pub fn saw_epoch(&mut self, spot: &(Text, PartitionIndex), epoch: LeaderEpoch) {
-        if self.metadata.outdate(self.now, spot, epoch) {
+    /// Records a leader epoch seen for a partition, and refreshes the metadata if that is older.
+    pub fn saw_epoch(&mut self, partition: &(Text, PartitionIndex), epoch: LeaderEpoch) {
+        if self.metadata.outdate(self.now, partition, epoch) {
             self.refresh_soon(self.now);
         }
     }
@@ -383,13 +383,13 @@ impl Cluster {
         self.metadata.cluster_id.as_ref()
     }
 
-    /// The level of the feature `transaction.version`, as far as brokers have told.
+    /// The level of `transaction.version`, as reported by the brokers.
     #[must_use]
     pub fn transaction_version(&self) -> i16 {
         self.transaction_version.1
     }
 
-    /// Grows with every answer about metadata.
+    /// Increases with every metadata response.
     #[must_use]
     pub fn metadata_epoch(&self) -> u64 {
         self.epoch
@@ -430,10 +430,10 @@ impl Cluster {
         }
     }
 
-    fn metadata_answered(&mut self, now: Instant) {
+    fn on_metadata_response(&mut self, now: Instant) {
         let Some((call, all)) = self.refresh else { return };
-        let Some(at) = self.answers.iter().position(|(answered, _)| *answered == call) else { return };
-        let (_, result) = self.answers.remove(at);
+        let Some(at) = self.results.iter().position(|(completed, _)| *completed == call) else { return };
+        let (_, result) = self.results.remove(at);
         self.refresh = None;
         let response = match (self.discovery, result) {
             (_, Ok(Response::Metadata(response))) => Some(response),
@@ -469,7 +469,7 @@ impl Cluster {
         self.refresh_at = now;
     }
 
-    /// Whether every topic that is wanted is there with a leader for each partition.
+    /// Whether every wanted topic exists and has a leader for each partition.
     fn is_complete(&self) -> bool {
         if self.discovery == Discovery::Controllers {
             return self.metadata.controller.is_some();
@@ -484,35 +484,35 @@ impl Cluster {
 
 /// Connections.
 impl Cluster {
-    /// Hands over held calls whose peers are there, connecting where nobody is.
-    fn place(&mut self, now: Instant) {
+    /// Submits queued calls to their connections, and connects where there is none.
+    fn dispatch(&mut self, now: Instant) {
         self.now = now;
         for (target, held) in std::mem::take(&mut self.held) {
             match self.find(now, target) {
                 Some(id) => self.submit(id, held),
-                None if self.is_denied(now, target) => self.answers.push((held.call, Err(Failure::Denied))),
+                None if self.is_denied(now, target) => self.results.push((held.call, Err(Failure::Denied))),
                 None => self.held.push_back((target, held)),
             }
         }
         self.flush();
     }
 
-    /// Whether those a call could go to have just denied this client: asking on would not help.
+    /// Whether authentication with a possible target has just failed, so that retrying would not help.
     fn is_denied(&self, now: Instant, target: Target) -> bool {
-        let is_asked = |peer: &Peer| match (target, *peer) {
+        let is_target = |peer: &Peer| match (target, *peer) {
             (Target::Node(node), Peer::Node(other)) | (Target::Coordinator(node), Peer::Coordinator(other)) => {
                 node == other
             }
             (Target::Any | Target::Controller, _) => true,
             (Target::Node(_) | Target::Coordinator(_), _) => false,
         };
-        self.attempts.iter().any(|(peer, known)| known.is_denied && now < known.not_before && is_asked(peer))
+        self.attempts.iter().any(|(peer, known)| known.is_denied && now < known.not_before && is_target(peer))
     }
 
     fn submit(&mut self, id: LinkId, held: Waiting) {
         let (_, link) = self.links.get_mut(&id).expect("it was just found");
         link.used_at = self.now;
-        link.submit(held, &mut self.answers);
+        link.submit(held, &mut self.results);
     }
 
     fn flush(&mut self) {
@@ -539,8 +539,8 @@ impl Cluster {
         }
     }
 
-    /// The ready connection with the least to do. Where there is none, brokers are tried, each a little after the one
-    /// before: what is asked waits for the first that answers, and not for one that is gone.
+    /// The least loaded ready connection. Without one, connects to brokers at staggered times, so that requests use the
+    /// first that responds and do not wait for a dead one.
     fn find_any(&mut self, now: Instant) -> Option<LinkId> {
         let usable = || self.links.iter().filter(|(_, (peer, _))| !matches!(peer, Peer::Coordinator(_)));
         let known = usable().filter(|(_, (_, link))| link.has_been_ready);
@@ -548,7 +548,7 @@ impl Cluster {
             return Some(*id);
         }
         let tried: Vec<_> = usable().filter_map(|(_, (peer, _))| self.address(*peer)).collect();
-        if !tried.is_empty() && now < self.beside_at {
+        if !tried.is_empty() && now < self.next_connect_at {
             return None;
         }
         let mut peers: Vec<Peer> = self.metadata.brokers.keys().map(|node| Peer::Node(*node)).collect();
@@ -558,10 +558,10 @@ impl Cluster {
         peers.retain(|peer| self.address(*peer).is_some_and(|address| !tried.contains(&address)));
         let first = usize::try_from(self.rng.below(peers.len() as u64)).unwrap_or(0);
         peers.rotate_left(first);
-        // By chance, but not twice to one that has failed while another was not tried.
+        // In random order, but the brokers with the fewest failures first.
         peers.sort_by_key(|peer| self.attempts.get(peer).map_or(0, |attempts| attempts.failed));
         if peers.into_iter().any(|peer| self.link_to(now, peer).is_some()) {
-            self.beside_at = now.plus_ms(ALONE_MS);
+            self.next_connect_at = now.plus_ms(CONNECT_STAGGER_MS);
         }
         None
     }
@@ -579,8 +579,8 @@ impl Cluster {
         self.next_link += 1;
         let failed = self.attempts.get(&peer).map_or(0, |attempts| attempts.failed);
         let timeout_ms = self.options.connect_timeout_ms.saturating_mul(1 << failed.min(10));
-        let most_ms = self.options.connect_timeout_ms_max.max(self.options.connect_timeout_ms);
-        let by = now.plus_ms(timeout_ms.min(most_ms));
+        let max_ms = self.options.connect_timeout_ms_max.max(self.options.connect_timeout_ms);
+        let by = now.plus_ms(timeout_ms.min(max_ms));
         let session_percent = if self.options.sasl.is_some() { 85 + self.rng.below(11) } else { 0 };
         let link = Connection::new(&self.options, by, session_percent);
         self.links.insert(id, (peer, link));
@@ -597,14 +597,14 @@ impl Cluster {
         }
     }
 
-    /// Closes a connection that is of no more use.
+    /// Closes a broken connection.
     fn drop_link(&mut self, now: Instant, id: LinkId, broken: Broken) {
         let is_denied = broken.failure == Failure::Denied;
         self.transmits.push_back(Transmit::Close { link: id, why: Some(broken.why), is_denied });
         self.lose_link(now, id, broken.failure);
     }
 
-    /// When a connection is closed for which nobody has a use.
+    /// When an idle connection is to be closed.
     fn idle_at(&self, link: &Connection) -> Option<Instant> {
         let is_idle = link.is_ready() && link.load() == 0;
         is_idle.then(|| link.used_at.plus_ms(self.options.connection_idle_ms_max)).filter(|at| at.0 != u64::MAX)
@@ -612,12 +612,12 @@ impl Cluster {
 
     fn lose_link(&mut self, now: Instant, id: LinkId, failure: Failure) {
         let Some((peer, link)) = self.links.remove(&id) else { return };
-        link.close(failure, &mut self.answers);
-        // The next one need not wait for what is left of this one's time.
-        self.beside_at = now;
+        link.close(failure, &mut self.results);
+        // The next connection attempt need not wait for the rest of this one's delay.
+        self.next_connect_at = now;
         let failed = self.attempts.get(&peer).map_or(0, |attempts| attempts.failed);
         let range = self.options.reconnect_backoff_ms;
-        let not_before = now.plus_ms(self.spread(range, failed));
+        let not_before = now.plus_ms(self.jittered_backoff(range, failed));
         self.attempts.insert(
             peer,
             Attempts { failed: failed + 1, not_before, is_denied: failure == Failure::Denied, is_awaited: false },
@@ -644,14 +644,14 @@ impl Cluster {
             self.transmits.push_back(Transmit::Close { link: id, why: None, is_denied: false });
         }
         for (target, held) in std::mem::take(&mut self.held) {
-            // A node that the cluster no longer names is not there under its old address; it may be known anew.
-            let gone = matches!(target, Target::Node(node) | Target::Coordinator(node)
+            // A node that is missing from the metadata has no usable address, but a refresh may list it again.
+            let is_unknown = matches!(target, Target::Node(node) | Target::Coordinator(node)
                 if self.discovery != Discovery::Direct && !self.metadata.brokers.contains_key(&node));
-            if gone {
+            if is_unknown {
                 self.refresh_soon(now);
             }
-            if held.deadline <= now || gone {
-                self.answers.push((held.call, Err(Failure::NotSent)));
+            if held.deadline <= now || is_unknown {
+                self.results.push((held.call, Err(Failure::NotSent)));
             } else {
                 self.held.push_back((target, held));
             }

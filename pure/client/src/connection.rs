@@ -13,34 +13,34 @@ use wire::{
     ApiKey, ApiVersionsRequest, Body, Records, Request, Response, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 
-/// Longest answer that is taken: no broker sends more than a fetch's maximum and its overhead.
+/// The largest accepted response. No broker sends more than a fetch's maximum plus overhead.
 const FRAME_BYTES_MAX: usize = 512 << 20;
-/// Batches from this size on are sent from where they are, smaller ones are copied into their request.
+/// Batches of at least this size are sent without copying; smaller ones are copied into their request.
 const BATCH_IN_PLACE_BYTES_MIN: usize = 2048;
-/// Room that is made for what an answer announces, before any of it has come.
+/// The most buffer space that is reserved for a response's announced length before its data arrives.
 const FRAME_GROWTH_BYTES_MAX: usize = 64 << 20;
 
-/// The lowest and the highest version of a request that are of use.
+/// The lowest and highest acceptable version of a request.
 pub type Range = (i16, i16);
 pub const ANY_VERSION: Range = (0, i16::MAX);
 
-/// The versions both ends speak, by API key.
+/// The broker's version range for each API that this client knows.
 pub type Versions = BTreeMap<ApiKey, (i16, i16)>;
 
 #[derive(Debug)]
 enum Phase {
     Connecting,
-    /// ApiVersions was asked for in this version.
+    /// An ApiVersions request of this version is in flight.
     Negotiating(i16),
-    /// The driver is asked for credentials.
+    /// Waiting for credentials from the driver.
     Identifying,
-    /// The broker was told the mechanism.
+    /// The SaslHandshake request is in flight.
     Handshaking(Credentials),
     Authenticating(Exchange),
     Ready,
 }
 
-/// A call that is to be sent.
+/// A call that has not been sent yet.
 #[derive(Debug)]
 pub struct Waiting {
     pub call: Call,
@@ -58,49 +58,50 @@ struct InFlight {
     deadline: Instant,
 }
 
-/// What came of a call.
+/// The result of a call.
 pub type Answer = (Call, Result<Response, Failure>);
 
 #[derive(Debug)]
 pub struct Connection {
     client_id: Text,
-    /// Highest version to use of a key, where that is less than what this library knows.
+    /// The highest version to use for an API, if lower than this library supports.
     caps: BTreeMap<ApiKey, i16>,
     versions: Versions,
     sasl: Option<SaslMechanism>,
-    /// Credentials are to be asked for.
+    /// Credentials must be requested from the driver.
     pub wants_credentials: bool,
-    /// From when on the client has to say anew who it is before it asks anything (KIP-368).
+    /// From this time on, the client must re-authenticate before its next request (KIP-368).
     authenticate_at: Option<Instant>,
-    /// How much of a session is used, in percent: clients of one broker are not to come back together.
+    /// The percentage of the session lifetime after which to re-authenticate. It varies, to spread out a broker's
+    /// clients.
     session_percent: u64,
-    /// How long the broker may take over a new authentication.
-    patience_ms: u64,
+    /// The timeout of a re-authentication.
+    reauthentication_timeout_ms: u64,
     phase: Phase,
     correlation: i32,
     waiting: VecDeque<Waiting>,
     in_flight: VecDeque<InFlight>,
-    /// When a request was last handed over.
+    /// When a request was last submitted.
     pub used_at: Instant,
     /// Bytes to send, in order.
     pub outbox: Vec<Bytes>,
-    /// The connection must be ready by then.
+    /// The deadline for the connection to become ready.
     connect_by: Instant,
-    /// It was ready once; that it is not now is no sign of a broker that is not there.
+    /// It was ready before, so not being ready now does not mean that the broker is down.
     pub has_been_ready: bool,
     /// The epoch of the broker's features and their `transaction.version`.
     pub transaction_version: (i64, i16),
 }
 
-/// The connection is of no use, and why.
+/// A failure that requires closing the connection.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Broken {
     pub why: String,
     pub failure: Failure,
 }
 
-/// The peer does not speak the protocol.
-fn garbled() -> Broken {
+/// The peer does not speak the Kafka protocol.
+fn invalid_response() -> Broken {
     let why = "invalid response; check that this is a Kafka listener".to_owned();
     Broken { why, failure: Failure::Disconnected }
 }
@@ -119,7 +120,7 @@ impl Connection {
             wants_credentials: false,
             authenticate_at: None,
             session_percent,
-            patience_ms: options.request_timeout_ms,
+            reauthentication_timeout_ms: options.request_timeout_ms,
             phase: Phase::Connecting,
             correlation: 0,
             waiting: VecDeque::new(),
@@ -136,7 +137,7 @@ impl Connection {
         matches!(self.phase, Phase::Ready)
     }
 
-    /// Calls that were handed over and have no answer yet.
+    /// The number of submitted calls that have no response yet.
     pub fn load(&self) -> usize {
         self.waiting.len() + self.in_flight.len()
     }
@@ -160,19 +161,19 @@ impl Connection {
         self.put(None, Request::ApiVersions(request), version, deadline);
     }
 
-    /// The highest version of a request that both ends speak, within these.
-    pub fn version(&self, key: ApiKey, (least, most): Range) -> Option<i16> {
+    /// The highest version of a request within this range that both sides support.
+    pub fn version(&self, key: ApiKey, (min, max): Range) -> Option<i16> {
         let (low, high) = self.versions.get(&key).copied()?;
-        let version = high.min(self.cap(key).max(low)).min(protocol::version_max(key)).min(most);
-        Some(version).filter(|version| *version >= low.max(least))
+        let version = high.min(self.cap(key).max(low)).min(protocol::version_max(key)).min(max);
+        Some(version).filter(|version| *version >= low.max(min))
     }
 
-    /// Sends a request, or holds it until the versions are known and the broker knows who asks.
-    pub fn submit(&mut self, waiting: Waiting, answers: &mut Vec<Answer>) {
+    /// Sends a request, or queues it until version negotiation and authentication are complete.
+    pub fn submit(&mut self, waiting: Waiting, results: &mut Vec<Answer>) {
         if self.is_ready() && self.authenticate_at.is_some_and(|at| at <= self.used_at) {
-            // What is under way is answered first.
-            let busy = self.in_flight.iter().map(|asked| asked.deadline).max().unwrap_or(self.used_at);
-            self.connect_by = busy.max(self.used_at).plus_ms(self.patience_ms);
+            // The requests in flight get their responses first.
+            let busy = self.in_flight.iter().map(|pending| pending.deadline).max().unwrap_or(self.used_at);
+            self.connect_by = busy.max(self.used_at).plus_ms(self.reauthentication_timeout_ms);
             self.identify();
         }
         if !self.is_ready() {
@@ -180,13 +181,13 @@ impl Connection {
         }
         let Waiting { call, request, versions, deadline } = waiting;
         let Some(version) = self.version(request.key(), versions) else {
-            return answers.push((call, Err(Failure::Unsupported)));
+            return results.push((call, Err(Failure::Unsupported)));
         };
-        // The broker answers every request but this one.
+        // This is the only request that gets no response.
         if protocol::is_unanswered(&request) {
             self.put(None, request, version, deadline);
             self.in_flight.pop_back();
-            return answers.push((call, Err(Failure::Unanswered)));
+            return results.push((call, Err(Failure::Unanswered)));
         }
         self.put(Some(call), request, version, deadline);
     }
@@ -205,14 +206,14 @@ impl Connection {
         self.in_flight.push_back(InFlight { call, correlation, key: request.key(), version, deadline });
     }
 
-    pub fn received(&mut self, now: Instant, bytes: &mut BytesMut, answers: &mut Vec<Answer>) -> Result<(), Broken> {
-        // An alert of TLS would be the length of an answer that never comes.
+    pub fn received(&mut self, now: Instant, bytes: &mut BytesMut, results: &mut Vec<Answer>) -> Result<(), Broken> {
+        // A TLS alert would be read as the length of a response that never arrives.
         if matches!(self.phase, Phase::Negotiating(_)) && matches!(bytes[..], [0x15 | 0x16, 3, ..]) {
             let why = "the listener requires TLS: set security.protocol to SSL or SASL_SSL".to_owned();
             return Err(Broken { why, failure: Failure::Disconnected });
         }
-        while let Some(frame) = wire::split_message(bytes, FRAME_BYTES_MAX).map_err(|_| garbled())? {
-            self.answered(now, frame, answers)?;
+        while let Some(frame) = wire::split_message(bytes, FRAME_BYTES_MAX).map_err(|_| invalid_response())? {
+            self.on_frame(now, frame, results)?;
         }
         if let Ok(Some(length)) = wire::announced_length(bytes, FRAME_BYTES_MAX) {
             bytes.reserve((length + wire::LENGTH_BYTES - bytes.len()).min(FRAME_GROWTH_BYTES_MAX));
@@ -220,33 +221,33 @@ impl Connection {
         Ok(())
     }
 
-    fn answered(&mut self, now: Instant, frame: Bytes, answers: &mut Vec<Answer>) -> Result<(), Broken> {
-        let asked = self.in_flight.pop_front().ok_or_else(garbled)?;
-        let decoded = protocol::decode(asked.key, asked.version, frame);
-        let Some((_, response)) = decoded.filter(|(correlation, _)| *correlation == asked.correlation) else {
-            // The call fails with the connection, not silently.
-            self.in_flight.push_front(asked);
-            return Err(garbled());
+    fn on_frame(&mut self, now: Instant, frame: Bytes, results: &mut Vec<Answer>) -> Result<(), Broken> {
+        let pending = self.in_flight.pop_front().ok_or_else(invalid_response)?;
+        let decoded = protocol::decode(pending.key, pending.version, frame);
+        let Some((_, response)) = decoded.filter(|(correlation, _)| *correlation == pending.correlation) else {
+            // Keep the call in flight, so that closing the connection reports its failure.
+            self.in_flight.push_front(pending);
+            return Err(invalid_response());
         };
-        match (asked.call, response) {
-            (Some(call), response) => answers.push((call, Ok(response))),
-            (None, Response::ApiVersions(response)) => self.negotiated(&response, answers)?,
-            (None, Response::SaslHandshake(response)) => self.shaken(&response)?,
-            (None, Response::SaslAuthenticate(response)) => self.authenticated(now, &response, answers)?,
-            (None, _) => return Err(garbled()),
+        match (pending.call, response) {
+            (Some(call), response) => results.push((call, Ok(response))),
+            (None, Response::ApiVersions(response)) => self.negotiated(&response, results)?,
+            (None, Response::SaslHandshake(response)) => self.on_handshake(&response)?,
+            (None, Response::SaslAuthenticate(response)) => self.authenticated(now, &response, results)?,
+            (None, _) => return Err(invalid_response()),
         }
         Ok(())
     }
 
-    fn negotiated(&mut self, response: &wire::ApiVersionsResponse, answers: &mut Vec<Answer>) -> Result<(), Broken> {
-        let Phase::Negotiating(version) = self.phase else { return Err(garbled()) };
+    fn negotiated(&mut self, response: &wire::ApiVersionsResponse, results: &mut Vec<Answer>) -> Result<(), Broken> {
+        let Phase::Negotiating(version) = self.phase else { return Err(invalid_response()) };
         if response.error_code == ErrorCode::UNSUPPORTED_VERSION && version > 0 {
             let known = response.api_keys.iter().find(|range| range.api_key == ApiVersionsRequest::KEY);
             self.negotiate(known.map_or(0, |range| range.max_version.clamp(0, version - 1)));
             return Ok(());
         }
         if !response.error_code.is_ok() {
-            return Err(garbled());
+            return Err(invalid_response());
         }
         let range = |known: &wire::api_versions_response::ApiVersion| {
             Some((ApiKey::from_number(known.api_key)?, (known.min_version, known.max_version)))
@@ -256,7 +257,7 @@ impl Connection {
             (response.finalized_features_epoch, level.map_or(0, |level| level.max_version_level));
         self.versions = response.api_keys.iter().filter_map(range).collect();
         match self.sasl {
-            None => self.ready(answers),
+            None => self.ready(results),
             Some(_) if self.version(ApiKey::SaslHandshake, (1, 1)).is_some() => self.identify(),
             Some(_) => {
                 let why = "the broker does not support SaslHandshake v1: set security.protocol to PLAINTEXT or SSL";
@@ -266,11 +267,11 @@ impl Connection {
         Ok(())
     }
 
-    fn ready(&mut self, answers: &mut Vec<Answer>) {
+    fn ready(&mut self, results: &mut Vec<Answer>) {
         self.phase = Phase::Ready;
         self.has_been_ready = true;
         for held in std::mem::take(&mut self.waiting) {
-            self.submit(held, answers);
+            self.submit(held, results);
         }
     }
 
@@ -280,7 +281,7 @@ impl Connection {
         self.wants_credentials = true;
     }
 
-    /// The driver says who the client is.
+    /// Starts the SASL handshake with the credentials from the driver.
     pub fn identified(&mut self, credentials: Credentials) {
         let (Phase::Identifying, Some(mechanism)) = (&self.phase, self.sasl) else { return };
         self.phase = Phase::Handshaking(credentials);
@@ -288,9 +289,11 @@ impl Connection {
         self.put(None, request.into(), SaslHandshakeRequest::MAX, self.connect_by);
     }
 
-    fn shaken(&mut self, response: &wire::SaslHandshakeResponse) -> Result<(), Broken> {
+    fn on_handshake(&mut self, response: &wire::SaslHandshakeResponse) -> Result<(), Broken> {
         let phase = std::mem::replace(&mut self.phase, Phase::Identifying);
-        let (Phase::Handshaking(credentials), Some(mechanism)) = (phase, self.sasl) else { return Err(garbled()) };
+        let (Phase::Handshaking(credentials), Some(mechanism)) = (phase, self.sasl) else {
+            return Err(invalid_response());
+        };
         match response.error_code {
             ErrorCode::NONE => {}
             ErrorCode::ILLEGAL_SASL_STATE => {
@@ -308,13 +311,13 @@ impl Connection {
         }
         let (exchange, first) = Exchange::begin(mechanism, credentials).map_err(denied)?;
         self.phase = Phase::Authenticating(exchange);
-        self.say(first);
+        self.send_sasl_message(first);
         Ok(())
     }
 
-    fn say(&mut self, message: Vec<u8>) {
+    fn send_sasl_message(&mut self, message: Vec<u8>) {
         let request = SaslAuthenticateRequest { auth_bytes: message.into(), ..Default::default() };
-        // Who knows the handshake's version 1 knows this request's 0.
+        // A broker that supports SaslHandshake v1 also supports v0 of this request.
         let version = self.version(ApiKey::SaslAuthenticate, ANY_VERSION).unwrap_or(0);
         self.put(None, request.into(), version, self.connect_by);
     }
@@ -323,42 +326,42 @@ impl Connection {
         &mut self,
         now: Instant,
         response: &wire::SaslAuthenticateResponse,
-        answers: &mut Vec<Answer>,
+        results: &mut Vec<Answer>,
     ) -> Result<(), Broken> {
-        let Phase::Authenticating(exchange) = &mut self.phase else { return Err(garbled()) };
+        let Phase::Authenticating(exchange) = &mut self.phase else { return Err(invalid_response()) };
         if !response.error_code.is_ok() {
-            let said = response.error_message.as_ref().map(Text::as_str).filter(|said| !said.is_empty());
-            let said = said.unwrap_or("no reason given");
+            let error = response.error_message.as_ref().map(Text::as_str).filter(|error| !error.is_empty());
+            let error = error.unwrap_or("no reason given");
             let reason = exchange.reason().map_or(String::new(), |reason| format!(" ({reason})"));
             let name = self.sasl.map_or("SASL", SaslMechanism::name);
-            return Err(denied(format!("the broker rejected this client's {name} credentials: {said}{reason}")));
+            return Err(denied(format!("the broker rejected this client's {name} credentials: {error}{reason}")));
         }
         if let Some(message) = exchange.next(&response.auth_bytes).map_err(denied)? {
-            self.say(message);
+            self.send_sasl_message(message);
             return Ok(());
         }
         let lifetime_ms = u64::try_from(response.session_lifetime_ms).unwrap_or(0);
         let used_ms = lifetime_ms.saturating_mul(self.session_percent) / 100;
         self.authenticate_at = (lifetime_ms > 0).then(|| now.plus_ms(used_ms));
-        self.ready(answers);
+        self.ready(results);
         Ok(())
     }
 
-    /// The earliest moment at which something will have taken too long.
+    /// The earliest timeout of the connection or its requests.
     pub fn deadline(&self) -> Option<Instant> {
-        let first = self.in_flight.iter().map(|asked| asked.deadline).min();
+        let first = self.in_flight.iter().map(|pending| pending.deadline).min();
         if self.is_ready() { first } else { Some(first.map_or(self.connect_by, |first| first.min(self.connect_by))) }
     }
 
-    /// The connection is gone: no call that is still open will be answered.
-    pub fn close(self, failure: Failure, answers: &mut Vec<Answer>) {
-        // Nobody looks into what was sent; what was not is not to be tried again with what was denied.
+    /// Fails all outstanding calls, because the connection is closed.
+    pub fn close(self, failure: Failure, results: &mut Vec<Answer>) {
+        // After an authentication failure, sent requests have an unknown outcome, and unsent ones must not be retried.
         let (sent, unsent) = match failure {
             Failure::Denied => (Failure::Disconnected, Failure::Denied),
             failure => (failure, Failure::NotSent),
         };
-        answers.extend(self.in_flight.into_iter().filter_map(|asked| Some((asked.call?, Err(sent)))));
-        answers.extend(self.waiting.into_iter().map(|held| (held.call, Err(unsent))));
+        results.extend(self.in_flight.into_iter().filter_map(|pending| Some((pending.call?, Err(sent)))));
+        results.extend(self.waiting.into_iter().map(|held| (held.call, Err(unsent))));
     }
 }
 

@@ -50,16 +50,16 @@ pub struct LinkId(pub u64);
 #[derive(Debug)]
 pub enum Event<'a> {
     Connected(LinkId),
-    /// All bytes of the connection that have come and were not taken yet, cut anywhere. What is whole is taken off the
-    /// front without a copy; where the rest of it is longer than the buffer, room for that is reserved.
+    /// All unconsumed bytes of the connection, split anywhere. Complete frames are taken from the front without
+    /// copying, and space is reserved for the rest of an incomplete one.
     Received(LinkId, &'a mut BytesMut),
-    /// Who this client is, as `Transmit::Identify` asked.
+    /// The credentials that `Transmit::Identify` requested.
     Identified(LinkId, Credentials),
-    /// The connection is gone, or never came about.
+    /// The connection was closed, or could not be established.
     Closed(LinkId),
-    /// The connection is gone because one end does not accept the other: to try again changes nothing.
+    /// The connection was closed because one side rejected the other. Retrying will not help.
     Denied(LinkId),
-    /// The time that `next_wake` named has come.
+    /// The time that `next_wake` returned has come.
     Wake,
 }
 
@@ -71,20 +71,20 @@ pub enum Transmit {
         host: String,
         port: u16,
     },
-    /// The next bytes, a part of a request or all of it.
+    /// The next bytes to send: a request or part of one.
     Send {
         link: LinkId,
         bytes: Bytes,
     },
-    /// Credentials are wanted: answered by `Identified`, `Closed` or `Denied`.
+    /// Requests credentials. The driver responds with `Identified`, `Closed` or `Denied`.
     Identify {
         link: LinkId,
     },
     Close {
         link: LinkId,
-        /// Why, where it is more than that nobody needs it.
+        /// The cause, if the connection is closed because of an error.
         why: Option<String>,
-        /// The broker does not let this client in.
+        /// Authentication failed.
         is_denied: bool,
     },
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, PartitionIndex, Text, TopicId};
 
-/// How long brokers may go on telling of older leader epochs than one that was seen. After that the topic was deleted and
-/// made anew where the epoch was committed for the one before.
+/// How long brokers may keep reporting an older leader epoch than one already seen. After that, the topic is assumed to
+/// have been recreated since that epoch was committed.
 const OUTDATED_MS_MAX: u64 = 60_000;
 
 /// A broker and its advertised address.
@@ -68,7 +68,7 @@ pub struct Metadata {
     pub cluster_id: Option<Text>,
     topics: BTreeMap<Text, Topic>,
     names: BTreeMap<TopicId, Text>,
-    /// Partitions of which a later epoch was seen than brokers tell, and until when that counts.
+    /// Partitions with a known epoch newer than the brokers report, and until when that epoch is trusted.
     outdated: BTreeMap<(Text, PartitionIndex), Instant>,
 }
 
@@ -85,8 +85,8 @@ impl Metadata {
         self.topics.get(self.names.get(&id)?.as_str())
     }
 
-    /// Takes over what a broker answered. A topic that was asked for and is not in the answer is forgotten.
-    pub fn update(&mut self, now: Instant, response: &wire::MetadataResponse, asked_for_all: bool) {
+    /// Applies a metadata response. If all topics were requested, those that it omits are removed.
+    pub fn update(&mut self, now: Instant, response: &wire::MetadataResponse, is_all_topics: bool) {
         let broker = |known: &wire::metadata_response::MetadataResponseBroker| {
             let node = NodeId(known.node_id);
             let port = u16::try_from(known.port).unwrap_or(0);
@@ -97,7 +97,7 @@ impl Metadata {
         }
         self.controller = Some(NodeId(response.controller_id)).filter(|node| node.0 >= 0);
         self.cluster_id.clone_from(&response.cluster_id);
-        if asked_for_all {
+        if is_all_topics {
             self.topics.clear();
             self.names.clear();
         }
@@ -106,15 +106,16 @@ impl Metadata {
         }
     }
 
-    /// A partition had a leader in this epoch: one that is known from before is not to be asked. True where one was.
-    pub fn outdate(&mut self, now: Instant, spot: &(Text, PartitionIndex), epoch: LeaderEpoch) -> bool {
-        let topic = self.topics.get_mut(&spot.0);
-        let known = topic.and_then(|topic| topic.partitions.iter_mut().find(|known| known.index == spot.1));
-        // Old brokers name no epochs.
+    /// Records a leader epoch seen for a partition, and invalidates a cached leader of an older one. Returns whether it
+    /// did.
+    pub fn outdate(&mut self, now: Instant, partition: &(Text, PartitionIndex), epoch: LeaderEpoch) -> bool {
+        let topic = self.topics.get_mut(&partition.0);
+        let known = topic.and_then(|topic| topic.partitions.iter_mut().find(|known| known.index == partition.1));
+        // Old brokers report no epochs.
         let older = known.filter(|known| known.leader_epoch != LeaderEpoch::NONE && known.leader_epoch < epoch);
         let Some(older) = older else { return false };
         (older.leader, older.leader_epoch) = (None, epoch);
-        self.outdated.insert(spot.clone(), now.plus_ms(OUTDATED_MS_MAX));
+        self.outdated.insert(partition.clone(), now.plus_ms(OUTDATED_MS_MAX));
         true
     }
 
@@ -126,7 +127,7 @@ impl Metadata {
         }
         let mut partitions: Vec<Partition> = topic.partitions.iter().map(partition).collect();
         partitions.sort_by_key(|partition| partition.index);
-        // Brokers learn of a change one after the other: what is older than what is known is passed over.
+        // Brokers learn of a change at different times, so ignore metadata that is older than the cached.
         for old in before.iter().filter(|before| before.id == topic.topic_id).flat_map(|before| &before.partitions) {
             let Ok(at) = partitions.binary_search_by_key(&old.index, |partition| partition.index) else { continue };
             let until = self.outdated.remove(&(name.clone(), old.index));

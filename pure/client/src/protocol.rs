@@ -8,18 +8,18 @@ use types::{ErrorCode, TopicId};
 use wire::create_topics_request::CreatableTopic;
 use wire::{ApiKey, ApiVersionsResponse, Body, Request, Response, ResponseHeader};
 
-/// The highest version of a request that this library speaks.
+/// The highest version of a request that this library supports.
 pub fn version_max(key: ApiKey) -> i16 {
     let last = *key.versions().end();
     if key.last_is_unstable() { last - 1 } else { last }
 }
 
-/// The versions in which a request means what it says: older ones have no room for some of it, and brokers that know no
-/// other would do something else.
+/// The versions that can express this request. Older ones lack some of its fields, so a broker would do something else.
 pub fn versions_of(request: &Request) -> Range {
     let least = match request {
-        Request::ListOffsets(asked) => {
-            let timestamps = asked.topics.iter().flat_map(|topic| &topic.partitions).map(|spot| spot.timestamp);
+        Request::ListOffsets(body) => {
+            let timestamps =
+                body.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.timestamp);
             let least = |timestamp| match timestamp {
                 -3 => 7,
                 -4 => 8,
@@ -28,21 +28,21 @@ pub fn versions_of(request: &Request) -> Range {
             };
             timestamps.map(least).max().unwrap_or(0)
         }
-        // The broker's own numbers of partitions and replicas (KIP-464).
-        Request::CreateTopics(asked) => {
+        // The broker's default partition count and replication factor (KIP-464).
+        Request::CreateTopics(body) => {
             let left_out = |topic: &CreatableTopic| topic.num_partitions < 0 || topic.replication_factor < 0;
             let has_default = |topic: &CreatableTopic| topic.assignments.is_empty() && left_out(topic);
-            if asked.topics.iter().any(has_default) { 4 } else { 0 }
+            if body.topics.iter().any(has_default) { 4 } else { 0 }
         }
         // Static members (KIP-345).
-        Request::JoinGroup(asked) if asked.group_instance_id.is_some() => 5,
+        Request::JoinGroup(body) if body.group_instance_id.is_some() => 5,
         Request::DescribeCluster(request) if request.endpoint_type == CONTROLLER_ENDPOINTS => 1,
         _ => 0,
     };
-    (least, if has_nameless_topics(request) { last_with_names(request.key()) } else { i16::MAX })
+    (least, if has_topics_without_ids(request) { last_with_names(request.key()) } else { i16::MAX })
 }
 
-/// The last version in which topics are called by their names, where later ones have ids.
+/// The last version that identifies topics by name instead of by id.
 pub fn last_with_names(key: ApiKey) -> i16 {
     match key {
         ApiKey::Produce | ApiKey::Fetch => 12,
@@ -51,32 +51,32 @@ pub fn last_with_names(key: ApiKey) -> i16 {
     }
 }
 
-/// Whether a topic has no id: it is not known, or its cluster gives none, as those with ZooKeeper did before
+/// Whether a topic has no id: it is unknown, or its cluster assigns none, as ZooKeeper clusters before
 /// `inter.broker.protocol.version` 2.8.
-fn has_nameless_topics(request: &Request) -> bool {
-    let is_nameless = |id: &TopicId| id.is_zero();
+fn has_topics_without_ids(request: &Request) -> bool {
+    let lacks_id = |id: &TopicId| id.is_zero();
     match request {
-        Request::Produce(asked) => asked.topic_data.iter().any(|topic| is_nameless(&topic.topic_id)),
-        Request::Fetch(asked) => asked.topics.iter().any(|topic| is_nameless(&topic.topic_id)),
-        Request::OffsetCommit(asked) => asked.topics.iter().any(|topic| is_nameless(&topic.topic_id)),
-        Request::OffsetFetch(asked) => {
-            let topics = asked.groups.iter().flat_map(|group| group.topics.iter().flatten());
-            topics.into_iter().any(|topic| is_nameless(&topic.topic_id))
+        Request::Produce(body) => body.topic_data.iter().any(|topic| lacks_id(&topic.topic_id)),
+        Request::Fetch(body) => body.topics.iter().any(|topic| lacks_id(&topic.topic_id)),
+        Request::OffsetCommit(body) => body.topics.iter().any(|topic| lacks_id(&topic.topic_id)),
+        Request::OffsetFetch(body) => {
+            let topics = body.groups.iter().flat_map(|group| group.topics.iter().flatten());
+            topics.into_iter().any(|topic| lacks_id(&topic.topic_id))
         }
         _ => false,
     }
 }
 
-/// Whether the broker sends no answer: only to produce with acks of none.
+/// Whether the request gets no response, which is true only of Produce with `acks=0`.
 pub fn is_unanswered(request: &Request) -> bool {
     matches!(request, Request::Produce(produce) if produce.acks == 0)
 }
 
-/// Reads a whole answer without its length: its correlation id and what it says.
+/// Decodes a response frame, without its length prefix, into its correlation id and body.
 pub fn decode(key: ApiKey, version: i16, frame: Bytes) -> Option<(i32, Response)> {
     let mut reader = Reader::new(frame);
     let header = ResponseHeader::decode(&mut reader, key.response_header_version(version)).ok()?;
-    // Who does not know the version of ApiVersions answers in the oldest.
+    // A broker that does not support the ApiVersions version responds in version 0.
     let mut peek = reader.clone();
     if key == ApiKey::ApiVersions && peek.i16().ok()? == ErrorCode::UNSUPPORTED_VERSION.0 {
         let response = ApiVersionsResponse::decode(&mut reader, 0).ok()?;
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn what_old_versions_have_no_room_for_is_not_asked_in_them() {
+    fn versions_that_cannot_express_a_request_are_excluded() {
         let at = |timestamp| {
             let partitions = vec![ListOffsetsPartition { timestamp, ..Default::default() }];
             let topics = vec![ListOffsetsTopic { partitions, ..Default::default() }];

@@ -17,22 +17,22 @@ struct World {
     now: Instant,
     link: LinkId,
     sent: BytesMut,
-    /// Correlation and version of what waits for its answer.
-    asked: Vec<(i32, i16)>,
+    /// The correlation id and version of each request in flight.
+    in_flight: Vec<(i32, i16)>,
 }
 
 impl World {
     fn new(sasl: SaslMechanism) -> World {
         let bootstrap = vec![("broker".to_owned(), 9092)];
         let cluster = Cluster::new(Options { bootstrap, sasl: Some(sasl), ..Options::default() });
-        World { cluster, now: Instant(1_000_000), link: LinkId(0), sent: BytesMut::new(), asked: Vec::new() }
+        World { cluster, now: Instant(1_000_000), link: LinkId(0), sent: BytesMut::new(), in_flight: Vec::new() }
     }
 
-    fn ask(&mut self) -> Call {
+    fn send(&mut self) -> Call {
         self.cluster.call(self.now, Target::Any, ListGroupsRequest::default())
     }
 
-    /// What the client does next.
+    /// Describes the client's next action.
     fn next(&mut self) -> String {
         let Some(transmit) = self.cluster.poll_transmit() else { return "nothing".to_owned() };
         match transmit {
@@ -56,10 +56,10 @@ impl World {
     fn read(&mut self, frame: Bytes) -> String {
         let mut reader = Reader::new(frame);
         let (key, header) = RequestHeader::read(&mut reader).expect("it is a header");
-        self.asked.push((header.correlation_id, header.request_api_version));
+        self.in_flight.push((header.correlation_id, header.request_api_version));
         match Request::decode(key, &mut reader, header.request_api_version).expect("it is a request") {
             Request::SaslHandshake(handshake) => format!("handshake {}", handshake.mechanism),
-            Request::SaslAuthenticate(said) => format!("say {}", said.auth_bytes.escape_ascii()),
+            Request::SaslAuthenticate(request) => format!("say {}", request.auth_bytes.escape_ascii()),
             other => format!("{:?}", other.key()),
         }
     }
@@ -68,8 +68,8 @@ impl World {
         self.cluster.handle(self.now, event);
     }
 
-    fn answer(&mut self, body: &dyn Body) {
-        let (correlation, version) = self.asked.remove(0);
+    fn respond(&mut self, body: &dyn Body) {
+        let (correlation, version) = self.in_flight.remove(0);
         let mut bytes = BytesMut::from(&wire::encode_response(correlation, version, body).buffer[..]);
         self.event(Event::Received(self.link, &mut bytes));
     }
@@ -97,108 +97,108 @@ impl World {
             max_version: *key.versions().end(),
             ..Default::default()
         };
-        self.answer(&ApiVersionsResponse { api_keys: keys.iter().map(range).collect(), ..Default::default() });
+        self.respond(&ApiVersionsResponse { api_keys: keys.iter().map(range).collect(), ..Default::default() });
     }
 
-    /// Up to where the client has been let in with PLAIN, for a session as long as this.
+    /// Connects and authenticates with PLAIN, for a session of this lifetime.
     fn begin(&mut self, session_lifetime_ms: i64) -> Call {
-        let call = self.ask();
+        let call = self.send();
         self.expect(&["connect to broker"]);
         self.event(Event::Connected(self.link));
         self.expect(&["ApiVersions"]);
         self.versions(&[ApiKey::SaslHandshake, ApiKey::SaslAuthenticate, ApiKey::ListGroups]);
-        self.enter(session_lifetime_ms);
+        self.authenticate(session_lifetime_ms);
         self.expect(&["ListGroups"]);
         call
     }
 
-    fn enter(&mut self, session_lifetime_ms: i64) {
+    fn authenticate(&mut self, session_lifetime_ms: i64) {
         self.expect(&["identify"]);
         self.identify("secret");
         self.expect(&["handshake PLAIN"]);
-        self.answer(&SaslHandshakeResponse { mechanisms: vec![Text::from_static("PLAIN")], ..Default::default() });
+        self.respond(&SaslHandshakeResponse { mechanisms: vec![Text::from_static("PLAIN")], ..Default::default() });
         self.expect(&["say \\x00alice\\x00secret"]);
-        self.answer(&SaslAuthenticateResponse { session_lifetime_ms, ..Default::default() });
+        self.respond(&SaslAuthenticateResponse { session_lifetime_ms, ..Default::default() });
     }
 
     #[track_caller]
-    fn expect_answers(&mut self, expected: &[(Call, Result<(), Failure>)]) {
-        let answers = self.cluster.take_answers();
-        let answers: Vec<_> = answers.into_iter().map(|(call, result)| (call, result.map(drop))).collect();
-        assert_eq!(answers, expected);
+    fn expect_results(&mut self, expected: &[(Call, Result<(), Failure>)]) {
+        let results = self.cluster.take_answers();
+        let results: Vec<_> = results.into_iter().map(|(call, result)| (call, result.map(drop))).collect();
+        assert_eq!(results, expected);
     }
 }
 
 #[test]
-fn nothing_is_asked_before_the_broker_knows_who_asks() {
+fn no_request_is_sent_before_authentication() {
     let mut world = World::new(SaslMechanism::Plain);
     let call = world.begin(0);
-    world.answer(&ListGroupsResponse::default());
-    world.expect_answers(&[(call, Ok(()))]);
+    world.respond(&ListGroupsResponse::default());
+    world.expect_results(&[(call, Ok(()))]);
     world.now = world.now.plus_ms(86_400_000 / 1000);
-    let again = world.ask();
+    let again = world.send();
     world.expect(&["ListGroups"]);
-    world.answer(&ListGroupsResponse::default());
-    world.expect_answers(&[(again, Ok(()))]);
+    world.respond(&ListGroupsResponse::default());
+    world.expect_results(&[(again, Ok(()))]);
 }
 
 #[test]
-fn a_session_that_ends_soon_is_begun_anew_before_the_next_question() {
+fn an_expiring_session_reauthenticates_before_the_next_request() {
     let mut world = World::new(SaslMechanism::Plain);
     let first = world.begin(10_000);
     world.now = world.now.plus_ms(8000);
-    let second = world.ask();
+    let second = world.send();
     world.expect(&["ListGroups"]);
     world.now = world.now.plus_ms(1500);
-    let third = world.ask();
-    let fourth = world.ask();
+    let third = world.send();
+    let fourth = world.send();
     world.expect(&["identify"]);
-    // What was under way is answered first.
-    world.answer(&ListGroupsResponse::default());
+    // The requests in flight get their responses first.
+    world.respond(&ListGroupsResponse::default());
     world.identify("secret");
     world.expect(&["handshake PLAIN"]);
-    world.answer(&ListGroupsResponse::default());
-    world.answer(&SaslHandshakeResponse::default());
+    world.respond(&ListGroupsResponse::default());
+    world.respond(&SaslHandshakeResponse::default());
     world.expect(&["say \\x00alice\\x00secret"]);
-    world.expect_answers(&[(first, Ok(())), (second, Ok(()))]);
-    world.answer(&SaslAuthenticateResponse { session_lifetime_ms: 10_000, ..Default::default() });
+    world.expect_results(&[(first, Ok(())), (second, Ok(()))]);
+    world.respond(&SaslAuthenticateResponse { session_lifetime_ms: 10_000, ..Default::default() });
     world.expect(&["ListGroups", "ListGroups"]);
-    world.answer(&ListGroupsResponse::default());
-    world.answer(&ListGroupsResponse::default());
-    world.expect_answers(&[(third, Ok(())), (fourth, Ok(()))]);
-    // The old session's end is no matter any more; the new one's is.
+    world.respond(&ListGroupsResponse::default());
+    world.respond(&ListGroupsResponse::default());
+    world.expect_results(&[(third, Ok(())), (fourth, Ok(()))]);
+    // The new session's expiry replaces the old one's.
     world.now = world.now.plus_ms(8000);
-    world.ask();
+    world.send();
     world.expect(&["ListGroups"]);
     world.now = world.now.plus_ms(1600);
-    world.ask();
+    world.send();
     world.expect(&["identify"]);
 }
 
 #[test]
-fn a_session_that_is_not_renewed_breaks_what_was_asked() {
+fn failed_reauthentication_fails_the_waiting_requests() {
     let mut world = World::new(SaslMechanism::Plain);
     let first = world.begin(10_000);
     world.now = world.now.plus_ms(9600);
-    let second = world.ask();
+    let second = world.send();
     world.expect(&["identify"]);
     world.identify("other");
     world.expect(&["handshake PLAIN"]);
-    world.answer(&ListGroupsResponse::default());
-    world.answer(&SaslHandshakeResponse::default());
+    world.respond(&ListGroupsResponse::default());
+    world.respond(&SaslHandshakeResponse::default());
     world.expect(&["say \\x00alice\\x00other"]);
     let error_message = Some(Text::from_static("Cannot change principals"));
     let error_code = ErrorCode::SASL_AUTHENTICATION_FAILED;
-    world.answer(&SaslAuthenticateResponse { error_code, error_message, ..Default::default() });
+    world.respond(&SaslAuthenticateResponse { error_code, error_message, ..Default::default() });
     world
         .expect(&["close, denied true: the broker rejected this client's PLAIN credentials: Cannot change principals"]);
-    world.expect_answers(&[(first, Ok(())), (second, Err(Failure::Denied))]);
+    world.expect_results(&[(first, Ok(())), (second, Err(Failure::Denied))]);
 }
 
 #[test]
-fn who_is_refused_is_told_so_at_once_and_not_asked_for_again_in_a_rush() {
+fn failed_authentication_is_reported_immediately_and_backs_off() {
     let mut world = World::new(SaslMechanism::Plain);
-    let call = world.ask();
+    let call = world.send();
     world.expect(&["connect"]);
     world.event(Event::Connected(world.link));
     world.expect(&["ApiVersions"]);
@@ -206,23 +206,23 @@ fn who_is_refused_is_told_so_at_once_and_not_asked_for_again_in_a_rush() {
     world.expect(&["identify"]);
     world.identify("wrong");
     world.expect(&["handshake PLAIN"]);
-    world.answer(&SaslHandshakeResponse::default());
+    world.respond(&SaslHandshakeResponse::default());
     world.expect(&["say"]);
     let error_code = ErrorCode::SASL_AUTHENTICATION_FAILED;
-    world.answer(&SaslAuthenticateResponse { error_code, ..Default::default() });
+    world.respond(&SaslAuthenticateResponse { error_code, ..Default::default() });
     world.expect(&["no reason given"]);
-    world.expect_answers(&[(call, Err(Failure::Denied))]);
-    // While it waits to dial again nobody else waits with it.
-    let late = world.ask();
+    world.expect_results(&[(call, Err(Failure::Denied))]);
+    // During the reconnect backoff, other calls fail immediately.
+    let late = world.send();
     world.expect(&[]);
-    world.expect_answers(&[(late, Err(Failure::Denied))]);
+    world.expect_results(&[(late, Err(Failure::Denied))]);
     world.now = world.now.plus_ms(5000);
-    world.ask();
+    world.send();
     world.expect(&["connect"]);
 }
 
 #[test]
-fn a_mechanism_that_is_not_enabled_is_answered_with_those_that_are() {
+fn a_disabled_mechanism_is_reported_with_the_enabled_ones() {
     for (error_code, expected) in [
         (
             ErrorCode::UNSUPPORTED_SASL_MECHANISM,
@@ -231,7 +231,7 @@ fn a_mechanism_that_is_not_enabled_is_answered_with_those_that_are() {
         (ErrorCode::ILLEGAL_SASL_STATE, "the listener does not use SASL: set security.protocol to PLAINTEXT or SSL"),
     ] {
         let mut world = World::new(SaslMechanism::Plain);
-        let call = world.ask();
+        let call = world.send();
         world.expect(&["connect"]);
         world.event(Event::Connected(world.link));
         world.expect(&["ApiVersions"]);
@@ -240,16 +240,16 @@ fn a_mechanism_that_is_not_enabled_is_answered_with_those_that_are() {
         world.identify("secret");
         world.expect(&["handshake"]);
         let mechanisms = ["SCRAM-SHA-512", "OAUTHBEARER"].map(Text::from_static).to_vec();
-        world.answer(&SaslHandshakeResponse { error_code, mechanisms });
+        world.respond(&SaslHandshakeResponse { error_code, mechanisms });
         world.expect(&[expected]);
-        world.expect_answers(&[(call, Err(Failure::Denied))]);
+        world.expect_results(&[(call, Err(Failure::Denied))]);
     }
 }
 
 #[test]
-fn a_broker_without_sasl_is_not_told_a_secret() {
+fn no_credentials_are_sent_to_a_broker_without_sasl() {
     let mut world = World::new(SaslMechanism::ScramSha256);
-    world.ask();
+    world.send();
     world.expect(&["connect"]);
     world.event(Event::Connected(world.link));
     world.expect(&["ApiVersions"]);
@@ -258,9 +258,9 @@ fn a_broker_without_sasl_is_not_told_a_secret() {
 }
 
 #[test]
-fn a_broker_has_to_prove_itself_where_the_mechanism_has_it_do_so() {
+fn scram_requires_the_broker_to_authenticate() {
     let mut world = World::new(SaslMechanism::ScramSha256);
-    let call = world.ask();
+    let call = world.send();
     world.expect(&["connect"]);
     world.event(Event::Connected(world.link));
     world.expect(&["ApiVersions"]);
@@ -268,34 +268,34 @@ fn a_broker_has_to_prove_itself_where_the_mechanism_has_it_do_so() {
     world.expect(&["identify"]);
     world.identify("secret");
     world.expect(&["handshake SCRAM-SHA-256"]);
-    world.answer(&SaslHandshakeResponse::default());
+    world.respond(&SaslHandshakeResponse::default());
     world.expect(&["say n,,n=alice,r=abc"]);
-    // One that says yes without having been asked to prove anything.
-    world.answer(&SaslAuthenticateResponse::default());
+    // The broker reports success without having proved its identity.
+    world.respond(&SaslAuthenticateResponse::default());
     world.expect(&["close, denied true: the broker's SCRAM nonce does not begin with the client's"]);
-    world.expect_answers(&[(call, Err(Failure::Denied))]);
+    world.expect_results(&[(call, Err(Failure::Denied))]);
 }
 
 #[test]
 fn a_driver_without_credentials_ends_the_call() {
     let mut world = World::new(SaslMechanism::OAuthBearer);
-    let call = world.ask();
+    let call = world.send();
     world.expect(&["connect"]);
     world.event(Event::Connected(world.link));
     world.expect(&["ApiVersions"]);
     world.versions(&[ApiKey::SaslHandshake, ApiKey::SaslAuthenticate, ApiKey::ListGroups]);
     world.expect(&["identify"]);
     world.event(Event::Denied(world.link));
-    world.expect_answers(&[(call, Err(Failure::Denied))]);
-    // What nobody asked for changes nothing.
+    world.expect_results(&[(call, Err(Failure::Denied))]);
+    // Unrequested credentials are ignored.
     world.identify("secret");
     world.expect(&[]);
 }
 
 #[test]
-fn tls_is_told_from_an_answer() {
+fn a_tls_alert_is_recognized() {
     let mut world = World::new(SaslMechanism::Plain);
-    world.ask();
+    world.send();
     world.expect(&["connect"]);
     world.event(Event::Connected(world.link));
     world.expect(&["ApiVersions"]);

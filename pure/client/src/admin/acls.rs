@@ -6,12 +6,12 @@ use wire::create_acls_request::AclCreation;
 use wire::delete_acls_request::DeleteAclsFilter;
 use wire::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, Request, Response};
 
-/// What the wire says for any of them.
+/// The wire code of ANY, in every field.
 const ANY: i8 = 1;
-/// For all patterns that a name falls under.
+/// The pattern type that selects every pattern that matches a name.
 const MATCH: i8 = 2;
 
-/// An enum with Kafka's numbers and names.
+/// Defines enums with Kafka's codes and names.
 macro_rules! numbered {
     ($($(#[$about:meta])* $name:ident { $($variant:ident = $code:literal $text:literal,)* })*) => {
         $(
@@ -161,7 +161,7 @@ impl AclFilter {
     }
 }
 
-/// The rules that a filter chooses.
+/// Lists the ACLs that match a filter.
 #[derive(Clone, Debug)]
 pub struct DescribeAcls(pub AclFilter);
 
@@ -205,7 +205,7 @@ impl AdminRequest for DescribeAcls {
     }
 }
 
-/// Adds rules. The first that is refused is the answer, though others may be in force.
+/// Creates ACLs. Returns the first error, although other ACLs may have been created.
 #[derive(Clone, Debug)]
 pub struct CreateAcls(pub Vec<Acl>);
 
@@ -233,7 +233,7 @@ impl AdminRequest for CreateAcls {
     }
 }
 
-/// Removes what the filters choose, and tells what that was.
+/// Deletes the ACLs that match the filters, and returns them.
 #[derive(Clone, Debug)]
 pub struct DeleteAcls(pub Vec<AclFilter>);
 

@@ -1,6 +1,6 @@
 //! Requests for broker registrations, log directories and feature levels.
 
-use super::request::{AdminRequest, Refused, done, indexes_by_topic, spot};
+use super::request::{AdminRequest, Refused, done, indexes_by_topic, to_topic_partition};
 use crate::TopicPartition;
 use crate::metadata::Broker;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use wire::{
     UpdateFeaturesRequest,
 };
 
-/// All brokers that are registered, those too that are fenced, where the broker that is asked can tell (KIP-1073).
+/// Lists all registered brokers, including fenced ones if the receiving broker supports that (KIP-1073).
 #[derive(Clone, Copy, Debug)]
 pub struct DescribeCluster;
 
@@ -65,7 +65,7 @@ impl AdminRequest for DescribeCluster {
     }
 }
 
-/// The log directories of the broker that is asked, and what of these partitions, or of all, lies in them.
+/// Describes the receiving broker's log directories, with the replicas of these partitions or of all.
 #[derive(Clone, Debug)]
 pub struct DescribeLogDirs(pub Option<Vec<TopicPartition>>);
 
@@ -102,7 +102,7 @@ impl AdminRequest for DescribeLogDirs {
 
     fn request(&self) -> Request {
         let topic = |(topic, partitions)| DescribableLogDirTopic { topic, partitions, ..Default::default() };
-        let topics = self.0.as_ref().map(|spots| indexes_by_topic(spots).map(topic).collect());
+        let topics = self.0.as_ref().map(|topic_partitions| indexes_by_topic(topic_partitions).map(topic).collect());
         DescribeLogDirsRequest { topics, ..Default::default() }.into()
     }
 
@@ -122,14 +122,14 @@ impl AdminRequest for DescribeLogDirs {
 
 fn replicas(topic: &wire::describe_log_dirs_response::DescribeLogDirsTopic) -> impl Iterator<Item = ReplicaSize> {
     topic.partitions.iter().map(|known| ReplicaSize {
-        spot: spot(&topic.name, known.partition_index),
+        spot: to_topic_partition(&topic.name, known.partition_index),
         size_bytes: u64::try_from(known.partition_size).unwrap_or(0),
         offset_lag: known.offset_lag,
         is_future: known.is_future_key,
     })
 }
 
-/// The features of the broker that is asked, and the levels that the cluster has settled on (KIP-584).
+/// Describes the receiving broker's supported features and the cluster's finalized levels (KIP-584).
 #[derive(Clone, Copy, Debug)]
 pub struct DescribeFeatures;
 
@@ -179,14 +179,14 @@ impl AdminRequest for DescribeFeatures {
     }
 }
 
-/// Settles on other levels of features.
+/// Changes finalized feature levels.
 #[derive(Clone, Debug)]
 pub struct UpdateFeatures {
     pub levels: Vec<(Text, i16)>,
     pub change: FeatureChange,
-    /// Only says whether it could be done.
+    /// Validates the request without applying it.
     pub validate_only: bool,
-    /// How long the broker may take.
+    /// The timeout on the broker.
     pub timeout_ms: i32,
 }
 
@@ -213,7 +213,7 @@ impl AdminRequest for UpdateFeatures {
         let update = |(feature, level): &(Text, i16)| FeatureUpdateKey {
             feature: feature.clone(),
             max_version_level: *level,
-            // Older versions have the one field, newer the other.
+            // Older versions use `allow_downgrade`, and newer ones `upgrade_type`.
             allow_downgrade: self.change != FeatureChange::Upgrade,
             upgrade_type,
             ..Default::default()
@@ -231,7 +231,7 @@ impl AdminRequest for UpdateFeatures {
     }
 }
 
-/// Forgets a broker that will not come back.
+/// Unregisters a decommissioned broker.
 #[derive(Clone, Copy, Debug)]
 pub struct UnregisterBroker(pub NodeId);
 

@@ -45,7 +45,7 @@ impl Resource {
     }
 }
 
-/// Asks what has settings of its own. Brokers before Kafka 4.1 only know of subscriptions to metrics.
+/// Lists the resources that have configs. Brokers before Kafka 4.1 list only client metrics subscriptions.
 #[derive(Clone, Copy, Debug)]
 pub struct ListConfigResources;
 
@@ -131,7 +131,7 @@ impl AdminRequest for DescribeConfigs {
     }
 }
 
-/// Some settings of many topics.
+/// Describes selected configs of several topics.
 #[derive(Clone, Debug)]
 pub struct DescribeTopicConfigs {
     pub topics: Vec<Text>,
@@ -202,12 +202,12 @@ pub enum ConfigChange {
     Subtract(Text),
 }
 
-/// Changes some settings and leaves the others (KIP-339).
+/// Changes the listed configs and keeps the others (KIP-339).
 #[derive(Clone, Debug)]
 pub struct AlterConfigs {
     pub resource: Resource,
     pub changes: Vec<(Text, ConfigChange)>,
-    /// Only says whether it could be done.
+    /// Validates the request without applying it.
     pub validate_only: bool,
 }
 

@@ -10,7 +10,7 @@ use wire::{
     FindCoordinatorResponse, LeaveGroupRequest, ListGroupsRequest, Request, Response,
 };
 
-/// Which node coordinates a group.
+/// Finds a group's coordinator.
 #[derive(Clone, Debug)]
 pub struct FindCoordinator(pub Text);
 
@@ -18,7 +18,7 @@ impl AdminRequest for FindCoordinator {
     type Answer = NodeId;
 
     fn request(&self) -> Request {
-        // Older versions have the one field, newer the other.
+        // Older versions use `key`, and newer ones `coordinator_keys`.
         let (key, coordinator_keys) = (self.0.clone(), vec![self.0.clone()]);
         FindCoordinatorRequest { key, key_type: 0, coordinator_keys, ..Default::default() }.into()
     }
@@ -29,7 +29,7 @@ impl AdminRequest for FindCoordinator {
     }
 }
 
-/// The one coordinator that was asked for, as older and newer brokers name it.
+/// Reads the coordinator from a response for one key, in any version.
 pub(crate) fn coordinator(response: &FindCoordinatorResponse) -> Result<NodeId, Refused> {
     Refused::check(response.error_code, response.error_message.as_ref())?;
     let Some(found) = response.coordinators.first() else { return Ok(NodeId(response.node_id)) };
@@ -37,7 +37,7 @@ pub(crate) fn coordinator(response: &FindCoordinatorResponse) -> Result<NodeId, 
     Ok(NodeId(found.node_id))
 }
 
-/// The groups that the broker which is asked coordinates.
+/// Lists the groups that the receiving broker coordinates.
 #[derive(Clone, Copy, Debug)]
 pub struct ListGroups;
 
@@ -74,7 +74,7 @@ impl AdminRequest for ListGroups {
     }
 }
 
-/// Asks a group's coordinator about its members.
+/// Describes a classic group. Sent to its coordinator.
 #[derive(Clone, Debug)]
 pub struct DescribeGroup(pub Text);
 
@@ -136,7 +136,7 @@ impl AdminRequest for DescribeGroup {
     }
 }
 
-/// Asks a group's coordinator about its members, where the group is one of the consumer protocol (KIP-848).
+/// Describes a group that uses the consumer protocol (KIP-848). Sent to its coordinator.
 #[derive(Clone, Debug)]
 pub struct DescribeConsumerGroup(pub Text);
 
@@ -156,7 +156,7 @@ impl AdminRequest for DescribeConsumerGroup {
             instance_id: known.instance_id.as_ref().map(Text::to_string),
             client_id: known.client_id.to_string(),
             host: known.client_host.to_string(),
-            assignment: known.assignment.topic_partitions.iter().flat_map(spots).collect(),
+            assignment: known.assignment.topic_partitions.iter().flat_map(assigned_partitions).collect(),
         };
         Ok(Group {
             id: group.group_id.to_string(),
@@ -168,21 +168,23 @@ impl AdminRequest for DescribeConsumerGroup {
     }
 }
 
-fn spots(topic: &wire::consumer_group_describe_response::TopicPartitions) -> impl Iterator<Item = TopicPartition> {
+fn assigned_partitions(
+    topic: &wire::consumer_group_describe_response::TopicPartitions,
+) -> impl Iterator<Item = TopicPartition> {
     let name = topic.topic_name.detached();
     topic.partitions.iter().map(move |partition| (name.clone(), PartitionIndex(*partition)))
 }
 
-/// Puts members out of a group: by member id, or the static ones by instance id. They may come back.
+/// Removes members from a group, by member id or, for static members, by instance id. They may rejoin.
 #[derive(Clone, Debug)]
 pub struct RemoveMembers {
     pub group: Text,
-    /// Member id, empty for a static member, and instance id.
+    /// The member id, which is empty for a static member, and the instance id.
     pub members: Vec<(Text, Option<Text>)>,
 }
 
 impl AdminRequest for RemoveMembers {
-    /// Those that could not be put out.
+    /// The members that could not be removed.
     type Answer = Vec<(String, Refused)>;
 
     fn request(&self) -> Request {
@@ -192,7 +194,7 @@ impl AdminRequest for RemoveMembers {
             reason: Some(Text::from_static("removed by an administrator")),
             ..Default::default()
         };
-        // Older versions know a single member.
+        // Older versions carry only one member.
         let member_id = self.members.first().map_or(Text::default(), |(member_id, _)| member_id.clone());
         let members = self.members.iter().map(member).collect();
         LeaveGroupRequest { group_id: self.group.clone(), member_id, members, ..Default::default() }.into()
@@ -209,7 +211,7 @@ impl AdminRequest for RemoveMembers {
     }
 }
 
-/// Asks a group's coordinator to forget it and its offsets.
+/// Deletes a group and its offsets. Sent to its coordinator.
 #[derive(Clone, Debug)]
 pub struct DeleteGroup(pub Text);
 

@@ -45,7 +45,7 @@ pub use quorum::{AddVoter, DescribeQuorum, Quorum, QuorumReplica, RemoveVoter, V
 pub use reassignments::{AlterReassignments, AlterReplicaLogDirs, ElectLeaders, ListReassignments, Reassignment};
 pub use records::{ActiveProducer, DeleteRecords, DescribeProducers};
 pub use request::{AdminRequest, PartitionResults, Refused};
-pub(crate) use request::{by_topic, indexes_by_topic, spot};
+pub(crate) use request::{by_topic, indexes_by_topic, to_topic_partition};
 pub use share_offsets::{AlterShareOffsets, DeleteShareOffsets, ListShareOffsets, ShareOffset};
 pub use topics::{
     CreatePartitions, CreateTopic, DeleteTopic, DescribeEligible, DescribeTopics, Eligible, NewTopic, Overview,
@@ -65,18 +65,18 @@ use std::collections::BTreeMap;
 use std::collections::VecDeque;
 use types::Instant;
 
-/// What questions make and read; opaque outside.
+/// The wire messages that admin requests build and read. Opaque outside this crate.
 pub use wire::{Request, Response};
 
-/// How long an answer may be on its way once the broker's time is up.
-const ANSWER_MS: u64 = 1000;
+/// Extra time for the response to arrive after the broker's timeout has expired.
+const RESPONSE_GRACE_MS: u64 = 1000;
 
 #[derive(Debug)]
-struct Open {
+struct PendingRequest {
     task: u64,
     target: Target,
     request: Request,
-    /// Whoever asks decides whom to ask next.
+    /// Not retried here: the caller chooses the next target.
     is_once: bool,
     attempt: u32,
     deadline: Instant,
@@ -86,9 +86,9 @@ struct Open {
 #[derive(Debug)]
 pub struct Admin {
     pub cluster: Cluster,
-    open: BTreeMap<Call, Open>,
-    /// What is to be tried again, and when.
-    again: Vec<(Instant, Open)>,
+    open: BTreeMap<Call, PendingRequest>,
+    /// Requests to retry, and when.
+    retries: Vec<(Instant, PendingRequest)>,
     done: VecDeque<(u64, Result<Response, Failure>)>,
     tasks: u64,
 }
@@ -104,19 +104,19 @@ impl Admin {
         Admin {
             cluster: Cluster::with_discovery(options, discovery),
             open: BTreeMap::new(),
-            again: Vec::new(),
+            retries: Vec::new(),
             done: VecDeque::new(),
             tasks: 0,
         }
     }
 
-    /// Asks; the answer comes out of `poll` under the returned number. What has no answer is asked again until `timeout_ms`
-    /// have passed, as by Kafka's own administrator: a change may then be found done already.
+    /// Sends a request; `poll` returns the result under the returned id. As in Kafka's admin client, a request without
+    /// a response is retried for up to `timeout_ms`, so a retry may find its change already applied.
     pub fn ask(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> u64 {
         self.begin(now, target, request.into(), timeout_ms, false)
     }
 
-    /// As `ask`, but only once: for what another broker may have to be asked by then.
+    /// Like `ask`, without retries, for a request whose target may have changed by then.
     pub fn ask_once(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> u64 {
         self.begin(now, target, request.into(), timeout_ms, true)
     }
@@ -125,14 +125,14 @@ impl Admin {
         let task = self.tasks;
         self.tasks += 1;
         let deadline = now.plus_ms(timeout_ms);
-        self.start(now, Open { task, target, request, is_once, attempt: 0, deadline });
+        self.start(now, PendingRequest { task, target, request, is_once, attempt: 0, deadline });
         task
     }
 
-    fn start(&mut self, now: Instant, open: Open) {
-        // The broker may use all of the request's own time.
-        let patience_ms = self.cluster.options.request_timeout_ms.saturating_add(ANSWER_MS);
-        let left_ms = open.deadline.ms_since(now).clamp(1, patience_ms.max(1));
+    fn start(&mut self, now: Instant, open: PendingRequest) {
+        // The broker may use the request's whole timeout.
+        let attempt_ms = self.cluster.options.request_timeout_ms.saturating_add(RESPONSE_GRACE_MS);
+        let left_ms = open.deadline.ms_since(now).clamp(1, attempt_ms.max(1));
         // Controllers do not forward requests.
         let is_for_active = open.target == Target::Any && self.cluster.discovery() == Discovery::Controllers;
         let target = if is_for_active { Target::Controller } else { open.target };
@@ -153,22 +153,22 @@ impl Admin {
         for (call, result) in self.cluster.take_answers() {
             let Some(mut open) = self.open.remove(&call) else { continue };
             let is_lost = matches!(result, Err(Failure::NotSent | Failure::Disconnected | Failure::TimedOut));
-            let is_time = now < open.deadline && open.attempt < self.cluster.options.retries_max;
-            if is_lost && is_time && !open.is_once {
+            let may_retry = now < open.deadline && open.attempt < self.cluster.options.retries_max;
+            if is_lost && may_retry && !open.is_once {
                 open.attempt += 1;
                 let at = now.plus_ms(self.cluster.backoff_ms(open.attempt));
-                self.again.push((at, open));
+                self.retries.push((at, open));
             } else {
                 self.done.push_back((open.task, result));
             }
         }
-        for (at, open) in std::mem::take(&mut self.again) {
-            if at <= now { self.start(now, open) } else { self.again.push((at, open)) }
+        for (at, open) in std::mem::take(&mut self.retries) {
+            if at <= now { self.start(now, open) } else { self.retries.push((at, open)) }
         }
     }
 
     #[must_use]
     pub fn next_wake(&self) -> Option<Instant> {
-        self.cluster.next_wake().into_iter().chain(self.again.iter().map(|(at, _)| *at)).min()
+        self.cluster.next_wake().into_iter().chain(self.retries.iter().map(|(at, _)| *at)).min()
     }
 }

@@ -1,6 +1,6 @@
 //! Requests for partition offsets and for the committed offsets of groups.
 
-use super::request::{AdminRequest, PartitionResults, Refused, by_topic, each, spot};
+use super::request::{AdminRequest, PartitionResults, Refused, by_topic, each, to_topic_partition};
 use crate::{TopicPartition, consumer};
 use std::collections::BTreeMap;
 use types::{ErrorCode, Offset, Text, Timestamp, TopicId};
@@ -30,19 +30,19 @@ pub enum OffsetAt {
     LatestTiered,
 }
 
-/// Asks the leader of these partitions for offsets.
+/// Looks up offsets. Sent to the leader of these partitions.
 #[derive(Clone, Debug)]
 pub struct ListOffsets {
     pub spots: Vec<TopicPartition>,
     pub at: OffsetAt,
-    /// The end is before the first transaction that is open.
+    /// The end of the log is the last stable offset.
     pub read_committed: bool,
-    /// How long the broker may take.
+    /// The timeout on the broker.
     pub timeout_ms: i32,
 }
 
 impl AdminRequest for ListOffsets {
-    /// An offset is None where there is no such record.
+    /// An offset is `None` if there is no such record.
     type Answer = PartitionResults<Option<Offset>>;
 
     fn request(&self) -> Request {
@@ -73,13 +73,13 @@ impl AdminRequest for ListOffsets {
     }
 }
 
-/// Asks a group's coordinator for all offsets that it has committed.
+/// Fetches all committed offsets of a group. Sent to its coordinator.
 #[derive(Clone, Debug)]
 pub struct CommittedOffsets {
     pub group: Text,
-    /// Waits until no transaction is open that is to commit some of them.
+    /// Requires stable offsets: waits until no open transaction has pending commits for them.
     pub is_stable: bool,
-    /// Names of topics: newer brokers answer with ids. What is of an unknown topic is left out.
+    /// Topic names by id, since newer brokers respond with ids. Offsets of unknown topics are omitted.
     pub topics: BTreeMap<TopicId, Text>,
 }
 
@@ -110,10 +110,10 @@ impl AdminRequest for CommittedOffsets {
         if last == ErrorCode::UNSTABLE_OFFSET_COMMIT {
             Refused::check(last, None)?;
         }
-        // What else one partition has to say of itself is no error of the group.
+        // Other partition-level errors do not fail the group.
         let of_group = response.groups.iter().map(|group| group.error_code).find(|code| !code.is_ok());
         Refused::check(of_group.unwrap_or(response.error_code), None)?;
-        Ok(found.into_iter().filter(|(_, at)| at.offset.0 >= 0).map(|(spot, at)| (spot, at.offset)).collect())
+        Ok(found.into_iter().filter(|(_, at)| at.offset.0 >= 0).map(|(partition, at)| (partition, at.offset)).collect())
     }
 }
 
@@ -180,7 +180,7 @@ impl AdminRequest for CommittedOffsetsOfGroups<'_> {
 pub struct AlterOffsets {
     pub group: Text,
     pub offsets: BTreeMap<TopicPartition, Offset>,
-    /// Ids of the topics: newer brokers want them.
+    /// Topic ids, which newer brokers require.
     pub topics: BTreeMap<Text, TopicId>,
 }
 
@@ -216,7 +216,7 @@ impl AdminRequest for AlterOffsets {
     }
 }
 
-/// Makes a group forget offsets, of topics that none of its members reads.
+/// Deletes a group's offsets of topics that none of its members subscribes to.
 #[derive(Clone, Debug)]
 pub struct DeleteOffsets {
     pub group: Text,

@@ -7,7 +7,7 @@ use wire::describe_quorum_request::{PartitionData, TopicData};
 use wire::describe_quorum_response::ReplicaState;
 use wire::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest, Request, Response};
 
-/// The one topic that DescribeQuorum knows.
+/// The only topic that DescribeQuorum supports.
 const METADATA_TOPIC: Text = Text::from_static("__cluster_metadata");
 
 #[derive(Clone, Copy, Debug)]
@@ -109,14 +109,14 @@ fn replica(known: &ReplicaState) -> QuorumReplica {
     }
 }
 
-/// Lets a node vote that has followed the metadata so far.
+/// Promotes an observer of the metadata log to a voter.
 #[derive(Clone, Debug)]
 pub struct AddVoter {
     pub cluster_id: Option<Text>,
     pub node: NodeId,
     pub directory: Uuid,
     pub listeners: Vec<VoterListener>,
-    /// How long the broker may take.
+    /// The timeout on the broker.
     pub timeout_ms: i32,
 }
 
@@ -142,7 +142,7 @@ impl AdminRequest for AddVoter {
     }
 }
 
-/// Takes a node's vote away.
+/// Removes a voter from the quorum.
 #[derive(Clone, Debug)]
 pub struct RemoveVoter {
     pub cluster_id: Option<Text>,

@@ -1,6 +1,6 @@
 //! Requests for partition reassignment, leader election and log directory moves (KIP-455, KIP-460, KIP-113).
 
-use super::request::{AdminRequest, PartitionResults, Refused, by_topic, each, indexes_by_topic, spot};
+use super::request::{AdminRequest, PartitionResults, Refused, by_topic, each, indexes_by_topic, to_topic_partition};
 use crate::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{NodeId, Text};
@@ -12,17 +12,17 @@ use wire::{
     ListPartitionReassignmentsRequest, Request, Response,
 };
 
-/// Starts moving replicas, or stops it.
+/// Starts or cancels partition reassignments.
 #[derive(Clone, Debug)]
 pub struct AlterReassignments {
-    /// The brokers that are to have each partition, the preferred leader first; None takes back a move that goes on.
+    /// The target replicas of each partition, preferred leader first. `None` cancels a reassignment in progress.
     pub targets: BTreeMap<TopicPartition, Option<Vec<NodeId>>>,
-    /// How long the broker may take.
+    /// The timeout on the broker.
     pub timeout_ms: i32,
 }
 
 impl AdminRequest for AlterReassignments {
-    /// The partitions for which it was refused.
+    /// The partitions that failed.
     type Answer = Vec<(TopicPartition, Refused)>;
 
     fn request(&self) -> Request {
@@ -41,14 +41,14 @@ impl AdminRequest for AlterReassignments {
         let each = each!(response.responses, name, partitions, partition_index, |known| {
             Refused::check(known.error_code, known.error_message.as_ref())
         });
-        Ok(each.into_iter().filter_map(|(spot, result)| Some((spot, result.err()?))).collect())
+        Ok(each.into_iter().filter_map(|(partition, result)| Some((partition, result.err()?))).collect())
     }
 }
 
-/// The moves that go on.
+/// Lists the reassignments in progress.
 #[derive(Clone, Debug)]
 pub struct ListReassignments {
-    /// How long the broker may take.
+    /// The timeout on the broker.
     pub timeout_ms: i32,
 }
 
@@ -91,24 +91,24 @@ impl AdminRequest for ListReassignments {
     }
 }
 
-/// Elects leaders: the preferred ones, the first of the replicas, where those are in sync; or any replica that lives
-/// where there is no leader, which may lose records.
+/// Elects the preferred leaders that are in sync or, if `unclean`, any live replica of a leaderless partition, which
+/// may lose records.
 #[derive(Clone, Debug)]
 pub struct ElectLeaders {
     pub unclean: bool,
-    /// None for all partitions.
+    /// `None` selects all partitions.
     pub spots: Option<Vec<TopicPartition>>,
-    /// How long the broker may take.
+    /// The timeout on the broker.
     pub timeout_ms: i32,
 }
 
 impl AdminRequest for ElectLeaders {
-    /// What became of each; a leader that leads already is refused as `ELECTION_NOT_NEEDED`.
+    /// The result for each partition. One that needs no election fails with `ELECTION_NOT_NEEDED`.
     type Answer = PartitionResults<()>;
 
     fn request(&self) -> Request {
         let topic = |(topic, partitions): (Text, Vec<i32>)| TopicPartitions { topic, partitions, ..Default::default() };
-        let topic_partitions = self.spots.as_ref().map(|spots| indexes_by_topic(spots).map(topic).collect());
+        let topic_partitions = self.spots.as_ref().map(|partitions| indexes_by_topic(partitions).map(topic).collect());
         let (election_type, timeout_ms) = (i8::from(self.unclean), self.timeout_ms);
         ElectLeadersRequest { election_type, topic_partitions, timeout_ms, ..Default::default() }.into()
     }
@@ -122,7 +122,7 @@ impl AdminRequest for ElectLeaders {
     }
 }
 
-/// Moves replicas to other log directories of the broker that is asked.
+/// Moves replicas to other log directories of the receiving broker.
 #[derive(Clone, Debug)]
 pub struct AlterReplicaLogDirs(pub BTreeMap<TopicPartition, String>);
 
@@ -133,8 +133,8 @@ impl AdminRequest for AlterReplicaLogDirs {
         let dirs: BTreeSet<&String> = self.0.values().collect();
         let topic = |(name, partitions)| AlterReplicaLogDirTopic { name, partitions, ..Default::default() };
         let dir = |path: &String| {
-            let spots = self.0.iter().filter(|(_, to)| *to == path).map(|(spot, _)| spot);
-            let topics = indexes_by_topic(spots).map(topic).collect();
+            let topic_partitions = self.0.iter().filter(|(_, to)| *to == path).map(|(partition, _)| partition);
+            let topics = indexes_by_topic(topic_partitions).map(topic).collect();
             AlterReplicaLogDir { path: Text::from(path.as_str()), topics, ..Default::default() }
         };
         AlterReplicaLogDirsRequest { dirs: dirs.into_iter().map(dir).collect(), ..Default::default() }.into()

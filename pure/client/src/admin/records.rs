@@ -1,6 +1,6 @@
 //! The DeleteRecords and DescribeProducers requests, which go to partition leaders.
 
-use super::request::{AdminRequest, PartitionResults, Refused, by_topic, each, indexes_by_topic, spot};
+use super::request::{AdminRequest, PartitionResults, Refused, by_topic, each, indexes_by_topic, to_topic_partition};
 use crate::TopicPartition;
 use std::collections::BTreeMap;
 use types::{Offset, Timestamp};
@@ -8,16 +8,16 @@ use wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use wire::describe_producers_request::TopicRequest;
 use wire::{DeleteRecordsRequest, DescribeProducersRequest, Request, Response};
 
-/// Deletes all records before an offset of each partition; before the high watermark where it is None.
+/// Deletes each partition's records before an offset, or before the high watermark for `None`.
 #[derive(Clone, Debug)]
 pub struct DeleteRecords {
     pub before: BTreeMap<TopicPartition, Option<Offset>>,
-    /// How long the broker may take.
+    /// The timeout on the broker.
     pub timeout_ms: i32,
 }
 
 impl AdminRequest for DeleteRecords {
-    /// Where each partition begins now.
+    /// The new log start offset of each partition.
     type Answer = PartitionResults<Offset>;
 
     fn request(&self) -> Request {
@@ -38,7 +38,7 @@ impl AdminRequest for DeleteRecords {
     }
 }
 
-/// Asks for the producers of which these partitions know.
+/// Describes the active producers of these partitions.
 #[derive(Clone, Debug)]
 pub struct DescribeProducers(pub Vec<TopicPartition>);
 

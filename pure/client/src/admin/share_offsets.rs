@@ -1,6 +1,6 @@
 //! Requests that list, alter and delete the start offsets of a share group. Its group coordinator serves them.
 
-use super::request::{AdminRequest, PartitionResults, Refused, by_topic, each, spot};
+use super::request::{AdminRequest, PartitionResults, Refused, by_topic, each, to_topic_partition};
 use crate::TopicPartition;
 use std::collections::BTreeMap;
 use types::{LeaderEpoch, Offset, Text};

@@ -77,9 +77,9 @@ pub struct NewTopic {
 #[derive(Clone, Debug)]
 pub struct CreateTopic {
     pub topic: NewTopic,
-    /// How long the broker may take.
+    /// The timeout on the broker.
     pub timeout_ms: i32,
-    /// Only says whether it could be made.
+    /// Validates the request without creating the topic.
     pub validate_only: bool,
 }
 
@@ -113,7 +113,7 @@ impl AdminRequest for CreateTopic {
 #[derive(Clone, Debug)]
 pub struct DeleteTopic {
     pub name: Text,
-    /// How long the broker may take.
+    /// The timeout on the broker.
     pub timeout_ms: i32,
 }
 
@@ -121,7 +121,7 @@ impl AdminRequest for DeleteTopic {
     done!(DeleteTopics, responses);
 
     fn request(&self) -> Request {
-        // Older versions have the one field, newer the other.
+        // Older versions use `topic_names`, and newer ones `topics`.
         DeleteTopicsRequest {
             topics: vec![DeleteTopicState { name: Some(self.name.clone()), ..Default::default() }],
             topic_names: vec![self.name.clone()],
@@ -135,11 +135,11 @@ impl AdminRequest for DeleteTopic {
 #[derive(Clone, Debug)]
 pub struct CreatePartitions {
     pub topic: Text,
-    /// How many there are to be in all.
+    /// The new total number of partitions.
     pub total: i32,
-    /// How long the broker may take.
+    /// The timeout on the broker.
     pub timeout_ms: i32,
-    /// Only says whether it could be done.
+    /// Validates the request without applying it.
     pub validate_only: bool,
 }
 
@@ -154,11 +154,11 @@ impl AdminRequest for CreatePartitions {
     }
 }
 
-/// Which replicas may lead a topic's partitions though they are not in sync (KIP-966).
+/// Lists the eligible leader replicas of a topic's partitions (KIP-966).
 #[derive(Clone, Debug)]
 pub struct DescribeEligible {
     pub topic: Text,
-    /// Where to begin: an answer does not hold all of a large topic.
+    /// The first partition to describe. A large topic needs several requests.
     pub from: PartitionIndex,
 }
 
@@ -166,7 +166,7 @@ pub struct DescribeEligible {
 pub type Eligible = (PartitionIndex, Vec<NodeId>, Vec<NodeId>);
 
 impl AdminRequest for DescribeEligible {
-    /// And where to go on.
+    /// One page of partitions, and the first partition of the next page.
     type Answer = (Vec<Eligible>, Option<PartitionIndex>);
 
     fn request(&self) -> Request {
@@ -188,7 +188,7 @@ impl AdminRequest for DescribeEligible {
             )
         });
         let next = response.next_cursor.as_ref().map(|cursor| PartitionIndex(cursor.partition_index));
-        // Who goes on where it was begun would never end.
+        // A cursor that does not advance would loop forever.
         Ok((eligible.collect(), next.filter(|next| *next > self.from)))
     }
 }

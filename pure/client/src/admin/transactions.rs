@@ -1,7 +1,7 @@
 //! Requests that list, describe and abort transactions and fence producers.
 
 use super::groups::coordinator;
-use super::request::{AdminRequest, PartitionResults, Refused, each, indexes_by_topic, spot};
+use super::request::{AdminRequest, PartitionResults, Refused, each, indexes_by_topic, to_topic_partition};
 use crate::TopicPartition;
 use types::{NodeId, Text, Timestamp};
 use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
@@ -10,10 +10,10 @@ use wire::{
     Response, WriteTxnMarkersRequest,
 };
 
-/// The tagged field in which our own brokers say who the producer of a transaction is. Others know nothing of it.
+/// The tagged field in which Vltava brokers report a transaction's client. Other brokers do not send it.
 pub const CLIENT_TAG: u32 = 10_000;
 
-/// Which node coordinates the transactions of a transactional id.
+/// Finds the coordinator of a transactional id.
 #[derive(Clone, Debug)]
 pub struct FindTransactionCoordinator(pub Text);
 
@@ -31,16 +31,16 @@ impl AdminRequest for FindTransactionCoordinator {
     }
 }
 
-/// The transactional ids that the broker which is asked coordinates.
+/// Lists the transactional ids that the receiving broker coordinates.
 #[derive(Clone, Debug, Default)]
 pub struct ListTransactions {
-    /// Only those in one of these states, in Kafka's words; in any where there are none.
+    /// Filters by Kafka's state names. Empty matches any state.
     pub states: Vec<Text>,
-    /// Only those of these producers.
+    /// Filters by producer id.
     pub producers: Vec<i64>,
-    /// Only those whose transaction is open for longer.
+    /// Selects only transactions that have been running for longer than this.
     pub longer_than_ms: Option<i64>,
-    /// Only those whose whole id matches a regular expression, where brokers know that.
+    /// A regular expression that the whole id must match, if the broker supports this filter.
     pub pattern: Option<Text>,
 }
 
@@ -81,7 +81,7 @@ impl AdminRequest for ListTransactions {
     }
 }
 
-/// Asks a transactional id's coordinator what it knows.
+/// Describes a transactional id. Sent to its coordinator.
 #[derive(Clone, Debug)]
 pub struct DescribeTransaction(pub Text);
 
@@ -118,7 +118,7 @@ impl AdminRequest for DescribeTransaction {
         let known = response.transaction_states.first().ok_or_else(Refused::foreign)?;
         Refused::check(known.error_code, None)?;
         let of_topic = |topic: &wire::describe_transactions_response::TopicData| -> Vec<TopicPartition> {
-            topic.partitions.iter().map(|index| spot(&topic.topic, *index)).collect()
+            topic.partitions.iter().map(|index| to_topic_partition(&topic.topic, *index)).collect()
         };
         let client = known.unknown_tagged_fields.iter().find(|(tag, _)| *tag == CLIENT_TAG);
         Ok(TransactionState {
@@ -134,7 +134,7 @@ impl AdminRequest for DescribeTransaction {
     }
 }
 
-/// Ends what is open under a transactional id, and lets its producer write no more.
+/// Aborts the open transaction of a transactional id, and fences its producer.
 #[derive(Clone, Debug)]
 pub struct FenceProducer(pub Text);
 
@@ -144,7 +144,7 @@ impl AdminRequest for FenceProducer {
     fn request(&self) -> Request {
         InitProducerIdRequest {
             transactional_id: Some(self.0.clone()),
-            // Nobody begins a transaction under it.
+            // No transaction is started with this timeout.
             transaction_timeout_ms: 1000,
             producer_id: -1,
             producer_epoch: -1,
@@ -159,13 +159,13 @@ impl AdminRequest for FenceProducer {
     }
 }
 
-/// Asks the leader of partitions to abort a transaction there that no coordinator ends.
+/// Aborts a hanging transaction, which no coordinator will complete. Sent to the leader of these partitions.
 #[derive(Clone, Debug)]
 pub struct AbortTransaction {
     pub spots: Vec<TopicPartition>,
     pub producer_id: i64,
     pub producer_epoch: i16,
-    /// Of the coordinator that has ended a transaction of this producer there last.
+    /// The coordinator epoch of this producer's last marker in the partitions.
     pub coordinator_epoch: i32,
 }
 

@@ -94,6 +94,6 @@ impl AdminRequest for CommittedEpochs {
         let Response::OffsetFetch(fetched) = &response else { return Err(Refused::foreign()) };
         let (found, _) = consumer::committed(fetched, |id| self.0.topics.get(&id).cloned());
         self.0.read(response)?;
-        Ok(found.into_iter().map(|(spot, at)| (spot, at.epoch)).filter(|(_, epoch)| epoch.0 >= 0).collect())
+        Ok(found.into_iter().map(|(partition, at)| (partition, at.epoch)).filter(|(_, epoch)| epoch.0 >= 0).collect())
     }
 }

@@ -28,7 +28,7 @@ pub struct ConsumedRecord {
     pub headers: Vec<(Text, Option<Bytes>)>,
 }
 
-/// What the answer says beside the records.
+/// The offsets in a fetch response, and when its request was sent.
 #[derive(Clone, Copy, Debug)]
 pub struct Ends {
     pub high_watermark: Offset,
@@ -37,7 +37,7 @@ pub struct Ends {
     pub asked_at: Instant,
 }
 
-/// Where reading goes on, and in which term the record before it was appended.
+/// The next offset to consume, and the leader epoch of the record before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     pub offset: Offset,
@@ -54,14 +54,14 @@ struct Open {
 pub struct Buffer {
     rest: Bytes,
     open: Option<Open>,
-    /// Transactions that were aborted: whose, and from where on; the first one last. None where all is to be read.
+    /// The first offset and producer of each aborted transaction, in descending order. `None` for `read_uncommitted`.
     aborted: Option<Vec<(Offset, ProducerId)>>,
     aborting: BTreeSet<ProducerId>,
     check_crcs: bool,
-    /// What is found once the records before it are handed over.
+    /// An error to report once the records before it have been returned.
     broken: Option<ErrorCode>,
     pub ends: Ends,
-    /// Where to fetch what follows.
+    /// The position of the next fetch.
     pub next: Position,
 }
 
@@ -72,7 +72,7 @@ impl std::fmt::Debug for Buffer {
 }
 
 impl Buffer {
-    /// Takes what was fetched; None where that is not one whole batch.
+    /// Buffers fetched records. Returns `None` if they contain no complete batch.
     pub fn new(
         records: Bytes,
         aborted: Option<Vec<(Offset, ProducerId)>>,
@@ -80,11 +80,11 @@ impl Buffer {
         ends: Ends,
     ) -> Option<Buffer> {
         let last = Batches::new(&records).map_while(Result::ok).last().map(|(header, _)| header);
-        // What begins with no batch is found out when it is read, with its position.
-        let is_foreign = matches!(Batches::new(&records).next(), Some(Err(error)) if !is_cut(&error));
+        // Data that does not start with a valid batch is reported when it is read, with its position.
+        let is_invalid = matches!(Batches::new(&records).next(), Some(Err(error)) if !is_truncated(&error));
         let next = match last {
             Some(last) => Position { offset: last.next_offset(), epoch: last.leader_epoch },
-            None if is_foreign => Position { offset: Offset::NONE, epoch: LeaderEpoch::NONE },
+            None if is_invalid => Position { offset: Offset::NONE, epoch: LeaderEpoch::NONE },
             None => return None,
         };
         let aborted = aborted.map(|mut list| {
@@ -95,15 +95,16 @@ impl Buffer {
         Some(Buffer { rest: records, open: None, aborted, aborting, check_crcs, broken: None, ends, next })
     }
 
-    /// What was not opened yet.
+    /// The bytes of the batches that have not been decoded yet.
     pub fn waiting_bytes(&self) -> usize {
         self.rest.len()
     }
 
-    /// Adds records from `position` on until there are `room` of them, and moves it on. True where nothing is left.
+    /// Appends records from `position` until `out` holds `room`, and advances `position`. Returns whether the buffer is
+    /// exhausted.
     ///
     /// # Errors
-    /// What is at `position` is no batch of records.
+    /// The data at `position` is not a valid record batch.
     pub fn read(
         &mut self,
         position: &mut Position,
@@ -128,12 +129,12 @@ impl Buffer {
         }
     }
 
-    /// Reads what is left of the open batch, or opens the next one.
+    /// Reads the rest of the current batch, or starts the next one.
     fn step(&mut self, position: &mut Position, room: usize, out: &mut Vec<ConsumedRecord>) -> Result<Step, ErrorCode> {
         if let Some(open) = &mut self.open {
             while out.len() < room {
                 let Some(record) = open.records.next_record().map_err(|invalid| invalid.code())? else {
-                    // Offsets at the end of a batch may have no records any more.
+                    // Compaction may have removed the records at the end of the batch.
                     let after = Position { offset: open.header.next_offset(), epoch: open.header.leader_epoch };
                     if after.offset > position.offset {
                         *position = after;
@@ -150,8 +151,8 @@ impl Buffer {
         }
         let (header, length) = match Batches::new(&self.rest).next() {
             None => return Ok(Step::End),
-            // A fetch may end within a batch, which the next one brings whole.
-            Some(Err(error)) if is_cut(&error) => return Ok(Step::End),
+            // A response may end with a partial batch, which the next fetch returns in full.
+            Some(Err(error)) if is_truncated(&error) => return Ok(Step::End),
             Some(Err(_)) => return Err(ErrorCode::CORRUPT_MESSAGE),
             Some(Ok((header, batch))) => (header, batch.len()),
         };
@@ -172,7 +173,7 @@ impl Buffer {
         Ok(Step::On)
     }
 
-    /// Whether consumers are not shown a batch: markers, and with read_committed what was aborted.
+    /// Whether a batch is skipped: a control batch or, with `read_committed`, part of an aborted transaction.
     fn is_hidden(&mut self, header: &Header, batch: &[u8]) -> Result<bool, ErrorCode> {
         if let Some(aborted) = &mut self.aborted {
             while let Some((_, producer)) = aborted.pop_if(|(first, _)| *first <= header.last_offset()) {
@@ -197,7 +198,7 @@ enum Step {
     End,
 }
 
-fn is_cut(error: &record::Invalid) -> bool {
+fn is_truncated(error: &record::Invalid) -> bool {
     matches!(error, record::Invalid::Truncated { .. })
 }
 

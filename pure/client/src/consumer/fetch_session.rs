@@ -4,7 +4,7 @@ use super::TopicPartition;
 use std::collections::BTreeMap;
 use types::{ErrorCode, LeaderEpoch, Offset, TopicId};
 
-/// What is asked of one partition.
+/// The fetch parameters of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchTarget {
     pub topic: TopicId,
@@ -15,10 +15,10 @@ pub struct FetchTarget {
 #[derive(Debug, Default)]
 pub struct Session {
     pub id: i32,
-    /// 0 asks for a new session; -1 for none.
+    /// 0 requests a new session, and -1 none.
     pub epoch: i32,
     known: BTreeMap<TopicPartition, FetchTarget>,
-    /// Topics are called by their names, for one of them has no id.
+    /// The session identifies topics by name, because one of them has no id.
     pub is_named: bool,
 }
 
@@ -27,14 +27,14 @@ impl Session {
         Session { epoch: if enabled { 0 } else { -1 }, ..Session::default() }
     }
 
-    /// What of `wanted` to put into the next request, and what the node is to forget.
+    /// The partitions of `wanted` that the next request must list, and those that the broker must forget.
     pub fn difference(
         &mut self,
         wanted: BTreeMap<TopicPartition, FetchTarget>,
     ) -> (BTreeMap<TopicPartition, FetchTarget>, Vec<(TopicPartition, FetchTarget)>) {
-        let is_named = wanted.values().any(|ask| ask.topic.is_zero());
+        let is_named = wanted.values().any(|target| target.topic.is_zero());
         if is_named != self.is_named {
-            // A session goes on in the words in which it began.
+            // A session cannot switch between topic names and topic ids.
             self.restart();
             self.is_named = is_named;
         }
@@ -42,25 +42,26 @@ impl Session {
             self.known.clone_from(&wanted);
             return (wanted, Vec::new());
         }
-        let changed = wanted.iter().filter(|(spot, ask)| self.known.get(*spot) != Some(*ask));
-        let changed = changed.map(|(spot, ask)| (spot.clone(), *ask)).collect();
-        // A topic made anew under the same name is another one: the node is to forget the old.
-        let is_gone =
-            |spot: &TopicPartition, ask: &FetchTarget| wanted.get(spot).is_none_or(|now| now.topic != ask.topic);
-        let gone = self.known.iter().filter(|(spot, ask)| is_gone(spot, ask));
-        let gone = gone.map(|(spot, ask)| (spot.clone(), *ask)).collect();
+        let changed = wanted.iter().filter(|(partition, target)| self.known.get(*partition) != Some(*target));
+        let changed = changed.map(|(partition, target)| (partition.clone(), *target)).collect();
+        // A recreated topic has a new id, and the broker must forget the old one.
+        let is_removed = |partition: &TopicPartition, target: &FetchTarget| {
+            wanted.get(partition).is_none_or(|now| now.topic != target.topic)
+        };
+        let forgotten = self.known.iter().filter(|(partition, target)| is_removed(partition, target));
+        let forgotten = forgotten.map(|(partition, target)| (partition.clone(), *target)).collect();
         self.known = wanted;
-        (changed, gone)
+        (changed, forgotten)
     }
 
-    /// Takes note of an answer. False where the session is no more and all is to be asked anew.
-    pub fn answered(&mut self, code: ErrorCode, id: i32) -> bool {
+    /// Handles a response. Returns false if the session has ended, so that the next request must be a full one.
+    pub fn on_response(&mut self, code: ErrorCode, id: i32) -> bool {
         if !code.is_ok() {
             self.restart();
             return false;
         }
         if self.epoch == 0 {
-            // A node without room for a session answers with id 0.
+            // A broker that cannot create a session responds with id 0.
             self.id = id;
             self.epoch = i32::from(id != 0);
         } else if self.epoch > 0 {
@@ -69,7 +70,7 @@ impl Session {
         true
     }
 
-    /// Begins anew, for instance because an answer was lost.
+    /// Starts a new session, for example after a lost response.
     pub fn restart(&mut self) {
         if self.epoch >= 0 {
             *self = Session::new(true);

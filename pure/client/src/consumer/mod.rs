@@ -21,7 +21,7 @@ pub use events::{CommitError, ConsumerEvent};
 pub use fetcher::{Consumed, Reset};
 pub use group::GroupMetadata;
 pub use offsets::OffsetAndMetadata;
-pub(crate) use offsets::answer as committed;
+pub(crate) use offsets::read_committed_offsets as committed;
 pub use options::{ConsumerOptions, GroupOptions, GroupProtocol};
 pub(crate) use protocol::decode_assignment;
 
@@ -34,7 +34,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use topic_errors::TopicErrors;
 use types::{Instant, Now, Offset, PartitionIndex, Text};
 
-/// Who takes records one by one polls at least so often.
+/// An application that takes records one at a time polls at least this often.
 const POLL_EVERY_MS: u64 = 10;
 
 /// A topic name and a partition index.
@@ -79,7 +79,7 @@ pub struct Consumer {
     events: VecDeque<ConsumerEvent>,
     commits: u64,
     metrics: ConsumerMetrics,
-    /// What names of topics are to match, and what was known of topics when they were looked at last.
+    /// The subscription pattern, and the metadata epoch at which it was last matched.
     pattern: Option<(Regex, u64)>,
     poll_records_max: usize,
     polled_at: Instant,
@@ -106,7 +106,7 @@ impl Consumer {
         }
     }
 
-    /// Takes part in the group for these topics. Replaces what was subscribed before.
+    /// Subscribes to these topics, replacing the previous subscription.
     pub fn subscribe(&mut self, now: Now, topics: impl IntoIterator<Item = Text>) {
         self.forget_pattern(now);
         self.subscribe_to(now, topics.into_iter().collect());
@@ -122,11 +122,11 @@ impl Consumer {
         }
     }
 
-    /// Takes part in the group for all topics whose whole names match, now or later: what the cluster has is looked at
-    /// again after `metadata.max.age.ms`.
+    /// Subscribes to all current and future topics whose whole name matches. The topics are refreshed every
+    /// `metadata.max.age.ms`.
     ///
     /// # Errors
-    /// What is wrong with the pattern.
+    /// The pattern is not a valid regular expression.
     pub fn subscribe_pattern(&mut self, now: Now, pattern: &str) -> Result<(), String> {
         let regex = Regex::new(&format!("^(?:{pattern})$")).map_err(|error| error.to_string())?;
         self.pattern = Some((regex, self.cluster.metadata_epoch()));
@@ -147,7 +147,7 @@ impl Consumer {
         }
     }
 
-    /// Subscribes to what the pattern matches, where something is known that was not.
+    /// Subscribes to the topics that match the pattern, if the metadata has changed.
     fn match_topics(&mut self, now: Now) {
         let epoch = self.cluster.metadata_epoch();
         let Some((regex, seen)) = self.pattern.as_mut().filter(|(_, seen)| *seen != epoch) else { return };
@@ -159,7 +159,7 @@ impl Consumer {
         self.subscribe_to(now, matching);
     }
 
-    /// Leaves the group, and reads nothing any more.
+    /// Leaves the group and stops consuming.
     pub fn unsubscribe(&mut self, now: Now) {
         self.forget_pattern(now);
         let mut context = Context { now, cluster: &mut self.cluster, events: &mut self.events };
@@ -170,9 +170,9 @@ impl Consumer {
         self.drive(now);
     }
 
-    /// Reads these partitions, each from an offset, from where the group goes on or from where `auto.offset.reset` says,
-    /// and no others.
-    pub fn assign(&mut self, now: Now, spots: impl IntoIterator<Item = (TopicPartition, Option<Offset>)>) {
+    /// Replaces the assignment with these partitions. Each starts at its given offset, or else at the group's committed
+    /// offset, or else according to `auto.offset.reset`.
+    pub fn assign(&mut self, now: Now, partitions: impl IntoIterator<Item = (TopicPartition, Option<Offset>)>) {
         if self.pattern.is_some() || self.group.as_ref().is_some_and(Group::is_subscribed) {
             self.unsubscribe(now);
         }
@@ -182,12 +182,12 @@ impl Consumer {
         }
         self.fetcher.unassign_all();
         let mut awaiting_offsets = BTreeSet::new();
-        for (spot, from) in spots {
-            self.cluster.want(now.at, &spot.0);
+        for (partition, from) in partitions {
+            self.cluster.want(now.at, &partition.0);
             if from.is_none() && self.group.is_some() {
-                awaiting_offsets.insert(spot);
+                awaiting_offsets.insert(partition);
             } else {
-                self.fetcher.assign(spot, from.map(Position::from));
+                self.fetcher.assign(partition, from.map(Position::from));
             }
         }
         if let Some(group) = &mut self.group {
@@ -196,32 +196,32 @@ impl Consumer {
         self.drive(now);
     }
 
-    /// Goes on from another offset, or from where a policy says. False where the partition is not this consumer's.
-    pub fn seek(&mut self, now: Now, spot: &TopicPartition, to: Result<Position, Reset>) -> bool {
-        // What the group has committed is of no interest any more.
-        if self.group.as_mut().is_some_and(|group| group.cancel_offset_fetch(spot)) {
-            self.fetcher.assign(spot.clone(), None);
+    /// Moves to a position, or resets it by a policy. Returns false if the partition is not assigned.
+    pub fn seek(&mut self, now: Now, partition: &TopicPartition, to: Result<Position, Reset>) -> bool {
+        // The committed offset is no longer needed.
+        if self.group.as_mut().is_some_and(|group| group.cancel_offset_fetch(partition)) {
+            self.fetcher.assign(partition.clone(), None);
         }
-        let is_assigned = self.fetcher.seek(spot, to);
+        let is_assigned = self.fetcher.seek(partition, to);
         self.drive(now);
         is_assigned
     }
 
-    /// Hands over nothing of a partition until it is resumed. False where the partition is not this consumer's.
-    pub fn pause(&mut self, now: Now, spot: &TopicPartition, is_paused: bool) -> bool {
-        let is_assigned = self.fetcher.pause(spot, is_paused);
+    /// Pauses or resumes a partition. Returns false if it is not assigned.
+    pub fn pause(&mut self, now: Now, partition: &TopicPartition, is_paused: bool) -> bool {
+        let is_assigned = self.fetcher.pause(partition, is_paused);
         self.drive(now);
         is_assigned
     }
 
-    /// What comes next: of several partitions, at most `max.poll.records` in all. Where nothing comes, the consumer counts
-    /// as polling on until `end_poll` or until a later poll brings something. A group rebalances and commits by itself
-    /// only while it is polled: what was handed over counts as dealt with when the next poll begins.
+    /// Returns the next records of several partitions, at most `max.poll.records` in total. After an empty result, the
+    /// poll stays in progress until `end_poll` or until a later poll returns records. Rebalances and automatic commits
+    /// happen only during a poll: returned records count as processed when the next poll begins.
     pub fn poll(&mut self, now: Now) -> Vec<Consumed> {
         self.poll_up_to(now, usize::MAX)
     }
 
-    /// As `poll`, of no more than `records_max` records.
+    /// Like `poll`, with at most `records_max` records.
     pub fn poll_up_to(&mut self, now: Now, records_max: usize) -> Vec<Consumed> {
         let mut room = self.poll_records_max.min(records_max);
         self.polled_at = now.at;
@@ -252,9 +252,9 @@ impl Consumer {
         polled
     }
 
-    /// The next record alone, for who takes them one by one: what is not taken is not read, so that it is neither
-    /// committed nor lost. None says to poll: nothing is at hand, or a poll is due for what else is done in one. Says too
-    /// whether there may be something to send.
+    /// Returns a single record. Records that are not taken do not advance the position, so they are neither committed
+    /// nor lost. `None` means that the caller must poll: nothing is buffered, or a poll is due for its other work. Also
+    /// returns whether there may be something to send.
     pub fn next_record(&mut self, now: Now) -> (Option<(TopicPartition, ConsumedRecord)>, bool) {
         let is_due = now.at >= self.polled_at.plus_ms(POLL_EVERY_MS);
         if is_due || self.group.as_ref().is_some_and(Group::is_revoking) {
@@ -264,8 +264,8 @@ impl Consumer {
         while next.is_none() {
             let (consumed, frees) = self.fetcher.poll(1, &mut self.events);
             has_room |= frees;
-            let Some(Consumed { spot, mut records, .. }) = consumed else { break };
-            next = records.pop().map(|record| (spot, record));
+            let Some(Consumed { spot: partition, mut records, .. }) = consumed else { break };
+            next = records.pop().map(|record| (partition, record));
         }
         self.metrics.records += u64::from(next.is_some());
         if has_room {
@@ -274,14 +274,14 @@ impl Consumer {
         (next, has_room)
     }
 
-    /// Whoever polled is gone, for now.
+    /// Marks the end of the application's poll.
     pub fn end_poll(&mut self, now: Now) {
         if let Some(group) = &mut self.group {
             group.end_poll(now.at);
         }
     }
 
-    /// Hands over what [`ConsumerEvent::Revoked`] has named.
+    /// Releases the partitions of a [`ConsumerEvent::Revoked`].
     pub fn release(&mut self, now: Now) {
         if let Some(group) = &mut self.group {
             group.release(&mut self.fetcher);
@@ -299,13 +299,13 @@ impl Consumer {
         Some(event)
     }
 
-    /// What it has done so far, and what it has at the moment.
+    /// The current counters and gauges.
     #[must_use]
     pub fn metrics(&self) -> ConsumerMetrics {
-        let lags = self.fetcher.assigned().filter_map(|(spot, _)| self.fetcher.lag(spot));
+        let lags = self.fetcher.assigned().filter_map(|(partition, _)| self.fetcher.lag(partition));
         ConsumerMetrics {
-            fetches: self.fetcher.answers,
-            bytes_fetched: self.fetcher.answered_bytes,
+            fetches: self.fetcher.response_count,
+            bytes_fetched: self.fetcher.response_bytes,
             bytes_buffered: self.fetcher.buffered_bytes(),
             partitions: self.fetcher.assigned().count(),
             lag_max: lags.max(),
@@ -316,39 +316,39 @@ impl Consumer {
 
 /// Positions and commits.
 impl Consumer {
-    /// The offset after what was read last.
+    /// The offset after the last consumed record.
     #[must_use]
-    pub fn position(&self, spot: &TopicPartition) -> Option<Offset> {
-        self.fetcher.position(spot).map(|position| position.offset)
+    pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.fetcher.position(partition).map(|position| position.offset)
     }
 
     #[must_use]
     pub fn positions(&self) -> BTreeMap<TopicPartition, Offset> {
-        self.fetcher.positions().into_iter().map(|(spot, position)| (spot, position.offset)).collect()
+        self.fetcher.positions().into_iter().map(|(partition, position)| (partition, position.offset)).collect()
     }
 
-    /// What is read, and whether that is paused.
+    /// The assigned partitions, and whether each is paused.
     pub fn assigned(&self) -> impl Iterator<Item = (&TopicPartition, bool)> {
         self.fetcher.assigned()
     }
 
-    /// How many offsets lie between the position and the end, as far as the last answer told.
+    /// The lag in offsets, as of the last fetch response.
     #[must_use]
-    pub fn current_lag(&self, spot: &TopicPartition) -> Option<i64> {
-        self.fetcher.lag(spot)
+    pub fn current_lag(&self, partition: &TopicPartition) -> Option<i64> {
+        self.fetcher.lag(partition)
     }
 
-    /// This member, as a transaction has to name it.
+    /// The group metadata for a transactional offset commit.
     #[must_use]
     pub fn group_metadata(&self) -> Option<GroupMetadata> {
         self.group.as_ref().map(Group::metadata)
     }
 
-    /// Commits offsets (where to go on) for the group; what comes of it is an event with the returned number.
+    /// Commits the next offsets to consume. The result is an event with the returned number.
     pub fn commit<P: Into<OffsetAndMetadata>>(&mut self, now: Now, offsets: BTreeMap<TopicPartition, P>) -> u64 {
         let number = self.commits;
         self.commits += 1;
-        let offsets = offsets.into_iter().map(|(spot, offset)| (spot, offset.into())).collect();
+        let offsets = offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
         let mut context = Context { now, cluster: &mut self.cluster, events: &mut self.events };
         let commit = offsets::Commit { number: Some(number), offsets, was_sent: false, overtaken: BTreeSet::new() };
         match &mut self.group {
@@ -358,7 +358,7 @@ impl Consumer {
         number
     }
 
-    /// Commits that have no answer yet.
+    /// The commits that have no response yet.
     #[must_use]
     pub fn open_commits(&self) -> Vec<BTreeMap<TopicPartition, Offset>> {
         self.group.as_ref().map_or_else(Vec::new, Group::open_commits)
@@ -372,8 +372,8 @@ impl Consumer {
         self.drive(now);
     }
 
-    /// Leaves the group as it is: nobody says that what was read last is dealt with. Commits that were asked for are
-    /// still brought to their end.
+    /// Leaves the group without a last automatic commit, because the last records may be unprocessed. Explicit commits
+    /// still complete.
     pub fn abandon(&mut self, now: Now) {
         if let Some(group) = &mut self.group {
             group.disable_auto_commit();
@@ -381,7 +381,7 @@ impl Consumer {
         self.close(now);
     }
 
-    /// Whether the group knows that this member is gone, or need not.
+    /// Whether the member has left its group, or has none to leave.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.group.as_ref().is_none_or(Group::is_closed)
@@ -403,11 +403,11 @@ impl Consumer {
         self.cluster.handle(now.at, event);
         let mut context = Context { now, cluster: &mut self.cluster, events: &mut self.events };
         for (call, result) in context.cluster.take_answers() {
-            if self.fetcher.answered(&mut context, call, &result) {
+            if self.fetcher.on_response(&mut context, call, &result) {
                 continue;
             }
             if let Some(group) = &mut self.group {
-                group.answered(&mut context, &mut self.fetcher, call, &result);
+                group.on_response(&mut context, &mut self.fetcher, call, &result);
             }
         }
         self.drive(now);
@@ -421,7 +421,7 @@ impl Consumer {
         }
         self.fetcher.drive(&mut context);
         let subscribed = self.group.iter().flat_map(Group::topics);
-        self.topic_errors.look(&mut context, subscribed, self.fetcher.assigned().map(|(spot, _)| spot));
+        self.topic_errors.check(&mut context, subscribed, self.fetcher.assigned().map(|(partition, _)| partition));
     }
 
     #[must_use]

@@ -2,7 +2,7 @@
 
 use super::buffer::Position;
 use super::{CommitError, ConsumerEvent, TopicPartition};
-use crate::admin::{by_topic, indexes_by_topic, spot};
+use crate::admin::{by_topic, indexes_by_topic, to_topic_partition};
 use crate::cluster::Cluster;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{ErrorCode, LeaderEpoch, Offset, Text, TopicId, Uuid};
@@ -22,10 +22,10 @@ pub struct OffsetAndMetadata {
 }
 
 impl OffsetAndMetadata {
-    /// The term that whoever goes on from here is to name: leaders from before may not have what is committed, so that they
-    /// must not be asked. -1 where none is known.
-    pub(crate) fn epoch_of(&self, spot: &TopicPartition, cluster: &Cluster) -> i32 {
-        let present = || Some(cluster.topic(&spot.0)?.partition(spot.1)?.leader_epoch);
+    /// The leader epoch to commit, or -1 if unknown. The next consumer must not fetch from earlier leaders, which may
+    /// lack the committed offset.
+    pub(crate) fn epoch_of(&self, partition: &TopicPartition, cluster: &Cluster) -> i32 {
+        let present = || Some(cluster.topic(&partition.0)?.partition(partition.1)?.leader_epoch);
         self.leader_epoch.or_else(present).map_or(-1, |epoch| epoch.0)
     }
 }
@@ -44,24 +44,24 @@ impl From<Offset> for Position {
 
 #[derive(Debug)]
 pub struct Commit {
-    /// None is an automatic one.
+    /// `None` for an automatic commit.
     pub number: Option<u64>,
     pub offsets: BTreeMap<TopicPartition, OffsetAndMetadata>,
-    /// It may have been taken though nobody said so.
+    /// It was sent, and may have succeeded without a response.
     pub was_sent: bool,
-    /// Partitions of which something was committed since: there it must not be tried again.
+    /// Partitions with a newer commit, for which this one must not be retried.
     pub overtaken: BTreeSet<TopicPartition>,
 }
 
 impl Commit {
     pub fn offsets(&self) -> BTreeMap<TopicPartition, Offset> {
-        self.offsets.iter().map(|(spot, committed)| (spot.clone(), committed.offset)).collect()
+        self.offsets.iter().map(|(partition, committed)| (partition.clone(), committed.offset)).collect()
     }
 
     /// Drops superseded offsets. An explicit commit is kept even if it is empty, because its caller waits for a result.
     pub fn rest(mut self) -> Option<Commit> {
         let overtaken = std::mem::take(&mut self.overtaken);
-        self.offsets.retain(|spot, _| !overtaken.contains(spot));
+        self.offsets.retain(|partition, _| !overtaken.contains(partition));
         (self.number.is_some() || !self.offsets.is_empty()).then_some(self)
     }
 
@@ -75,15 +75,15 @@ pub fn topics(
     cluster: &Cluster,
     offsets: &BTreeMap<TopicPartition, OffsetAndMetadata>,
 ) -> Vec<OffsetCommitRequestTopic> {
-    let partitions = offsets.iter().map(|(spot, committed)| {
+    let partitions = offsets.iter().map(|(topic_partition, committed)| {
         let partition = OffsetCommitRequestPartition {
-            partition_index: spot.1.0,
+            partition_index: topic_partition.1.0,
             committed_offset: committed.offset.0,
-            committed_leader_epoch: committed.epoch_of(spot, cluster),
+            committed_leader_epoch: committed.epoch_of(topic_partition, cluster),
             committed_metadata: Some(committed.metadata.clone()),
             ..Default::default()
         };
-        (&spot.0, partition)
+        (&topic_partition.0, partition)
     });
     let topic = |(name, partitions): (Text, Vec<_>)| OffsetCommitRequestTopic {
         topic_id: cluster.topic(&name).map_or(Uuid::ZERO, |topic| topic.id),
@@ -94,13 +94,13 @@ pub fn topics(
     by_topic(partitions).map(topic).collect()
 }
 
-/// Asks where a group is in partitions, in the words of older and of newer coordinators; as a member and its epoch, where
-/// the group wants to know.
-pub fn question(
+/// Builds an OffsetFetch request with the fields of both old and new versions. `member` is the id and epoch, for a
+/// group that validates them.
+pub fn fetch_request(
     cluster: &Cluster,
     group_id: &Text,
     member: Option<(Text, i32)>,
-    spots: &BTreeSet<TopicPartition>,
+    partitions: &BTreeSet<TopicPartition>,
 ) -> OffsetFetchRequest {
     let old = |(name, partition_indexes)| OffsetFetchRequestTopic { name, partition_indexes, ..Default::default() };
     let new = |(name, partition_indexes): (Text, Vec<i32>)| OffsetFetchRequestTopics {
@@ -114,27 +114,27 @@ pub fn question(
         group_id: group_id.clone(),
         member_id,
         member_epoch,
-        topics: Some(indexes_by_topic(spots).map(new).collect()),
+        topics: Some(indexes_by_topic(partitions).map(new).collect()),
         ..Default::default()
     };
     OffsetFetchRequest {
         group_id: group_id.clone(),
-        topics: Some(indexes_by_topic(spots).map(old).collect()),
+        topics: Some(indexes_by_topic(partitions).map(old).collect()),
         groups: vec![group],
         require_stable: true,
         ..Default::default()
     }
 }
 
-/// Where a group is in each partition, and the last error. Newer brokers name topics by their ids.
-pub fn answer(
+/// Returns the committed position of each partition, and the last error. Newer brokers identify topics by id.
+pub fn read_committed_offsets(
     response: &OffsetFetchResponse,
     by_id: impl Fn(TopicId) -> Option<Text>,
 ) -> (Vec<(TopicPartition, Position)>, ErrorCode) {
     let (mut found, mut code) = (Vec::new(), response.error_code);
     let mut add = |name: &Text, index: i32, (offset, epoch): (i64, i32), error: ErrorCode| {
         let position = Position { offset: Offset(offset), epoch: LeaderEpoch(epoch) };
-        if error.is_ok() { found.push((spot(name, index), position)) } else { code = error }
+        if error.is_ok() { found.push((to_topic_partition(name, index), position)) } else { code = error }
     };
     for topic in &response.topics {
         for one in &topic.partitions {

@@ -2,19 +2,19 @@
 
 use super::TopicPartition;
 use super::assignor::Member;
-use crate::admin::{indexes_by_topic, spot};
+use crate::admin::{indexes_by_topic, to_topic_partition};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use types::Text;
 use types::codec::{Reader, Writer};
 use wire::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
 
-/// Lower versions have fewer fields; whoever reads a higher one passes over what it does not know.
+/// Versions only append fields, and readers ignore those that they do not know.
 const SUBSCRIPTION_VERSION: i16 = 3;
 const ASSIGNMENT_VERSION: i16 = 0;
 
-fn spots<'a>(topics: impl Iterator<Item = (&'a Text, &'a Vec<i32>)>) -> impl Iterator<Item = TopicPartition> {
-    topics.flat_map(|(topic, indexes)| indexes.iter().map(|index| spot(topic, *index)))
+fn partitions<'a>(topics: impl Iterator<Item = (&'a Text, &'a Vec<i32>)>) -> impl Iterator<Item = TopicPartition> {
+    topics.flat_map(|(topic, indexes)| indexes.iter().map(|index| to_topic_partition(topic, *index)))
 }
 
 pub fn encode_subscription(member: &Member) -> Bytes {
@@ -41,16 +41,16 @@ pub fn decode_subscription(bytes: &Bytes, instance_id: Option<&Text>) -> Option<
     Some(Member {
         instance_id: instance_id.map(Text::detached),
         topics: subscription.topics.iter().map(Text::detached).collect(),
-        owned: spots(owned).collect(),
+        owned: topic_partitions(owned).collect(),
         generation: subscription.generation_id,
         rack: subscription.rack_id.as_ref().map(Text::detached),
         user_data: subscription.user_data.as_deref().map(Bytes::copy_from_slice),
     })
 }
 
-pub fn encode_assignment(spots: &[TopicPartition]) -> Bytes {
+pub fn encode_assignment(topic_partitions: &[TopicPartition]) -> Bytes {
     use wire::consumer_protocol_assignment::TopicPartition;
-    let topics = indexes_by_topic(spots);
+    let topics = indexes_by_topic(topic_partitions);
     let assignment = ConsumerProtocolAssignment {
         assigned_partitions: topics.map(|(topic, partitions)| TopicPartition { topic, partitions }).collect(),
         ..Default::default()
@@ -66,5 +66,5 @@ pub fn decode_assignment(bytes: &Bytes) -> Option<BTreeSet<TopicPartition>> {
     let version = reader.i16().ok()?.min(ConsumerProtocolAssignment::MAX);
     let assignment = ConsumerProtocolAssignment::decode(&mut reader, version).ok()?;
     let topics = assignment.assigned_partitions.iter().map(|topic| (&topic.topic, &topic.partitions));
-    Some(spots(topics).collect())
+    Some(topic_partitions(topics).collect())
 }

@@ -39,7 +39,7 @@ const ENDS: Ends = Ends {
     asked_at: Instant(0),
 };
 
-/// Reads everything, `room` records at a time: their offsets, with a bar where a read ended.
+/// Reads everything, `room` records at a time. Returns their offsets, with a bar after each read.
 fn read(bytes: Bytes, aborted: Option<Vec<(Offset, ProducerId)>>, from: i64, room: usize) -> String {
     let Some(mut buffer) = Buffer::new(bytes, aborted, true, ENDS) else { return "nothing whole".to_owned() };
     let mut position = Position::from(Offset(from));
@@ -60,21 +60,21 @@ fn read(bytes: Bytes, aborted: Option<Vec<(Offset, ProducerId)>>, from: i64, roo
 }
 
 #[test]
-fn a_buffer_is_read_in_pieces_whatever_its_codec() {
+fn a_buffer_is_read_incrementally_with_every_codec() {
     for codec in [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let first = batch(Template { codec, ..at(10) }, &["a", "b", "c"]);
         let both = [first.clone(), batch(at(13), &["d", "e"])].concat();
         let bytes = Bytes::from(both);
         assert_eq!(read(bytes.clone(), None, 10, 100), "10 11 12 13 14 to 15");
         assert_eq!(read(bytes.clone(), None, 12, 2), "12 13 | 14 to 15");
-        // The end of an answer may cut a batch.
+        // A response may end with a partial batch.
         assert_eq!(read(bytes.slice(..bytes.len() - 1), None, 10, 100), "10 11 12 to 13");
         assert_eq!(read(bytes.slice(..first.len() - 1), None, 10, 100), "nothing whole");
     }
 }
 
 #[test]
-fn what_is_before_damage_is_handed_over() {
+fn records_before_a_corrupt_batch_are_returned() {
     let mut bytes = [batch(at(0), &["a"]), batch(at(1), &["b"])].concat();
     *bytes.last_mut().expect("it is long") ^= 1;
     assert_eq!(read(Bytes::from(bytes), None, 0, 100), "0 | CORRUPT_MESSAGE at 1");
@@ -82,7 +82,7 @@ fn what_is_before_damage_is_handed_over() {
 }
 
 #[test]
-fn aborted_transactions_are_passed_over() {
+fn aborted_transactions_are_skipped() {
     let end = |commit, offset, id| {
         EndTransaction { commit, coordinator_epoch: 0 }.batch(of_producer(offset, id), Timestamp(1))
     };
@@ -110,29 +110,29 @@ struct Fake {
     engine: Consumer,
     now: u64,
     leader_epoch: i32,
-    /// The first and the last offset; each record is a batch of its own, in epoch 1.
+    /// The log's offset range. Each record is its own batch, in epoch 1.
     log: std::ops::Range<i64>,
-    /// Where epoch 1 ends, as the leader tells.
+    /// The end offset of epoch 1 that the leader reports.
     epoch_end: i64,
-    /// How many records an answer brings.
+    /// The number of records per fetch response.
     at_once: i64,
     partitions: i32,
     committed: i64,
-    /// What the coordinator says to a commit, which it takes where that is no error.
+    /// The error code for commits. Without an error, the offset is stored.
     commits: ErrorCode,
-    /// What else the coordinator has to say to a heartbeat.
+    /// The error code for heartbeats.
     heartbeat: ErrorCode,
-    /// Whether the coordinator assigns the partition, in the newer protocol.
+    /// Whether the coordinator assigns the partition, in the KIP-848 protocol.
     assigns: bool,
-    /// The follower that the leader has fetches go to, and whose connections are whose.
+    /// The preferred read replica that the leader returns. `hosts` maps connections to brokers.
     preferred: i32,
     hosts: BTreeMap<LinkId, String>,
-    /// The newest way to fetch, and whether topics have ids.
+    /// The highest Fetch version, and whether topics have ids.
     fetch_max: i16,
     has_ids: bool,
-    /// Topics beside `a`.
+    /// Topics other than `a`.
     topics: Vec<&'static str>,
-    /// A fetch that waits for records, and until when.
+    /// A fetch that waits for records, with its deadline.
     held: Option<(u64, LinkId, i32, i16, FetchRequest)>,
     seen: Vec<String>,
 }
@@ -166,7 +166,7 @@ impl Fake {
         Now { at: Instant(self.now * 1000), wall: Timestamp(1_000_000) }
     }
 
-    /// Time goes on; what the engine asks is answered at once.
+    /// Advances time, responding to the engine's requests immediately.
     fn pass(&mut self, ms: u64) {
         let end = self.now + ms;
         loop {
@@ -210,12 +210,12 @@ impl Fake {
                         Request::Fetch(_) if version > 12 => panic!("topics have names alone here"),
                         Request::Fetch(fetch) => self.held = Some((self.now + 500, link, id, version, fetch)),
                         request => {
-                            // A connection answers in order.
+                            // Responses on a connection are in order.
                             if let Some((_, _, id, version, fetch)) = self.held.take_if(|held| held.1 == link) {
                                 let response = self.fetch(link, &fetch, true).expect("it waits no longer");
                                 self.reply(link, id, version, &response);
                             }
-                            let response = self.answer(request);
+                            let response = self.respond(request);
                             self.reply(link, id, version, &response);
                         }
                     }
@@ -230,13 +230,13 @@ impl Fake {
         assert!(bytes.is_empty(), "an answer is read whole");
     }
 
-    fn answer(&mut self, request: Request) -> Response {
+    fn respond(&mut self, request: Request) -> Response {
         match request {
             Request::ApiVersions(_) => {
                 let range = |key: &ApiKey| ApiVersion {
                     api_key: key.number(),
                     min_version: *key.versions().start(),
-                    // Names of topics, not their ids.
+                    // Versions that use topic names, not ids.
                     max_version: match key {
                         ApiKey::Fetch => self.fetch_max,
                         ApiKey::Metadata => 12,
@@ -265,9 +265,9 @@ impl Fake {
             }
             Request::Metadata(_) => self.metadata(),
             Request::ListOffsets(request) => {
-                let asked = request.topics[0].partitions[0].timestamp;
-                self.seen.push(format!("for {asked}"));
-                let offset = match asked {
+                let requested = request.topics[0].partitions[0].timestamp;
+                self.seen.push(format!("for {requested}"));
+                let offset = match requested {
                     -2 => self.log.start,
                     -1 => self.log.end,
                     _ => -1,
@@ -312,10 +312,10 @@ impl Fake {
         MetadataResponse { brokers, controller_id: 1, topics, ..Default::default() }.into()
     }
 
-    /// None where there is nothing yet, and still time to wait.
+    /// `None` if there are no records yet and the fetch may still wait.
     fn fetch(&mut self, link: LinkId, request: &FetchRequest, is_due: bool) -> Option<Response> {
-        let asked = &request.topics[0].partitions;
-        if asked.iter().all(|asked| asked.fetch_offset == self.log.end) && !is_due {
+        let requested = &request.topics[0].partitions;
+        if requested.iter().all(|requested| requested.fetch_offset == self.log.end) && !is_due {
             return None;
         }
         if self.preferred >= 0 {
@@ -330,22 +330,22 @@ impl Fake {
                 return Some(FetchResponse { responses: vec![topic], ..Default::default() }.into());
             }
         }
-        let places = asked.iter().map(|asked| asked.fetch_offset.to_string());
-        self.seen.push(format!("from {}", places.collect::<Vec<_>>().join("+")));
-        let partitions = asked.iter().map(|asked| self.fetch_one(asked)).collect();
+        let offsets = requested.iter().map(|requested| requested.fetch_offset.to_string());
+        self.seen.push(format!("from {}", offsets.collect::<Vec<_>>().join("+")));
+        let partitions = requested.iter().map(|requested| self.fetch_one(requested)).collect();
         let topic = FetchableTopicResponse { topic: "a".into(), partitions, ..Default::default() };
         Some(FetchResponse { responses: vec![topic], ..Default::default() }.into())
     }
 
-    fn fetch_one(&self, asked: &wire::fetch_request::FetchPartition) -> PartitionData {
-        let end = self.log.end.min(asked.fetch_offset + self.at_once);
-        let records = (asked.fetch_offset..end).flat_map(|offset| batch(at(offset), &["x"]));
-        let is_there = self.log.contains(&asked.fetch_offset) || asked.fetch_offset == self.log.end;
+    fn fetch_one(&self, requested: &wire::fetch_request::FetchPartition) -> PartitionData {
+        let end = self.log.end.min(requested.fetch_offset + self.at_once);
+        let records = (requested.fetch_offset..end).flat_map(|offset| batch(at(offset), &["x"]));
+        let is_in_range = self.log.contains(&requested.fetch_offset) || requested.fetch_offset == self.log.end;
         PartitionData {
-            partition_index: asked.partition,
-            error_code: match asked.current_leader_epoch < self.leader_epoch {
+            partition_index: requested.partition,
+            error_code: match requested.current_leader_epoch < self.leader_epoch {
                 true => ErrorCode::FENCED_LEADER_EPOCH,
-                false if is_there => ErrorCode::NONE,
+                false if is_in_range => ErrorCode::NONE,
                 false => ErrorCode::OFFSET_OUT_OF_RANGE,
             },
             high_watermark: self.log.end,
@@ -409,8 +409,8 @@ impl Fake {
             }
             Request::OffsetFetch(request) => {
                 let one = OffsetFetchResponsePartition { committed_offset: self.committed, ..Default::default() };
-                let topic = |asked: wire::offset_fetch_request::OffsetFetchRequestTopic| OffsetFetchResponseTopic {
-                    name: asked.name,
+                let topic = |requested: wire::offset_fetch_request::OffsetFetchRequestTopic| OffsetFetchResponseTopic {
+                    name: requested.name,
                     partitions: vec![one.clone()],
                     ..Default::default()
                 };
@@ -421,7 +421,7 @@ impl Fake {
         }
     }
 
-    /// The offsets of what one poll brings.
+    /// The offsets that one poll returns.
     fn poll(&mut self) -> Vec<i64> {
         let polled = self.engine.poll(self.now());
         polled.into_iter().flat_map(|consumed| consumed.records).map(|record| record.offset.0).collect()
@@ -431,21 +431,21 @@ impl Fake {
         std::iter::from_fn(|| self.engine.poll_event()).collect()
     }
 
-    /// What was asked since the last time, without what is always asked.
-    fn asked(&mut self) -> String {
+    /// The requests since the last call, without the routine ones.
+    fn requests(&mut self) -> String {
         let seen = std::mem::take(&mut self.seen);
         let always = ["ApiVersions", "Metadata", "FindCoordinator", "Heartbeat"];
         seen.into_iter().filter(|name| !always.contains(&name.as_str())).collect::<Vec<_>>().join(" ")
     }
 
-    /// What the coordinator was asked since the last time, but for heartbeats.
-    fn asked_of_group(&mut self) -> String {
+    /// The coordinator requests since the last call, without heartbeats.
+    fn group_requests(&mut self) -> String {
         self.seen.retain(|name| name != "Fetch" && !name.starts_with("from"));
-        self.asked()
+        self.requests()
     }
 }
 
-fn spot() -> TopicPartition {
+fn partition_a0() -> TopicPartition {
     ("a".into(), PartitionIndex(0))
 }
 
@@ -455,33 +455,33 @@ fn member(assignor: Assignor) -> ConsumerOptions {
 }
 
 #[test]
-fn what_follows_is_fetched_while_records_wait() {
+fn records_are_prefetched_up_to_the_buffer_limit() {
     let one = batch(at(0), &["x"]).len();
     let partition_bytes_max = i32::try_from(one * 15).expect("small");
     let mut fake = Fake::new(ConsumerOptions { partition_bytes_max, poll_records_max: 4, ..Default::default() });
     fake.log = 0..1000;
-    fake.engine.assign(fake.now(), [(spot(), Some(Offset(0)))]);
+    fake.engine.assign(fake.now(), [(partition_a0(), Some(Offset(0)))]);
     fake.pass(50);
-    // Two answers hold more than is allowed to wait; the first one alone does not.
-    assert_eq!(fake.asked(), "Fetch from 0 Fetch from 10");
+    // Two responses exceed the buffer limit; one does not.
+    assert_eq!(fake.requests(), "Fetch from 0 Fetch from 10");
     assert_eq!(fake.poll(), [0, 1, 2, 3]);
     fake.pass(50);
-    assert_eq!(fake.asked(), "");
+    assert_eq!(fake.requests(), "");
     assert_eq!(fake.poll(), [4, 5, 6, 7]);
     fake.pass(50);
-    assert_eq!(fake.asked(), "Fetch from 20");
-    assert_eq!(fake.engine.position(&spot()), Some(Offset(8)));
-    assert_eq!(fake.engine.current_lag(&spot()), Some(992));
+    assert_eq!(fake.requests(), "Fetch from 20");
+    assert_eq!(fake.engine.position(&partition_a0()), Some(Offset(8)));
+    assert_eq!(fake.engine.current_lag(&partition_a0()), Some(992));
 }
 
 #[test]
 fn topics_without_ids_are_read_by_their_names() {
     let mut fake = Fake::new(ConsumerOptions::default());
     (fake.log, fake.has_ids, fake.fetch_max) = (0..20, false, 17);
-    fake.engine.assign(fake.now(), [(spot(), Some(Offset(0)))]);
+    fake.engine.assign(fake.now(), [(partition_a0(), Some(Offset(0)))]);
     fake.pass(50);
     assert_eq!(fake.poll().len(), 20);
-    // A session goes on so where nothing has changed.
+    // The session keeps using names in requests without changed partitions.
     fake.pass(1200);
     fake.log = 0..21;
     fake.pass(600);
@@ -489,43 +489,43 @@ fn topics_without_ids_are_read_by_their_names() {
 }
 
 #[test]
-fn of_many_partitions_those_are_fetched_that_are_read_by_half_and_have_more() {
+fn with_many_partitions_only_half_drained_ones_with_more_records_are_fetched() {
     let one = batch(at(0), &["x"]).len();
     let partition_bytes_max = i32::try_from(one * 15).expect("small");
     let begin = |end| {
         let mut fake = Fake::new(ConsumerOptions { partition_bytes_max, poll_records_max: 4, ..Default::default() });
         (fake.log, fake.partitions) = (0..end, 16);
-        let spots = (0..16).map(|partition| (("a".into(), PartitionIndex(partition)), Some(Offset(0))));
-        fake.engine.assign(fake.now(), spots);
+        let partitions = (0..16).map(|partition| (("a".into(), PartitionIndex(partition)), Some(Offset(0))));
+        fake.engine.assign(fake.now(), partitions);
         fake.pass(50);
-        assert_eq!(fake.asked(), format!("Fetch from {}", ["0"; 16].join("+")));
+        assert_eq!(fake.requests(), format!("Fetch from {}", ["0"; 16].join("+")));
         fake
     };
     let polled_after = |end, polls: usize| {
         let mut fake = begin(end);
         (0..polls).for_each(|_| assert_ne!(fake.poll(), []));
         fake.pass(50);
-        fake.asked()
+        fake.requests()
     };
-    // A quarter of them is worth a request.
+    // A fetch is sent once a quarter of the partitions need one.
     assert_eq!(polled_after(1000, 8), "");
     assert_eq!(polled_after(1000, 9), "Fetch from 10+10+10+10");
-    // Where there is no more, those that wait are not held up by a fetch that waits, too.
+    // Without more records, a long poll must not hold up the partitions whose buffers are still full.
     assert_eq!(polled_after(10, 25), "");
     assert_eq!(polled_after(10, 28), "Fetch");
 }
 
 #[test]
-fn what_is_paused_keeps_nothing_else_from_being_read() {
+fn paused_partitions_do_not_block_others() {
     let one = batch(at(0), &["x"]).len();
     let fetch_bytes_max = i32::try_from(one * 30).expect("small");
     let mut fake = Fake::new(ConsumerOptions { fetch_bytes_max, ..Default::default() });
     (fake.log, fake.partitions) = (0..1000, 4);
-    let spot = |partition| -> TopicPartition { ("a".into(), PartitionIndex(partition)) };
-    fake.engine.assign(fake.now(), (0..4).map(|partition| (spot(partition), Some(Offset(0)))));
+    let topic_partition = |partition| -> TopicPartition { ("a".into(), PartitionIndex(partition)) };
+    fake.engine.assign(fake.now(), (0..4).map(|partition| (topic_partition(partition), Some(Offset(0)))));
     fake.pass(50);
     for partition in 0..3 {
-        assert!(fake.engine.pause(fake.now(), &spot(partition), true));
+        assert!(fake.engine.pause(fake.now(), &topic_partition(partition), true));
     }
     assert_eq!(fake.poll(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
     fake.pass(50);
@@ -536,63 +536,66 @@ fn what_is_paused_keeps_nothing_else_from_being_read() {
 fn pausing_keeps_records_and_seeking_drops_them() {
     let mut fake = Fake::new(ConsumerOptions { poll_records_max: 2, ..Default::default() });
     fake.log = 0..5;
-    fake.engine.assign(fake.now(), [(spot(), Some(Offset(0)))]);
+    fake.engine.assign(fake.now(), [(partition_a0(), Some(Offset(0)))]);
     fake.pass(50);
     assert_eq!(fake.poll(), [0, 1]);
-    assert!(fake.engine.pause(fake.now(), &spot(), true));
+    assert!(fake.engine.pause(fake.now(), &partition_a0(), true));
     assert_eq!(fake.poll(), []);
-    assert!(fake.engine.pause(fake.now(), &spot(), false));
+    assert!(fake.engine.pause(fake.now(), &partition_a0(), false));
     assert_eq!(fake.poll(), [2, 3]);
-    assert!(fake.engine.seek(fake.now(), &spot(), Ok(Offset(1).into())));
+    assert!(fake.engine.seek(fake.now(), &partition_a0(), Ok(Offset(1).into())));
     assert_eq!(fake.poll(), []);
-    // The fetch that is under way is not for this place.
+    // The fetch in flight is for the old position.
     fake.pass(600);
     assert_eq!(fake.poll(), [1, 2]);
-    assert!(fake.engine.seek(fake.now(), &spot(), Err(Reset::Latest)));
+    assert!(fake.engine.seek(fake.now(), &partition_a0(), Err(Reset::Latest)));
     fake.pass(600);
-    assert_eq!(fake.engine.position(&spot()), Some(Offset(5)));
+    assert_eq!(fake.engine.position(&partition_a0()), Some(Offset(5)));
     assert!(!fake.engine.seek(fake.now(), &("b".into(), PartitionIndex(0)), Err(Reset::Latest)));
 }
 
 #[test]
-fn reset_policies_say_where_to_begin() {
+fn reset_policies_determine_the_start_offset() {
     let begin = |reset| {
         let mut fake = Fake::new(ConsumerOptions { reset, ..Default::default() });
         fake.log = 3..5;
-        fake.engine.assign(fake.now(), [(spot(), None)]);
+        fake.engine.assign(fake.now(), [(partition_a0(), None)]);
         fake.pass(50);
-        (fake.engine.position(&spot()).map(|at| at.0), fake.events(), fake.asked())
+        (fake.engine.position(&partition_a0()).map(|at| at.0), fake.events(), fake.requests())
     };
     assert_eq!(begin(Reset::Earliest).0, Some(3));
     assert_eq!(begin(Reset::Latest).0, Some(5));
-    assert_eq!(begin(Reset::None).1, [ConsumerEvent::NoOffset { spot: spot() }]);
-    // Nothing is as young as the last minute.
-    let (position, _, asked) = begin(Reset::ByDuration(60_000));
+    assert_eq!(begin(Reset::None).1, [ConsumerEvent::NoOffset { spot: partition_a0() }]);
+    // No record is from the last minute.
+    let (position, _, requests) = begin(Reset::ByDuration(60_000));
     assert_eq!(position, Some(5));
-    assert!(asked.starts_with("ListOffsets for 940000 ListOffsets for -1"), "{asked}");
+    assert!(requests.starts_with("ListOffsets for 940000 ListOffsets for -1"), "{requests}");
 }
 
 #[test]
-fn a_new_leader_is_asked_whether_it_has_what_was_read() {
+fn the_position_is_validated_after_a_leader_change() {
     let read_on = |reset, epoch_end| {
         let mut fake = Fake::new(ConsumerOptions { reset, ..Default::default() });
         fake.log = 0..5;
-        fake.engine.assign(fake.now(), [(spot(), Some(Offset(0)))]);
+        fake.engine.assign(fake.now(), [(partition_a0(), Some(Offset(0)))]);
         fake.pass(50);
         assert_eq!(fake.poll(), [0, 1, 2, 3, 4]);
         (fake.leader_epoch, fake.log, fake.epoch_end) = (2, 0..epoch_end + 1, epoch_end);
         fake.seen.clear();
         fake.engine.cluster.refresh_soon(fake.now().at);
         fake.pass(500);
-        let is_asked = fake.asked().contains("OffsetForLeaderEpoch");
-        assert!(is_asked, "the leader is asked");
+        let is_validated = fake.requests().contains("OffsetForLeaderEpoch");
+        assert!(is_validated, "the leader is asked");
         (fake.poll(), fake.events())
     };
     assert_eq!(read_on(Reset::Latest, 6), (vec![5, 6], vec![]));
-    // What was read from offset 3 on was never committed.
+    // The records consumed from offset 3 on were never committed.
     assert_eq!(read_on(Reset::Latest, 3), (vec![3], vec![]));
-    let (spot, position, diverged_at) = (spot(), Offset(5), Some(Offset(3)));
-    assert_eq!(read_on(Reset::None, 3), (vec![], vec![ConsumerEvent::Truncated { spot, position, diverged_at }]));
+    let (partition, position, diverged_at) = (partition_a0(), Offset(5), Some(Offset(3)));
+    assert_eq!(
+        read_on(Reset::None, 3),
+        (vec![], vec![ConsumerEvent::Truncated { spot: partition, position, diverged_at }])
+    );
 }
 
 #[test]
@@ -602,7 +605,7 @@ fn a_rebalance_waits_for_the_next_poll_and_for_the_release() {
         fake.log = 0..5;
         fake.engine.subscribe(fake.now(), ["a".into()]);
         fake.pass(1000);
-        assert_eq!(fake.asked_of_group(), "", "who does not poll does not join");
+        assert_eq!(fake.group_requests(), "", "who does not poll does not join");
         assert_eq!(fake.poll(), []);
         fake.pass(1000);
         assert!(matches!(&fake.events()[..], [ConsumerEvent::Assigned { .. }, ConsumerEvent::Found { .. }]));
@@ -610,25 +613,25 @@ fn a_rebalance_waits_for_the_next_poll_and_for_the_release() {
         fake.seen.clear();
         fake.heartbeat = ErrorCode::REBALANCE_IN_PROGRESS;
         fake.pass(10_000);
-        assert_eq!(fake.asked_of_group(), "", "what was handed over may not be dealt with yet");
+        assert_eq!(fake.group_requests(), "", "what was handed over may not be dealt with yet");
         assert_eq!(fake.poll(), []);
         fake.pass(1000);
-        let asked = fake.asked_of_group();
+        let requests = fake.group_requests();
         if is_eager {
-            assert_eq!(asked, "OffsetCommit of 5");
-            assert!(fake.events().contains(&ConsumerEvent::Revoked { spots: vec![spot()] }));
+            assert_eq!(requests, "OffsetCommit of 5");
+            assert!(fake.events().contains(&ConsumerEvent::Revoked { spots: vec![partition_a0()] }));
             fake.engine.release(fake.now());
             fake.pass(1000);
-            assert!(fake.asked_of_group().starts_with("JoinGroup SyncGroup OffsetFetch"));
+            assert!(fake.group_requests().starts_with("JoinGroup SyncGroup OffsetFetch"));
         } else {
-            assert!(asked.starts_with("OffsetCommit of 5 JoinGroup SyncGroup"), "{asked}");
-            assert!(!asked.contains("OffsetFetch"), "it keeps what it has");
+            assert!(requests.starts_with("OffsetCommit of 5 JoinGroup SyncGroup"), "{requests}");
+            assert!(!requests.contains("OffsetFetch"), "it keeps what it has");
         }
     }
 }
 
 #[test]
-fn a_commit_that_is_tried_again_undoes_no_later_one() {
+fn a_retried_commit_does_not_overwrite_a_later_one() {
     let mut fake = Fake::new(member(Assignor::Range));
     fake.log = 0..5;
     fake.engine.subscribe(fake.now(), ["a".into()]);
@@ -638,47 +641,47 @@ fn a_commit_that_is_tried_again_undoes_no_later_one() {
     fake.heartbeat = ErrorCode::REBALANCE_IN_PROGRESS;
     fake.pass(5000);
     fake.seen.clear();
-    // The coordinator begins anew in the middle of a rebalance, before which the member commits what it has dealt with.
+    // The coordinator reloads during a rebalance, while the member commits its processed records.
     fake.commits = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
     fake.poll();
     fake.pass(20);
-    assert!(fake.asked_of_group().contains("OffsetCommit of 5"));
+    assert!(fake.group_requests().contains("OffsetCommit of 5"));
     fake.commits = ErrorCode::NONE;
-    fake.engine.commit(fake.now(), BTreeMap::from([(spot(), Offset(7))]));
+    fake.engine.commit(fake.now(), BTreeMap::from([(partition_a0(), Offset(7))]));
     fake.pass(1000);
     assert_eq!(fake.committed, 7);
 }
 
 #[test]
-fn who_stays_away_too_long_leaves_and_comes_back() {
+fn a_member_that_exceeds_the_poll_interval_leaves_and_rejoins() {
     let mut fake = Fake::new(member(Assignor::Range));
     fake.log = 0..5;
     fake.engine.subscribe(fake.now(), ["a".into()]);
     fake.poll();
     fake.pass(1000);
     fake.events();
-    // A poll that waits for records may last.
+    // A poll that waits for records may take any time.
     fake.log = 0..0;
     fake.pass(400_000);
     assert_eq!(fake.poll(), [0, 1, 2, 3, 4]);
     fake.seen.clear();
     fake.pass(299_000);
-    assert!(!fake.asked_of_group().contains("LeaveGroup"));
+    assert!(!fake.group_requests().contains("LeaveGroup"));
     fake.pass(2000);
-    assert!(fake.asked_of_group().contains("LeaveGroup"));
+    assert!(fake.group_requests().contains("LeaveGroup"));
     let overdue = ConsumerEvent::PollOverdue { interval_ms: 300_000 };
-    let lost = ConsumerEvent::Lost { spots: vec![spot()] };
+    let lost = ConsumerEvent::Lost { spots: vec![partition_a0()] };
     assert_eq!(fake.events().into_iter().filter(|event| *event == overdue || *event == lost).count(), 2);
-    fake.engine.commit(fake.now(), BTreeMap::from([(spot(), Offset(5))]));
+    fake.engine.commit(fake.now(), BTreeMap::from([(partition_a0(), Offset(5))]));
     let refused = fake.events();
     assert!(matches!(&refused[..], [ConsumerEvent::Committed { result: Err(CommitError::NoMember), .. }]));
     fake.poll();
     fake.pass(1000);
-    assert!(fake.asked_of_group().contains("JoinGroup SyncGroup"));
+    assert!(fake.group_requests().contains("JoinGroup SyncGroup"));
 }
 
 #[test]
-fn a_pattern_takes_in_topics_that_come_later() {
+fn a_pattern_matches_topics_created_later() {
     let mut fake = Fake::new(member(Assignor::Range));
     fake.topics = vec!["ab", "_a"];
     assert!(fake.engine.subscribe_pattern(fake.now(), "(").is_err());
@@ -706,24 +709,24 @@ fn a_pattern_takes_in_topics_that_come_later() {
 }
 
 #[test]
-fn assigned_partitions_are_committed_by_themselves() {
+fn manually_assigned_partitions_are_auto_committed() {
     let mut fake = Fake::new(member(Assignor::Range));
     fake.log = 0..5;
-    fake.engine.assign(fake.now(), [(spot(), Some(Offset(0)))]);
+    fake.engine.assign(fake.now(), [(partition_a0(), Some(Offset(0)))]);
     fake.pass(1000);
     assert_eq!(fake.poll(), [0, 1, 2, 3, 4]);
     fake.seen.clear();
     fake.pass(10_000);
-    assert_eq!(fake.asked_of_group(), "", "what was handed over may not be dealt with yet");
+    assert_eq!(fake.group_requests(), "", "what was handed over may not be dealt with yet");
     assert_eq!(fake.poll(), []);
     fake.pass(100);
-    assert_eq!(fake.asked_of_group(), "OffsetCommit of 5");
+    assert_eq!(fake.group_requests(), "OffsetCommit of 5");
     fake.log = 0..7;
     fake.pass(100);
     assert_eq!(fake.poll(), [5, 6]);
     fake.engine.close(fake.now());
     fake.pass(100);
-    assert_eq!(fake.asked_of_group(), "OffsetCommit of 7");
+    assert_eq!(fake.group_requests(), "OffsetCommit of 7");
     assert!(fake.engine.is_closed());
     fake.events();
     let metrics = fake.engine.metrics();
@@ -738,50 +741,50 @@ fn newer_member() -> ConsumerOptions {
 }
 
 #[test]
-fn by_heartbeats_a_member_lets_go_before_it_says_so() {
+fn the_consumer_protocol_reports_a_revocation_only_after_the_release() {
     let mut fake = Fake::new(newer_member());
     fake.log = 0..5;
     fake.engine.subscribe(fake.now(), ["a".into()]);
     assert_eq!(fake.poll(), []);
     fake.pass(500);
     let joined = "ConsumerGroupHeartbeat 0 owns 0 ConsumerGroupHeartbeat 7 owns 1 OffsetFetch";
-    let asked = fake.asked_of_group();
-    assert!(asked.starts_with(joined), "{asked}");
+    let requests = fake.group_requests();
+    assert!(requests.starts_with(joined), "{requests}");
     assert_eq!(fake.poll(), [0, 1, 2, 3, 4]);
     fake.pass(1000);
-    assert_eq!(fake.asked_of_group(), "ConsumerGroupHeartbeat 7 owns as before");
+    assert_eq!(fake.group_requests(), "ConsumerGroupHeartbeat 7 owns as before");
     fake.assigns = false;
     fake.pass(3000);
-    assert!(!fake.events().contains(&ConsumerEvent::Revoked { spots: vec![spot()] }), "nobody polls");
+    assert!(!fake.events().contains(&ConsumerEvent::Revoked { spots: vec![partition_a0()] }), "nobody polls");
     fake.seen.clear();
     assert_eq!(fake.poll(), []);
     fake.pass(3000);
-    assert!(fake.events().contains(&ConsumerEvent::Revoked { spots: vec![spot()] }));
-    let asked = fake.asked_of_group();
-    assert!(asked.starts_with("OffsetCommit of 5") && !asked.contains("owns 0"), "{asked}");
+    assert!(fake.events().contains(&ConsumerEvent::Revoked { spots: vec![partition_a0()] }));
+    let requests = fake.group_requests();
+    assert!(requests.starts_with("OffsetCommit of 5") && !requests.contains("owns 0"), "{requests}");
     fake.engine.release(fake.now());
     fake.pass(10);
-    assert!(fake.asked_of_group().contains("ConsumerGroupHeartbeat 7 owns 0"));
+    assert!(fake.group_requests().contains("ConsumerGroupHeartbeat 7 owns 0"));
     fake.engine.close(fake.now());
     fake.pass(10);
-    assert!(fake.asked_of_group().ends_with("ConsumerGroupHeartbeat -1 owns as before"));
+    assert!(fake.group_requests().ends_with("ConsumerGroupHeartbeat -1 owns as before"));
     assert!(fake.engine.is_closed());
 }
 
 #[test]
-fn by_heartbeats_who_is_fenced_joins_again_and_who_is_refused_does_not() {
+fn in_the_consumer_protocol_a_fenced_member_rejoins_and_a_rejected_one_does_not() {
     let mut fake = Fake::new(newer_member());
     fake.engine.subscribe_pattern(fake.now(), "a.*").expect("it is a pattern");
     fake.poll();
     fake.pass(500);
-    let asked = fake.asked_of_group();
-    assert!(asked.contains("ConsumerGroupHeartbeat 0 owns 0 for a.* "), "{asked}");
+    let requests = fake.group_requests();
+    assert!(requests.contains("ConsumerGroupHeartbeat 0 owns 0 for a.* "), "{requests}");
     fake.events();
     fake.heartbeat = ErrorCode::FENCED_MEMBER_EPOCH;
     fake.pass(990);
     fake.heartbeat = ErrorCode::NONE;
     fake.pass(500);
-    assert!(fake.asked_of_group().contains("ConsumerGroupHeartbeat 0 owns 0 for a.* "));
+    assert!(fake.group_requests().contains("ConsumerGroupHeartbeat 0 owns 0 for a.* "));
     let events = fake.events();
     assert!(matches!(&events[..2], [ConsumerEvent::Lost { .. }, ConsumerEvent::Assigned { .. }]), "{events:?}");
     fake.heartbeat = ErrorCode::INVALID_REGULAR_EXPRESSION;
@@ -790,33 +793,33 @@ fn by_heartbeats_who_is_fenced_joins_again_and_who_is_refused_does_not() {
     assert_eq!(fake.events().pop(), Some(ConsumerEvent::Refused { code, message }));
     fake.seen.clear();
     fake.pass(5000);
-    assert_eq!(fake.asked_of_group(), "");
+    assert_eq!(fake.group_requests(), "");
 }
 
 #[test]
-fn the_nearest_replica_is_read_until_it_fails() {
+fn the_preferred_read_replica_is_used_until_it_fails() {
     let mut fake = Fake::new(ConsumerOptions { rack: "here".into(), ..ConsumerOptions::default() });
     fake.preferred = 2;
     fake.log = 0..3;
-    fake.engine.assign(fake.now(), [(spot(), Some(Offset(0)))]);
+    fake.engine.assign(fake.now(), [(partition_a0(), Some(Offset(0)))]);
     fake.pass(100);
     assert_eq!(fake.poll(), [0, 1, 2]);
-    assert_eq!(fake.asked(), "Fetch at b Fetch at follower from 0 Fetch");
-    // Whether what it does not have is gone, its leader is asked.
+    assert_eq!(fake.requests(), "Fetch at b Fetch at follower from 0 Fetch");
+    // If the follower lacks the offset, the consumer checks with the leader.
     fake.preferred = -1;
     fake.log = 0..2;
     fake.pass(1000);
-    let asked = fake.asked();
-    assert!(asked.starts_with("from 3 Fetch from 3 ListOffsets"), "{asked}");
+    let requests = fake.requests();
+    assert!(requests.starts_with("from 3 Fetch from 3 ListOffsets"), "{requests}");
 }
 
 #[test]
-fn an_epoch_above_all_of_a_new_topic_is_believed_for_a_minute() {
+fn an_epoch_ahead_of_the_metadata_is_trusted_for_a_minute() {
     let mut fake = Fake::new(ConsumerOptions { reset: Reset::Earliest, ..Default::default() });
     fake.log = 0..5;
-    fake.engine.assign(fake.now(), [(spot(), Some(Offset(0)))]);
+    fake.engine.assign(fake.now(), [(partition_a0(), Some(Offset(0)))]);
     fake.pass(50);
-    fake.engine.cluster.saw_epoch(&spot(), LeaderEpoch(7));
+    fake.engine.cluster.saw_epoch(&partition_a0(), LeaderEpoch(7));
     let leader =
         |fake: &Fake| fake.engine.cluster.topic("a").and_then(|topic| topic.partition(PartitionIndex(0))?.leader);
     fake.pass(50_000);

@@ -4,22 +4,22 @@ use super::{ConsumerEvent, Context, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, PartitionIndex, Text};
 
-/// Who goes on polling in spite of a refusal is told again after so long, not with each answer.
-const TOLD_AGAIN_MS: u64 = 10_000;
+/// While the application keeps polling, an error is reported again after this long, not after every metadata response.
+const REPORT_INTERVAL_MS: u64 = 10_000;
 
 #[derive(Debug, Default)]
 pub struct TopicErrors {
-    /// The metadata that was looked at last.
+    /// The metadata epoch that was last checked.
     seen: u64,
-    /// Topics that brokers refuse, and when that was said last.
+    /// Unauthorized or invalid topics, and when each was last reported.
     refused: BTreeMap<Text, Instant>,
-    /// What is not there, whole topics or partitions.
+    /// Missing topics and partitions.
     missing: BTreeSet<(Text, Option<PartitionIndex>)>,
 }
 
 impl TopicErrors {
-    /// Says what is wrong with topics that are subscribed to and partitions that are assigned, where brokers have answered.
-    pub fn look<'a>(
+    /// Reports errors of subscribed topics and assigned partitions, once per metadata response.
+    pub fn check<'a>(
         &mut self,
         context: &mut Context,
         subscribed: impl Iterator<Item = &'a Text>,
@@ -47,7 +47,8 @@ impl TopicErrors {
             }
         }
         let now = context.now.at;
-        self.refused.retain(|topic, told_at| refused.contains_key(topic) && now < told_at.plus_ms(TOLD_AGAIN_MS));
+        self.refused
+            .retain(|topic, reported_at| refused.contains_key(topic) && now < reported_at.plus_ms(REPORT_INTERVAL_MS));
         for (topic, code) in refused {
             if !self.refused.contains_key(&topic) {
                 self.refused.insert(topic.clone(), now);

@@ -9,11 +9,11 @@ use types::{ErrorCode, Instant, Now, PartitionIndex, Timestamp};
 /// Why a record was not enqueued.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EnqueueError {
-    /// `buffer.memory` is used up until something is delivered.
+    /// `buffer.memory` is exhausted until records are delivered.
     Full,
-    /// The topic, or the partition that the record names, is not known yet; what the cluster last said of the topic.
+    /// The topic or the record's partition is not known yet. Holds the topic's error in the last metadata response.
     Unknown(ErrorCode),
-    /// It never will be.
+    /// The record can never be enqueued.
     Refused(SendError),
 }
 
@@ -21,18 +21,17 @@ pub enum EnqueueError {
 #[derive(Debug)]
 pub struct Enqueued<'a, T> {
     pub partition: PartitionIndex,
-    /// What is kept of its batch; comes back with the batch's delivery.
+    /// The caller's state for its batch, which is returned with the batch's delivery.
     pub ticket: &'a mut T,
-    /// Its place in the batch.
+    /// Its index in the batch.
     pub index: i32,
     pub timestamp: Timestamp,
-    /// By when `handle` has to be called on account of this record, where that is sooner than it was.
+    /// When `handle` must be called for this record, if that is earlier than before.
     pub wake: Option<Instant>,
 }
 
 impl<T: Default> Producer<T> {
-    /// Takes a record; what becomes of it comes out of `poll_delivery` with its batch's ticket. Sends nothing by itself:
-    /// that is for `handle`.
+    /// Enqueues a record. `poll_delivery` returns its result with its batch's ticket. Only `handle` sends requests.
     pub fn send(&mut self, now: Now, message: &ProducerRecord) -> Result<Enqueued<'_, T>, EnqueueError> {
         if let Some(Err(error)) = self.transaction.as_ref().map(Transaction::check_open) {
             return Err(EnqueueError::Refused(SendError::Transaction(error)));
@@ -48,7 +47,7 @@ impl<T: Default> Producer<T> {
             return Err(EnqueueError::Refused(self.too_large(size)));
         }
         if self.buffered_bytes + size > self.options.buffer_bytes {
-            // What waits for company holds the memory that is waited for.
+            // Lingering batches hold the memory that the caller is waiting for.
             self.topics.queues_mut().for_each(PartitionQueue::skip_linger);
             return Err(EnqueueError::Full);
         }
@@ -74,11 +73,11 @@ impl<T: Default> Producer<T> {
             })?,
         };
         let queue_id = (at, partition);
-        let (index, is_news) = topic.queue(partition).append(now, message, size, &self.options);
+        let (index, is_ready_sooner) = topic.queue(partition).append(now, message, size, &self.options);
         self.buffered_bytes += size;
         let name = &self.topics.states[at].name;
         let is_added = index == 0 && self.transaction.as_mut().is_some_and(|open| open.add(name, partition));
-        let mut wake = if is_news { self.schedule(now.at, queue_id) } else { None };
+        let mut wake = if is_ready_sooner { self.schedule(now.at, queue_id) } else { None };
         if is_added {
             wake = Some(now.at);
         }
@@ -98,7 +97,7 @@ impl<T: Default> Producer<T> {
         SendError::Refused { code: ErrorCode::MESSAGE_TOO_LARGE, message: Some(message) }
     }
 
-    /// When a batch that was begun or filled needs to be looked at.
+    /// When to wake for a batch that was just started or filled.
     fn schedule(&mut self, now: Instant, queue_id: QueueId) -> Option<Instant> {
         self.topics.active.insert(queue_id);
         if !matches!(self.identity, Identity::Disabled | Identity::Known(..)) {
@@ -110,7 +109,7 @@ impl<T: Default> Producer<T> {
         }
         let name = &self.topics.states[queue_id.0].name;
         let leader = self.cluster.topic(name)?.partition(queue_id.1)?.leader?;
-        // Where as many requests are under way as may be, the next answer is what it waits for.
+        // With the maximum of requests in flight, the batch waits for the next response instead.
         let is_busy = self.cluster.load(now, leader).is_some_and(|load| load >= self.options.in_flight_max);
         (!is_busy).then_some(now)
     }

@@ -8,14 +8,14 @@ use types::{ErrorCode, Instant, Now, Offset, PartitionIndex, Timestamp};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordLocation {
     pub partition: PartitionIndex,
-    /// Unknown with acks of none, and where the broker only knows that it has the record already.
+    /// Unknown with `acks=0`, and if the broker only reports the record as a duplicate.
     pub offset: Option<Offset>,
-    /// When the broker appended the record, where the topic dates records so.
+    /// When the broker appended the record, if the topic uses `LogAppendTime`.
     pub append_time: Option<Timestamp>,
 }
 
 impl RecordLocation {
-    /// Of the record that stands `index` behind the one that this is the place of.
+    /// The location of the record `index` positions after this one.
     #[must_use]
     pub fn plus(self, index: i32) -> RecordLocation {
         RecordLocation { offset: self.offset.map(|offset| offset.plus(index.into())), ..self }
@@ -24,13 +24,13 @@ impl RecordLocation {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SendError {
-    /// The broker refused the record.
+    /// The broker rejected the record.
     Refused { code: ErrorCode, message: Option<String> },
-    /// `delivery.timeout.ms` has passed. The record may have been stored where it was sent at all.
+    /// `delivery.timeout.ms` has expired. If the record was sent, it may have been stored.
     TimedOut { was_sent: bool },
-    /// The producer was closed before it was delivered.
+    /// The producer was closed before the record was delivered.
     Aborted,
-    /// The transaction that it would belong to is not open, or was given up.
+    /// The record's transaction is not open, or has failed or been aborted.
     Transaction(TransactionError),
 }
 
@@ -38,14 +38,15 @@ pub enum SendError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery<T> {
     pub ticket: T,
-    /// How many records it had.
+    /// The number of records.
     pub count: i32,
-    /// Where its first record went; of a batch that went in parts, where each of those begins and went, in their order.
+    /// The location of its first record. A split batch has one entry per part, in order, each with its first record's
+    /// index.
     pub results: Vec<(i32, Result<RecordLocation, SendError>)>,
 }
 
 impl<T> Delivery<T> {
-    /// Where a record of it went.
+    /// The result of the record at `index`.
     pub fn result(&self, index: i32) -> Result<RecordLocation, SendError> {
         let part = self.results.iter().rev().find(|(first, _)| *first <= index);
         let (first, result) = part.expect("the first part begins at the first record");
@@ -63,7 +64,7 @@ pub(super) struct SplitBatch<T> {
 }
 
 impl<T: Default> Producer<T> {
-    /// Gives up all records whose delivery is open; those that were sent may yet be stored.
+    /// Fails all undelivered records. Those that were sent may still be stored.
     pub fn abort(&mut self) {
         self.fail_batches(PartitionQueue::take_all, &SendError::Aborted);
     }
@@ -95,7 +96,7 @@ impl<T: Default> Producer<T> {
         self.expire_requests(now);
     }
 
-    /// Gives up what is under way and has waited too long; its answer may yet come, and says nothing then.
+    /// Fails the in-flight batches whose delivery timeout has expired. A later response is ignored.
     fn expire_requests(&mut self, now: Now) {
         let mut late = Vec::new();
         for request in self.requests.values_mut().filter(|request| request.deadline <= now.at) {

@@ -11,11 +11,11 @@ use wire::{InitProducerIdRequest, Response};
 pub(super) enum Identity {
     /// Not idempotent.
     Disabled,
-    /// To be asked for.
+    /// A producer id must be requested.
     Wanted,
-    Asked(Call),
+    Requested(Call),
     Known(ProducerId, ProducerEpoch),
-    /// A sequence number will never be used: once nothing is in doubt, a new epoch begins.
+    /// A sequence number was skipped. A new epoch begins once no batch has an unknown outcome.
     Spent(ProducerId, ProducerEpoch),
 }
 
@@ -24,11 +24,11 @@ impl Identity {
         *self = Identity::Known(ProducerId(id), ProducerEpoch(epoch));
     }
 
-    /// As requests name it.
+    /// The id and epoch to send in requests.
     pub(super) fn pair(self) -> (ProducerId, ProducerEpoch) {
         match self {
             Identity::Known(id, epoch) | Identity::Spent(id, epoch) => (id, epoch),
-            Identity::Disabled | Identity::Wanted | Identity::Asked(_) => (ProducerId::NONE, ProducerEpoch::NONE),
+            Identity::Disabled | Identity::Wanted | Identity::Requested(_) => (ProducerId::NONE, ProducerEpoch::NONE),
         }
     }
 }
@@ -42,7 +42,7 @@ impl<T: Default> Producer<T> {
             && self.topics.queues().all(PartitionQueue::is_certain)
         {
             self.topics.queues_mut().for_each(PartitionQueue::restart_sequence);
-            // Nobody else has this id, so that the next epoch needs nobody's leave (KIP-360).
+            // No other producer has this id, so the epoch can be bumped locally (KIP-360).
             let next = epoch.checked_add(1).map(|epoch| Identity::Known(id, ProducerEpoch(epoch)));
             self.identity = next.unwrap_or(Identity::Wanted);
         }
@@ -50,11 +50,11 @@ impl<T: Default> Producer<T> {
             let transaction_timeout_ms = i32::MAX;
             let request =
                 InitProducerIdRequest { transactional_id: None, transaction_timeout_ms, ..Default::default() };
-            self.identity = Identity::Asked(self.cluster.call(now.at, Target::Any, request));
+            self.identity = Identity::Requested(self.cluster.call(now.at, Target::Any, request));
         }
     }
 
-    /// A sequence number will not be used: all that follows needs a new epoch.
+    /// Notes a skipped sequence number: all later batches need a new epoch.
     pub(super) fn spend_identity(&mut self) {
         if let Identity::Known(id, epoch) = self.identity {
             self.identity = Identity::Spent(id, epoch);
@@ -73,7 +73,7 @@ impl<T: Default> Producer<T> {
             Err(Failure::Unsupported) => ErrorCode::UNSUPPORTED_VERSION,
             _ => ErrorCode::NETWORK_EXCEPTION,
         };
-        // The next record asks anew: somebody may have changed what stands in the way.
+        // The next record retries, because the cause may have been fixed.
         self.identity_failed += 1;
         self.identity_not_before = now.at.plus_ms(self.cluster.backoff_ms(self.identity_failed));
         if matches!(refused, ErrorCode::CLUSTER_AUTHORIZATION_FAILED | ErrorCode::UNSUPPORTED_VERSION) {

@@ -37,7 +37,7 @@ use topics::Topics;
 use transaction::Transaction;
 use types::{ErrorCode, Instant, Now, PartitionIndex, Text};
 
-/// A topic by its number in the table, and a partition of it.
+/// A topic's index in `Topics`, and a partition.
 type QueueId = (usize, PartitionIndex);
 
 /// The producer engine. `T` is the caller's ticket for a batch, created with the batch and returned in its
@@ -57,7 +57,7 @@ pub struct Producer<T> {
     deliveries: VecDeque<Delivery<T>>,
     metadata_epoch: u64,
     metrics: ProducerMetrics,
-    /// The latest moment that was heard of.
+    /// The latest time that a caller has passed in.
     now: Instant,
 }
 
@@ -85,13 +85,13 @@ impl<T: Default> Producer<T> {
         }
     }
 
-    /// Sends all that was taken so far without waiting for company.
+    /// Sends all enqueued records without lingering.
     pub fn flush(&mut self, now: Now) {
         self.topics.queues_mut().for_each(PartitionQueue::skip_linger);
         self.drive(now);
     }
 
-    /// The tickets of all batches whose delivery is open.
+    /// The tickets of all undelivered batches.
     pub fn open(&self) -> impl Iterator<Item = &T> {
         let whole = |batch: &&Batch<T>| batch.part_of.is_none();
         let batches = self.topics.queues().flat_map(PartitionQueue::batches).filter(whole).map(|batch| &batch.ticket);
@@ -113,7 +113,7 @@ impl<T: Default> Producer<T> {
         }
     }
 
-    /// The partitions of a topic, which is asked about where it is not known.
+    /// The partitions of a topic. Requests its metadata if it is unknown.
     pub fn partitions(&mut self, now: Now, topic: &Text) -> Result<Vec<Partition>, EnqueueError> {
         self.cluster.want(now.at, topic);
         match self.cluster.topic(topic) {
@@ -133,13 +133,13 @@ impl<T: Default> Producer<T> {
 
     pub fn handle(&mut self, now: Now, event: Event<'_>) {
         self.cluster.handle(now.at, event);
-        self.answered(now);
+        self.handle_responses(now);
         self.forget(now);
         self.expire(now);
         self.drive(now);
         if self.options.acks == Acks::None {
-            // What needs no answer has been answered by being sent.
-            self.answered(now);
+            // With `acks=0`, a request completes as soon as it is sent.
+            self.handle_responses(now);
         }
     }
 
@@ -153,7 +153,7 @@ impl<T: Default> Producer<T> {
         queues.chain(identity).chain(transaction).chain(requests).chain(self.cluster.next_wake()).min()
     }
 
-    /// Asks no more about topics to which nothing was sent for long.
+    /// Stops requesting metadata for topics that have been idle for `metadata.max.idle.ms`.
     fn forget(&mut self, now: Now) {
         if self.metadata_epoch == self.cluster.metadata_epoch() {
             return;

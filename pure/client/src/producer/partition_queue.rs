@@ -6,9 +6,9 @@ use record::{Builder, Template};
 use std::collections::VecDeque;
 use types::{ErrorCode, Instant, Now, ProducerEpoch, ProducerId, Sequence};
 
-/// Most batches of one partition under way: as many as a broker remembers of an idempotent producer.
+/// The most in-flight batches of one partition: as many as a broker remembers per idempotent producer.
 const IN_FLIGHT_MAX: u64 = 5;
-/// What the serials of batches are apart, so that the parts of one have their places between its and the next one's.
+/// The gap between the serials of consecutive batches, which leaves room for the parts of a split batch.
 const SPAN: u64 = 1 << 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,24 +26,24 @@ enum Content {
 
 #[derive(Debug)]
 pub struct Batch<T> {
-    /// Its place in the order of its partition.
+    /// Orders the batches of a partition.
     pub serial: u64,
-    /// Serials from its own on that are its parts'.
+    /// The number of serials, starting at its own, that are reserved for its parts.
     span: u64,
     content: Content,
     pub count: i32,
-    /// The batch that it is a part of, and where it begins in that.
+    /// The id of the split batch that it is a part of, and the index of its first record there.
     pub part_of: Option<(u64, i32)>,
-    /// What the engine's user keeps of it.
+    /// The caller's state for this batch.
     pub ticket: T,
     pub charged_bytes: usize,
-    /// Of the record that came last: one more of them is expected.
+    /// The size of the last record, as an estimate for the next.
     last_bytes: usize,
-    /// Somebody waits for it: it goes without waiting for company.
-    is_hurried: bool,
+    /// A caller is waiting for it, so it does not linger.
+    skips_linger: bool,
     opened: Instant,
     deadline: Instant,
-    /// Set from the first sending on: it may be stored under this.
+    /// Set from the first send on: the batch may be stored with this stamp.
     pub stamp: Option<Stamp>,
     not_before: Instant,
     pub failed: u32,
@@ -61,7 +61,7 @@ impl<T> Batch<T> {
         matches!(&self.content, Content::Filling(builder) if builder.size_bytes() + size <= batch_bytes)
     }
 
-    /// The bytes to send under a stamp.
+    /// Builds the bytes to send, with this producer id, epoch and sequence.
     fn seal(&mut self, stamp: Stamp) -> Bytes {
         let Stamp { id, epoch, sequence } = stamp;
         let bytes = match std::mem::replace(&mut self.content, Content::Built(Bytes::new())) {
@@ -80,31 +80,31 @@ impl<T> Batch<T> {
     }
 }
 
-/// What an answer means for the batch.
+/// What a response means for the batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Stored,
     Again,
-    /// It was not stored, and cannot be under this stamp.
+    /// It was not stored, and cannot be with this stamp.
     OutOfOrder,
     Refused,
 }
 
 #[derive(Debug, Default)]
 pub struct PartitionQueue<T> {
-    /// In order; the last one may still fill.
+    /// In order. The last one may still accept records.
     queue: VecDeque<Batch<T>>,
     in_flight: Vec<Batch<T>>,
     next_sequence: i32,
-    /// What follows the last batch that the broker has.
+    /// The sequence that follows the last batch known to be stored.
     stored_sequence: i32,
-    /// The broker has a batch with these sequences: it would notice a gap.
+    /// The broker has stored a batch in this epoch, so it would detect a sequence gap.
     is_known: bool,
     next_serial: u64,
 }
 
 impl<T: Default> PartitionQueue<T> {
-    /// Adds a record of this size: its place in its batch, and whether that could not leave before, or not so soon.
+    /// Appends a record of this size. Returns its index in its batch, and whether a batch can now be sent sooner.
     pub fn append(
         &mut self,
         now: Now,
@@ -128,8 +128,8 @@ impl<T: Default> PartitionQueue<T> {
         batch.charged_bytes += size;
         batch.last_bytes = size;
         let is_filled = !batch.has_room(size, options.batch_bytes);
-        let is_news = if is_new { !was_full } else { is_filled && self.queue.len() == 1 };
-        (index, is_news)
+        let is_ready_sooner = if is_new { !was_full } else { is_filled && self.queue.len() == 1 };
+        (index, is_ready_sooner)
     }
 
     fn open(&mut self, now: Instant, options: &ProducerOptions) {
@@ -147,7 +147,7 @@ impl<T: Default> PartitionQueue<T> {
             ticket: T::default(),
             charged_bytes: 0,
             last_bytes: 0,
-            is_hurried: false,
+            skips_linger: false,
             opened: now,
             deadline: now.plus_ms(options.delivery_timeout_ms),
             stamp: None,
@@ -158,15 +158,16 @@ impl<T: Default> PartitionQueue<T> {
 }
 
 impl<T: Default> PartitionQueue<T> {
-    /// Puts a batch that is too large for its broker back as two parts of a family, this one or that of which it is a part
-    /// already; the ticket of a new family, and how many records that has. None where it cannot be split any further.
+    /// Splits a batch that the broker found too large, and requeues both halves. They join its family if it is already
+    /// a part, or else start `family`, whose ticket and record count are returned. `None` if it cannot be split
+    /// further.
     pub fn split(&mut self, serial: u64, level: i32, family: u64) -> Option<Option<(T, i32)>> {
         let is_it = |batch: &Batch<T>| batch.serial == serial && batch.count > 1 && batch.span > 1;
         let at = self.in_flight.iter().position(is_it)?;
         let Content::Built(bytes) = &self.in_flight[at].content else { return None };
         let [first, second] = record::halve(bytes, level).ok()?;
         let mut whole = self.in_flight.remove(at);
-        let founded = whole.part_of.is_none().then(|| (std::mem::take(&mut whole.ticket), whole.count));
+        let new_family = whole.part_of.is_none().then(|| (std::mem::take(&mut whole.ticket), whole.count));
         let (family, begin) = whole.part_of.unwrap_or((family, 0));
         let (count, span, charged_bytes) = (whole.count / 2, whole.span / 2, whole.charged_bytes / 2);
         let follows = |stamp: Stamp| match stamp.sequence {
@@ -187,22 +188,22 @@ impl<T: Default> PartitionQueue<T> {
         let (content, part_of) = (Content::Built(first), Some((family, begin)));
         self.wait(Batch { span, content, count, part_of, charged_bytes, ..whole });
         self.wait(rest);
-        Some(founded)
+        Some(new_family)
     }
 }
 
 impl<T> PartitionQueue<T> {
-    /// Whether another record like the last one goes into the batch that fills, so that no new one is needed.
+    /// Whether a record of this size fits into the open batch, if there is one.
     pub fn takes_another(&self, size: usize, options: &ProducerOptions) -> bool {
         self.queue.back().is_none_or(|batch| batch.has_room(size, options.batch_bytes))
     }
 
-    /// What is kept of the batch to which a record was just added.
+    /// The ticket of the batch that a record was just appended to.
     pub fn last_ticket(&mut self) -> &mut T {
         &mut self.queue.back_mut().expect("a record was just added").ticket
     }
 
-    /// Whether the first batch has all that it will hold.
+    /// Whether the first batch will take no more records.
     fn is_full(&self, options: &ProducerOptions) -> bool {
         let is_filled = |batch: &Batch<T>| !batch.has_room(batch.last_bytes, options.batch_bytes);
         self.queue.len() > 1 || self.queue.front().is_some_and(is_filled)
@@ -212,7 +213,7 @@ impl<T> PartitionQueue<T> {
         self.queue.drain(..).chain(self.in_flight.drain(..)).collect()
     }
 
-    /// Takes what was never sent.
+    /// Removes the batches that were never sent.
     pub fn take_unsent(&mut self) -> Vec<Batch<T>> {
         let all = std::mem::take(&mut self.queue);
         let (sent, unsent): (VecDeque<_>, VecDeque<_>) = all.into_iter().partition(|batch| batch.stamp.is_some());
@@ -220,37 +221,37 @@ impl<T> PartitionQueue<T> {
         unsent.into()
     }
 
-    /// Batches that wait and those under way.
+    /// The queued and in-flight batches.
     pub fn batches(&self) -> impl Iterator<Item = &Batch<T>> {
         self.queue.iter().chain(&self.in_flight)
     }
 
-    /// Batches that wait.
+    /// The number of queued batches.
     pub fn waiting(&self) -> usize {
         self.queue.len()
     }
 
-    /// Whether its broker takes nothing: what could have gone has waited for `partitioner.availability.timeout.ms`.
+    /// Whether the broker seems unavailable: a ready batch has waited for `partitioner.availability.timeout.ms`.
     pub fn is_stuck(&self, now: Instant, options: &ProducerOptions) -> bool {
         let wait_ms = options.linger_ms.saturating_add(options.availability_timeout_ms);
         let waits = |front: &Batch<T>| front.opened.plus_ms(wait_ms) < now;
         options.availability_timeout_ms > 0 && self.queue.front().is_some_and(waits)
     }
 
-    /// Lets what waits go without waiting for company.
+    /// Makes the queued batches ready without lingering.
     pub fn skip_linger(&mut self) {
-        self.queue.iter_mut().for_each(|batch| batch.is_hurried = true);
+        self.queue.iter_mut().for_each(|batch| batch.skips_linger = true);
     }
 
-    /// Whether a batch may leave now. What was sent before goes first and alone; what was not needs an identity.
+    /// Whether a batch can be sent now. Retries go first and one at a time; a new batch needs a producer id.
     pub fn is_due(&self, now: Instant, may_stamp: bool, options: &ProducerOptions) -> bool {
         let Some(front) = self.queue.front() else { return false };
         let is_alone = front.failed > 0 || front.stamp.is_some() || self.in_flight.iter().any(|batch| batch.failed > 0);
-        // Brokers know the last few batches of a producer. One without an answer may be asked for again when its leader
-        // is gone, so none may be too far ahead of it, whatever became of those between.
+        // Brokers remember only a producer's last few batches. An unacknowledged one may be retried after a leader
+        // change, so no batch may be too far ahead of it, whatever became of those in between.
         let oldest = self.in_flight.iter().map(|batch| batch.serial).min().unwrap_or(front.serial);
-        // Of a producer that is new to it a broker takes any sequence: were the first batch refused, the second would be
-        // stored and the first be out of order for ever, so that both had to go again under a new epoch.
+        // A broker accepts any sequence from a producer that it does not know. If the first batch failed and the second
+        // were stored, the first would be out of order forever, and both would have to be resent in a new epoch.
         let in_flight_max = if self.is_known || self.next_sequence == 0 { IN_FLIGHT_MAX } else { 1 };
         if now < front.not_before
             || (front.serial / SPAN).saturating_sub(oldest / SPAN) >= in_flight_max
@@ -259,10 +260,10 @@ impl<T> PartitionQueue<T> {
         {
             return false;
         }
-        front.is_hurried || self.is_full(options) || front.opened.plus_ms(options.linger_ms) <= now
+        front.skips_linger || self.is_full(options) || front.opened.plus_ms(options.linger_ms) <= now
     }
 
-    /// Takes the first batch under way where it is no larger than `room`: its serial and its bytes.
+    /// Moves the first batch in flight if it fits in `room`. Returns its serial and its bytes.
     pub fn take(
         &mut self,
         now: Instant,
@@ -297,7 +298,7 @@ impl<T> PartitionQueue<T> {
         Some((serial, bytes))
     }
 
-    /// The broker has a batch.
+    /// Removes a batch that the broker has stored.
     pub fn stored(&mut self, serial: u64) -> Option<Batch<T>> {
         self.is_known = true;
         let batch = self.finish(serial)?;
@@ -307,7 +308,7 @@ impl<T> PartitionQueue<T> {
         Some(batch)
     }
 
-    /// A batch has its final answer.
+    /// Removes an in-flight batch whose result is final.
     pub fn finish(&mut self, serial: u64) -> Option<Batch<T>> {
         let at = self.in_flight.iter().position(|batch| batch.serial == serial)?;
         Some(self.in_flight.remove(at))
@@ -317,17 +318,17 @@ impl<T> PartitionQueue<T> {
         self.in_flight.iter().any(|batch| batch.serial == serial)
     }
 
-    /// Until when a batch under way may take; never ends for one that is not.
+    /// The delivery deadline of an in-flight batch; never for any other.
     pub fn deadline(&self, serial: u64) -> Instant {
         self.in_flight.iter().find(|batch| batch.serial == serial).map_or(Instant(u64::MAX), |batch| batch.deadline)
     }
 
-    /// How often a batch under way has failed before.
+    /// How often an in-flight batch has failed before.
     pub fn failed(&self, serial: u64) -> u32 {
         self.in_flight.iter().find(|batch| batch.serial == serial).map_or(0, |batch| batch.failed)
     }
 
-    /// A batch goes again, under its stamp: how many records that are.
+    /// Requeues a batch for a retry with the same stamp. Returns its record count.
     pub fn put_back(&mut self, serial: u64, not_before: Instant) -> u64 {
         let Some(mut batch) = self.finish(serial) else { return 0 };
         let count = u64::from(batch.count.unsigned_abs());
@@ -337,15 +338,16 @@ impl<T> PartitionQueue<T> {
         count
     }
 
-    /// Puts a batch where its turn is: what was sent before goes first.
+    /// Inserts a batch in sending order: retries come first.
     fn wait(&mut self, batch: Batch<T>) {
         let turn = |batch: &Batch<T>| (batch.stamp.is_none(), batch.serial);
         let at = self.queue.iter().position(|waiting| turn(&batch) < turn(waiting)).unwrap_or(self.queue.len());
         self.queue.insert(at, batch);
     }
 
-    /// A batch that waits is not known under its stamp. It goes again under another, behind those whose answer is still
-    /// open: they may be stored all the same where what came before them is deleted, and must not be stored twice.
+    /// Clears the stamp of a queued batch that the broker did not store. It is resent with a new one, after the batches
+    /// with unknown outcomes: those may be stored even so, if the records before them were deleted, and must not be
+    /// duplicated.
     pub fn clear_stamp(&mut self, serial: u64) {
         let Some(at) = self.queue.iter().position(|batch| batch.serial == serial) else { return };
         let batch = Batch { stamp: None, ..self.queue.remove(at).expect("it is there") };
@@ -356,7 +358,7 @@ impl<T> PartitionQueue<T> {
         match code {
             ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Verdict::Stored,
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::UNKNOWN_PRODUCER_ID => {
-                // Where one before it is still open, that one is the gap.
+                // If an earlier batch is still outstanding, that one is the gap.
                 let is_earlier = |batch: &Batch<T>| batch.serial < serial && batch.stamp.is_some();
                 if self.queue.iter().any(is_earlier) || self.in_flight.iter().any(is_earlier) {
                     Verdict::Again
@@ -387,23 +389,23 @@ impl<T> PartitionQueue<T> {
         }
     }
 
-    /// No batch may be stored that is not known to be.
+    /// Whether no batch has an unknown outcome.
     pub fn is_certain(&self) -> bool {
         self.in_flight.is_empty() && self.queue.iter().all(|batch| batch.stamp.is_none())
     }
 
-    /// Under a new epoch, sequences begin anew.
+    /// Restarts the sequence numbers for a new epoch.
     pub fn restart_sequence(&mut self) {
         (self.next_sequence, self.stored_sequence) = (0, 0);
         self.is_known = false;
     }
 
-    /// Sequences of batches that are known not to be stored are used again.
+    /// Reuses the sequence numbers of batches that are known not to be stored.
     pub fn rewind_sequence(&mut self) {
         self.next_sequence = self.stored_sequence;
     }
 
-    /// Takes out what waits and has waited too long.
+    /// Removes the queued batches whose delivery timeout has expired.
     pub fn expired(&mut self, now: Instant) -> Vec<Batch<T>> {
         let mut late = Vec::new();
         while let Some(at) =
@@ -414,12 +416,12 @@ impl<T> PartitionQueue<T> {
         late
     }
 
-    /// Where the first batch that was sent before is, and the first that was not: of each kind it has the first deadline.
+    /// The indexes of the first retried batch and the first unsent one. Each has the earliest deadline of its kind.
     fn oldest(&self) -> [usize; 2] {
         [0, self.queue.partition_point(|batch| batch.stamp.is_some())]
     }
 
-    /// When time alone changes something here, after `now`.
+    /// The next linger, backoff or delivery deadline.
     pub fn next_wake(&self, now: Instant, linger_ms: u64) -> Option<Instant> {
         let front = self.queue.front()?;
         let turn = front.not_before.max(front.opened.plus_ms(linger_ms));

@@ -32,31 +32,32 @@ pub enum Partitioning {
     Custom(Arc<dyn Partitioner>),
 }
 
-/// Where records go that are not bound to a partition: to one until a batch of it is full, then to another.
+/// The sticky partitioner: sends records to one partition until a batch is full, then switches to another.
 #[derive(Debug, Default)]
 pub struct Sticky {
     partition: Option<PartitionIndex>,
-    /// What has gone there since it was chosen.
+    /// The bytes appended since the partition was chosen.
     bytes: usize,
 }
 
 impl Sticky {
-    /// Where the next record goes, unless another partition is to be chosen.
+    /// The partition for the next record, or `None` if another must be chosen.
     pub fn stay(
         &mut self,
         size: usize,
         batch_bytes: usize,
         has_room: impl Fn(PartitionIndex) -> bool,
     ) -> Option<PartitionIndex> {
-        // Only a batch that has begun to fill is left when it is full, so that no partition gets more than the others.
+        // After a batch's worth of bytes, stay only to fill a started batch, so that no partition gets more than the
+        // others.
         let stays = |at: &PartitionIndex| self.bytes < batch_bytes || self.bytes < 2 * batch_bytes && has_room(*at);
         let partition = self.partition.filter(stays)?;
         self.bytes += size;
         Some(partition)
     }
 
-    /// Begins with a partition: the more likely, the fewer batches wait in it. `None` stands for one that is not to be
-    /// chosen; where that is said of all, any of them is.
+    /// Switches to a random partition, preferring those with fewer queued batches. `None` marks an unavailable one. If
+    /// all are unavailable, any is chosen.
     pub fn leave(&mut self, size: usize, waiting: &[Option<usize>], rng: &mut Rng) -> PartitionIndex {
         let longest = waiting.iter().flatten().max();
         let weight = |length: &Option<usize>| match (longest, length) {
@@ -114,7 +115,7 @@ mod tests {
 
     #[test]
     fn hashes_are_those_of_kafka() {
-        // Values that Kafka's documentation of its tests gives for its own hash.
+        // The expected values are from Kafka's tests of its hash.
         for (key, hash) in [("21", -973_932_308), ("foobar", -790_332_482), ("a-little-bit-long-string", -985_981_536)]
         {
             assert_eq!(murmur2(key.as_bytes()).cast_signed(), hash, "{key}");
@@ -122,8 +123,9 @@ mod tests {
         assert!((0..7).contains(&of_key(b"key", 7).0));
     }
 
-    /// The same walk over a million keys with Kafka 4.3.1's `BuiltInPartitioner.partitionForKey` ended in this number:
-    /// lengths below 41 and bytes by chance, partitions of 1, 2, 7, 16, 1000 and 100000 in turn, hashed by FNV-1a.
+    /// The expected hash is from Kafka 4.3.1's `BuiltInPartitioner.partitionForKey` on the same million keys: random
+    /// bytes with lengths below 41, partition counts of 1, 2, 7, 16, 1000 and 100000 in turn, and results hashed with
+    /// FNV-1a.
     #[test]
     fn a_million_keys_go_where_the_java_client_sends_them() {
         let (mut rng, mut hash) = (Rng::new(480), 0xcbf2_9ce4_8422_2325_u64);
@@ -137,12 +139,12 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_left_when_a_batch_of_it_is_full() {
+    fn the_sticky_partition_changes_when_a_batch_is_full() {
         let (mut sticky, mut rng) = (Sticky::default(), Rng::new(3));
         assert_eq!(sticky.stay(40, 100, |_| true), None);
         let first = sticky.leave(40, &[Some(0); 8], &mut rng);
         assert_eq!([sticky.stay(40, 100, |_| true), sticky.stay(40, 100, |_| true)], [Some(first); 2]);
-        // 120 bytes of 100: it goes on only with a batch that has begun.
+        // At 120 of 100 bytes, it stays only for a started batch.
         assert_eq!(sticky.stay(40, 100, |_| true), Some(first));
         assert_eq!(sticky.stay(40, 100, |_| false), None);
     }

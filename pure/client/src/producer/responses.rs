@@ -12,17 +12,17 @@ use types::{ErrorCode, Now, Offset, Timestamp};
 use wire::Response;
 
 impl<T: Default> Producer<T> {
-    pub(super) fn answered(&mut self, now: Now) {
+    pub(super) fn handle_responses(&mut self, now: Now) {
         for (call, result) in self.cluster.take_answers() {
             let before = self.identity;
             let context = Context { now: now.at, cluster: &mut self.cluster, identity: &mut self.identity };
-            if self.transaction.as_mut().is_some_and(|transaction| transaction.answered(context, call, &result)) {
+            if self.transaction.as_mut().is_some_and(|transaction| transaction.on_response(context, call, &result)) {
                 if self.identity.pair() != before.pair() {
                     self.topics.queues_mut().for_each(PartitionQueue::restart_sequence);
                 } else if self.identity != before {
                     self.topics.queues_mut().for_each(PartitionQueue::rewind_sequence);
                 }
-            } else if self.identity == Identity::Asked(call) {
+            } else if self.identity == Identity::Requested(call) {
                 self.on_producer_id(now, &result);
             } else if let Some(request) = self.requests.remove(&call) {
                 self.on_produce_response(now, request.batches, result);
@@ -35,15 +35,16 @@ impl<T: Default> Producer<T> {
         match result {
             Ok(Response::Produce(response)) => {
                 for topic in &response.responses {
-                    for answer in &topic.partition_responses {
+                    for partition_response in &topic.partition_responses {
                         let is_topic = |sent: &InFlightBatch| match topic.name.is_empty() {
                             true => sent.topic == topic.topic_id,
                             false => self.topics.states[sent.queue_id.0].name == topic.name,
                         };
-                        let is_asked = |sent: &InFlightBatch| sent.queue_id.1.0 == answer.index && is_topic(sent);
-                        if let Some(at) = open.iter().position(is_asked) {
+                        let is_match =
+                            |sent: &InFlightBatch| sent.queue_id.1.0 == partition_response.index && is_topic(sent);
+                        if let Some(at) = open.iter().position(is_match) {
                             let InFlightBatch { queue_id, serial, .. } = open.remove(at);
-                            self.on_partition_response(now, queue_id, serial, answer);
+                            self.on_partition_response(now, queue_id, serial, partition_response);
                         }
                     }
                 }
@@ -86,7 +87,7 @@ impl<T: Default> Producer<T> {
         }
     }
 
-    /// Sends a batch once more, unless that was done as often as `retries` allows: then it has failed with this code.
+    /// Requeues a batch, or fails it with `code` if `retries` is exhausted.
     fn retry(&mut self, now: Now, queue_id: QueueId, serial: u64, code: ErrorCode) {
         let Some(queue) = self.topics.queue(queue_id).filter(|queue| queue.is_in_flight(serial)) else { return };
         if queue.failed(serial) >= self.options.cluster.retries_max {
@@ -107,37 +108,38 @@ impl<T: Default> Producer<T> {
         now: Now,
         queue_id: QueueId,
         serial: u64,
-        answer: &wire::produce_response::PartitionProduceResponse,
+        result: &wire::produce_response::PartitionProduceResponse,
     ) {
-        // Nobody waits any more for what was given up.
+        // Ignore the response for a batch that has already failed.
         let Some(queue) = self.topics.queue(queue_id).filter(|queue| queue.is_in_flight(serial)) else { return };
-        // The number of this splitting, of which there is one at a time.
+        // The split count serves as a unique id, since batches are split one at a time.
         let number = self.metrics.batches_split;
-        if answer.error_code == ErrorCode::MESSAGE_TOO_LARGE
-            && let Some(founded) = queue.split(serial, self.options.codec.1, number)
+        if result.error_code == ErrorCode::MESSAGE_TOO_LARGE
+            && let Some(new_family) = queue.split(serial, self.options.codec.1, number)
         {
-            let split = founded.map(|(ticket, count)| SplitBatch { ticket, count, left: count, results: Vec::new() });
+            let split =
+                new_family.map(|(ticket, count)| SplitBatch { ticket, count, left: count, results: Vec::new() });
             self.split_batches.extend(split.map(|split| (number, split)));
             self.metrics.batches_split += 1;
             self.topics.active.insert(queue_id);
             return;
         }
-        match queue.verdict(serial, answer.error_code) {
+        match queue.verdict(serial, result.error_code) {
             Verdict::Stored => {
-                let offset = Some(Offset(answer.base_offset)).filter(|offset| offset.0 >= 0);
-                let append_time = Some(Timestamp(answer.log_append_time_ms)).filter(|time| time.0 >= 0);
+                let offset = Some(Offset(result.base_offset)).filter(|offset| offset.0 >= 0);
+                let append_time = Some(Timestamp(result.log_append_time_ms)).filter(|time| time.0 >= 0);
                 if let Some(batch) = queue.stored(serial) {
                     self.deliver(batch, Ok(RecordLocation { partition: queue_id.1, offset, append_time }));
                 }
             }
             Verdict::Again => {
                 self.cluster.refresh_soon(now.at);
-                self.retry(now, queue_id, serial, answer.error_code);
+                self.retry(now, queue_id, serial, result.error_code);
             }
-            // In a transaction there is no saying what belongs to it: it cannot be committed.
+            // In a transaction its contents would be uncertain, so it must fail instead.
             Verdict::OutOfOrder if self.transaction.is_none() => {
                 self.spend_identity();
-                self.retry(now, queue_id, serial, answer.error_code);
+                self.retry(now, queue_id, serial, result.error_code);
                 if let Some(queue) = self.topics.queue(queue_id) {
                     queue.clear_stamp(serial);
                 }
@@ -145,8 +147,8 @@ impl<T: Default> Producer<T> {
             Verdict::OutOfOrder | Verdict::Refused => {
                 if let Some(batch) = queue.finish(serial) {
                     self.spend_identity();
-                    let message = answer.error_message.as_ref().map(ToString::to_string);
-                    self.deliver(batch, Err(SendError::Refused { code: answer.error_code, message }));
+                    let message = result.error_message.as_ref().map(ToString::to_string);
+                    self.deliver(batch, Err(SendError::Refused { code: result.error_code, message }));
                 }
             }
         }

@@ -12,10 +12,10 @@ use types::{Instant, NodeId, Now, ProducerEpoch, ProducerId, TopicId};
 use wire::produce_request::{PartitionProduceData, TopicProduceData};
 use wire::{ProduceRequest, Records};
 
-/// The first version of Produce whose brokers know zstd (KIP-110).
+/// The first Produce version that supports zstd (KIP-110).
 const PRODUCE_ZSTD_MIN: i16 = 7;
 
-/// A batch of a request: where it belongs, and the id its topic had when it was sent.
+/// A batch in a request: its queue, and its topic's id when it was sent.
 #[derive(Clone, Debug)]
 pub(super) struct InFlightBatch {
     pub(super) queue_id: QueueId,
@@ -23,11 +23,11 @@ pub(super) struct InFlightBatch {
     pub(super) serial: u64,
 }
 
-/// A request under way.
+/// A Produce request in flight.
 #[derive(Debug)]
 pub(super) struct InFlightRequest {
     pub(super) batches: Vec<InFlightBatch>,
-    /// When the first of its batches has waited for `delivery.timeout.ms`.
+    /// When `delivery.timeout.ms` expires for the earliest of its batches.
     pub(super) deadline: Instant,
 }
 
@@ -42,7 +42,7 @@ impl<T: Default> Producer<T> {
         let stamp = match self.identity {
             Identity::Disabled => Some(None),
             Identity::Known(id, epoch) => Some(Some((id, epoch))),
-            Identity::Wanted | Identity::Asked(_) | Identity::Spent(..) => None,
+            Identity::Wanted | Identity::Requested(_) | Identity::Spent(..) => None,
         };
         let mut by_leader: BTreeMap<NodeId, Vec<QueueId>> = BTreeMap::new();
         let states = &self.topics.states;
@@ -77,7 +77,7 @@ impl<T: Default> Producer<T> {
         mut due: Vec<QueueId>,
         identity: Option<(ProducerId, ProducerEpoch)>,
     ) {
-        // Whose turn comes first changes, so that a full request does not always leave out the same partitions.
+        // Start at a random partition, so that a full request does not always omit the same ones.
         let first = usize::try_from(self.cluster.rng.below(due.len() as u64)).unwrap_or(0);
         due.rotate_left(first);
         let mut topics: BTreeMap<usize, TopicProduceData> = BTreeMap::new();
@@ -87,7 +87,7 @@ impl<T: Default> Producer<T> {
             let first = state.queue(queue_id.1).take(now.at, identity, room, &mut self.metrics);
             let Some((serial, batch)) = first else { continue };
             deadline = deadline.min(state.queue(queue_id.1).deadline(serial));
-            // The first batch goes whatever its size; the broker has its own limit.
+            // The first batch is sent whatever its size; the broker enforces its own limit.
             room = room.min(self.options.request_bytes_max).saturating_sub(batch.len());
             let topic_id = self.cluster.topic(&state.name).map_or(TopicId::ZERO, |known| known.id);
             let topic = topics.entry(queue_id.0).or_insert_with(|| TopicProduceData {

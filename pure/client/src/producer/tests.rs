@@ -18,13 +18,13 @@ use wire::*;
 const TOPIC: Text = Text::from_static("a");
 const ID: TopicId = types::Uuid([7; 16]);
 
-/// What is to come of the next request of a kind.
+/// The scripted outcome of the next request of an API.
 #[derive(Clone, Copy, Debug)]
 enum Fate {
     Code(ErrorCode),
-    /// It is done, but the answer is lost with the connection.
+    /// It takes effect, but the connection closes before the response.
     Lost,
-    /// It is never answered.
+    /// It gets no response.
     Ignored,
 }
 
@@ -36,11 +36,11 @@ struct Fake {
     level: i16,
     epoch: i16,
     fates: VecDeque<(String, Fate)>,
-    /// Before Kafka 2.5: it gives a producer no other epoch.
+    /// A broker before Kafka 2.5, which cannot bump a producer's epoch.
     is_old: bool,
-    /// Records that a partition takes at once.
-    most: i32,
-    /// What each partition has: the values' numbers.
+    /// The most records that a batch may have.
+    batch_records_max: i32,
+    /// The numbers of the records stored in each partition.
     logs: [Vec<u64>; 2],
     numbers: u64,
     seen: String,
@@ -56,7 +56,7 @@ impl Fake {
             epoch: -1,
             fates: VecDeque::new(),
             is_old: false,
-            most: i32::MAX,
+            batch_records_max: i32::MAX,
             logs: [Vec::new(), Vec::new()],
             numbers: 0,
             seen: String::new(),
@@ -71,11 +71,11 @@ impl Fake {
         Now { at: Instant(self.now * 1000), wall: Timestamp(1_000_000) }
     }
 
-    fn say(&mut self, words: std::fmt::Arguments<'_>) {
+    fn print(&mut self, words: std::fmt::Arguments<'_>) {
         writeln!(self.seen, "{words}").expect("a String takes every write");
     }
 
-    /// Time goes on until the engine has nothing to do.
+    /// Advances time, serving the engine's requests.
     fn pass(&mut self, ms: u64) {
         let end = self.now + ms;
         while self.now < end {
@@ -87,13 +87,15 @@ impl Fake {
         while let Some(delivery) = self.engine.poll_delivery() {
             for (index, number) in (0..delivery.count).zip(&delivery.ticket) {
                 match delivery.result(index) {
-                    Ok(place) => self.say(format_args!("  [{number}] is at {}@{:?}", place.partition, place.offset)),
-                    Err(error) => self.say(format_args!("  [{number}] failed: {}", short(&error))),
+                    Ok(location) => {
+                        self.print(format_args!("  [{number}] is at {}@{:?}", location.partition, location.offset))
+                    }
+                    Err(error) => self.print(format_args!("  [{number}] failed: {}", short(&error))),
                 }
             }
         }
         while let Some((number, result)) = self.engine.poll_offsets() {
-            self.say(format_args!("  offsets {number}: {}", told(&result)));
+            self.print(format_args!("  offsets {number}: {}", summary(&result)));
         }
     }
 
@@ -117,7 +119,7 @@ impl Fake {
         let at = self.fates.iter().position(|(kind, _)| *kind == name);
         let fate = at.and_then(|at| self.fates.remove(at)).map(|(_, fate)| fate);
         let code = if let Some(Fate::Code(code)) = fate { code } else { ErrorCode::NONE };
-        let response = self.answer(request, version, code);
+        let response = self.respond(request, version, code);
         match fate {
             Some(Fate::Lost) => self.engine.handle(self.now(), Event::Closed(link)),
             Some(Fate::Ignored) => {}
@@ -128,28 +130,34 @@ impl Fake {
         }
     }
 
-    fn answer(&mut self, request: Request, version: i16, error_code: ErrorCode) -> Response {
-        let sad = if error_code.is_ok() { String::new() } else { format!(" -> {error_code:?}") };
+    fn respond(&mut self, request: Request, version: i16, error_code: ErrorCode) -> Response {
+        let error_suffix = if error_code.is_ok() { String::new() } else { format!(" -> {error_code:?}") };
         match request {
             Request::ApiVersions(_) => self.versions(),
             Request::Metadata(_) => metadata(),
-            Request::FindCoordinator(asked) => {
-                let key = asked.coordinator_keys.first().cloned().unwrap_or(asked.key);
-                self.say(format_args!("find {key} of kind {}{sad}", asked.key_type));
+            Request::FindCoordinator(body) => {
+                let key = body.coordinator_keys.first().cloned().unwrap_or(body.key);
+                self.print(format_args!("find {key} of kind {}{error_suffix}", body.key_type));
                 let found = Coordinator { key, node_id: 1, error_code, ..Default::default() };
                 FindCoordinatorResponse { coordinators: vec![found], ..Default::default() }.into()
             }
-            Request::InitProducerId(asked) => {
+            Request::InitProducerId(body) => {
                 self.epoch += i16::from(error_code.is_ok());
-                let of = asked.transactional_id.unwrap_or("nobody".into());
-                self.say(format_args!("identify {of} {}/{} v{version}{sad}", asked.producer_id, asked.producer_epoch));
+                let of = body.transactional_id.unwrap_or("nobody".into());
+                self.print(format_args!(
+                    "identify {of} {}/{} v{version}{error_suffix}",
+                    body.producer_id, body.producer_epoch
+                ));
                 InitProducerIdResponse { error_code, producer_id: 9, producer_epoch: self.epoch, ..Default::default() }
                     .into()
             }
-            Request::AddPartitionsToTxn(asked) => {
-                let topics = asked.v3_and_below_topics;
+            Request::AddPartitionsToTxn(body) => {
+                let topics = body.v3_and_below_topics;
                 let names: Vec<_> = topics.iter().flat_map(|topic| &topic.partitions).collect();
-                self.say(format_args!("add {names:?} in {} v{version}{sad}", asked.v3_and_below_producer_epoch));
+                self.print(format_args!(
+                    "add {names:?} in {} v{version}{error_suffix}",
+                    body.v3_and_below_producer_epoch
+                ));
                 let one = |index: &i32| AddPartitionsToTxnPartitionResult {
                     partition_index: *index,
                     partition_error_code: error_code.0,
@@ -167,13 +175,18 @@ impl Fake {
                 }
                 .into()
             }
-            Request::AddOffsetsToTxn(asked) => {
-                self.say(format_args!("add group {} in {} v{version}{sad}", asked.group_id, asked.producer_epoch));
+            Request::AddOffsetsToTxn(body) => {
+                self.print(format_args!(
+                    "add group {} in {} v{version}{error_suffix}",
+                    body.group_id, body.producer_epoch
+                ));
                 AddOffsetsToTxnResponse { error_code, ..Default::default() }.into()
             }
-            Request::TxnOffsetCommit(asked) => {
-                let (group, member, generation) = (&asked.group_id, &asked.member_id, asked.generation_id);
-                self.say(format_args!("commit offsets of {group}, {member} of {generation} v{version}{sad}"));
+            Request::TxnOffsetCommit(body) => {
+                let (group, member, generation) = (&body.group_id, &body.member_id, body.generation_id);
+                self.print(format_args!(
+                    "commit offsets of {group}, {member} of {generation} v{version}{error_suffix}"
+                ));
                 let one = |one: &txn_offset_commit_request::TxnOffsetCommitRequestPartition| {
                     TxnOffsetCommitResponsePartition {
                         partition_index: one.partition_index,
@@ -185,44 +198,48 @@ impl Fake {
                     let partitions = topic.partitions.iter().map(one).collect();
                     TxnOffsetCommitResponseTopic { name: topic.name.clone(), partitions, ..Default::default() }
                 };
-                TxnOffsetCommitResponse { topics: asked.topics.iter().map(topic).collect(), ..Default::default() }
-                    .into()
+                TxnOffsetCommitResponse { topics: body.topics.iter().map(topic).collect(), ..Default::default() }.into()
             }
-            Request::EndTxn(asked) => {
-                let ending = if asked.committed { "commit" } else { "abort" };
-                self.say(format_args!("{ending} {}/{} v{version}{sad}", asked.producer_id, asked.producer_epoch));
+            Request::EndTxn(body) => {
+                let ending = if body.committed { "commit" } else { "abort" };
+                self.print(format_args!(
+                    "{ending} {}/{} v{version}{error_suffix}",
+                    body.producer_id, body.producer_epoch
+                ));
                 if version >= 5 && error_code.is_ok() {
-                    // One that comes again finds the epoch that it has made.
-                    self.epoch = asked.producer_epoch + 1;
+                    // A retry gets the same new epoch.
+                    self.epoch = body.producer_epoch + 1;
                 }
                 EndTxnResponse { error_code, producer_id: 9, producer_epoch: self.epoch, ..Default::default() }.into()
             }
-            Request::Produce(asked) => self.produce(&asked, version, error_code),
+            Request::Produce(body) => self.produce(&body, version, error_code),
             other => panic!("nobody asks this: {other:?}"),
         }
     }
 
-    fn produce(&mut self, asked: &ProduceRequest, version: i16, error_code: ErrorCode) -> Response {
-        let of = asked.transactional_id.clone().unwrap_or("nobody".into());
+    fn produce(&mut self, body: &ProduceRequest, version: i16, error_code: ErrorCode) -> Response {
+        let of = body.transactional_id.clone().unwrap_or("nobody".into());
         let mut responses = Vec::new();
-        for topic in &asked.topic_data {
+        for topic in &body.topic_data {
             for partition in &topic.partition_data {
                 let Some(Records::Bytes(batch)) = &partition.records else { panic!("there are records") };
                 let header = record::Header::parse(batch).expect("it is a batch");
                 assert!(record::crc_matches(batch), "a batch is whole");
-                assert_eq!(header.attributes.is_transactional(), asked.transactional_id.is_some());
+                assert_eq!(header.attributes.is_transactional(), body.transactional_id.is_some());
                 let mut numbers = Vec::new();
                 let mut records = record::records(batch, 1 << 20).expect("it has records");
                 while let Some(record) = records.next_record().expect("they are whole") {
                     let text = std::str::from_utf8(record.value.expect("a value")).expect("a text");
                     numbers.push(text.trim_end_matches('.').parse::<u64>().expect("a number"));
                 }
-                let is_large = header.record_count > self.most;
+                let is_large = header.record_count > self.batch_records_max;
                 let error_code = if is_large { ErrorCode::MESSAGE_TOO_LARGE } else { error_code };
-                let sad = if error_code.is_ok() { String::new() } else { format!(" -> {error_code:?}") };
+                let error_suffix = if error_code.is_ok() { String::new() } else { format!(" -> {error_code:?}") };
                 let (epoch, sequence) = (header.producer_epoch.0, header.base_sequence.0);
                 let index = partition.index;
-                self.say(format_args!("produce {of} {numbers:?} to {index} as {epoch}#{sequence} v{version}{sad}"));
+                self.print(format_args!(
+                    "produce {of} {numbers:?} to {index} as {epoch}#{sequence} v{version}{error_suffix}"
+                ));
                 let log = &mut self.logs[usize::try_from(index).expect("a partition")];
                 let base_offset = i64::try_from(log.len()).expect("few");
                 if error_code.is_ok() {
@@ -277,7 +294,9 @@ impl Fake {
         let record = ProducerRecord::new(TOPIC, format!("{number}...")).partition(partition);
         match self.engine.send(self.now(), &record) {
             Ok(taken) => taken.ticket.push(number),
-            Err(EnqueueError::Refused(error)) => return self.say(format_args!("  it is not taken: {}", short(&error))),
+            Err(EnqueueError::Refused(error)) => {
+                return self.print(format_args!("  it is not taken: {}", short(&error)));
+            }
             Err(error) => panic!("it is not taken: {error:?}"),
         }
         self.numbers += 1;
@@ -287,11 +306,11 @@ impl Fake {
         let group = GroupMetadata { group_id: "g".into(), generation: 3, member_id: "m".into(), instance_id: None };
         let offsets = BTreeMap::from([((TOPIC, PartitionIndex(0)), Offset(5).into())]);
         if let Err(error) = self.engine.send_offsets(self.now(), offsets, group) {
-            self.say(format_args!("  offsets: {}", told::<()>(&Err(error))));
+            self.print(format_args!("  offsets: {}", summary::<()>(&Err(error))));
         }
     }
 
-    /// Does one thing of a script.
+    /// Runs one command of a script.
     fn act(&mut self, command: &str) {
         let words: Vec<&str> = command.split_whitespace().collect();
         let number = |at: usize| words.get(at).and_then(|word| word.parse().ok()).expect("a number");
@@ -299,17 +318,17 @@ impl Fake {
             "init" => self.until_done("init", |engine, now| engine.init_transactions(now)),
             "commit" => self.until_done("commit", |engine, now| engine.end_transaction(now, Ending::Commit)),
             "abort" => self.until_done("abort", |engine, now| engine.end_transaction(now, Ending::Abort)),
-            // Begins to commit and asks no more about it.
+            // Starts a commit without waiting for it.
             "leave" => assert!(self.engine.end_transaction(self.now(), Ending::Commit).is_pending()),
             "begin" => match self.engine.begin_transaction() {
                 Ok(()) => {}
-                error => self.say(format_args!("  begin: {}", told(&error))),
+                error => self.print(format_args!("  begin: {}", summary(&error))),
             },
             "send" => self.send(number(1)),
             "offsets" => self.offsets(),
             "pass" => self.pass(number(1).unsigned_abs().into()),
             "level" => self.level = i16::try_from(number(1)).expect("small"),
-            "most" => self.most = number(1),
+            "most" => self.batch_records_max = number(1),
             "lose" => self.fates.push_back((words[1].to_owned(), Fate::Lost)),
             "ignore" => self.fates.push_back((words[1].to_owned(), Fate::Ignored)),
             "fail" => {
@@ -323,12 +342,12 @@ impl Fake {
     fn until_done(
         &mut self,
         name: &str,
-        ask: impl Fn(&mut Producer<Vec<u64>>, Now) -> Poll<Result<(), TransactionError>>,
+        poll: impl Fn(&mut Producer<Vec<u64>>, Now) -> Poll<Result<(), TransactionError>>,
     ) {
         for _ in 0..100 {
             let now = self.now();
-            if let Poll::Ready(done) = ask(&mut self.engine, now) {
-                return self.say(format_args!("  {name}: {}", told(&done)));
+            if let Poll::Ready(done) = poll(&mut self.engine, now) {
+                return self.print(format_args!("  {name}: {}", summary(&done)));
             }
             self.pass(100);
         }
@@ -336,14 +355,14 @@ impl Fake {
     }
 
     fn play(&mut self, script: &str) {
-        // The topic is known beforehand.
+        // Load the topic's metadata first.
         let _ = self.engine.partitions(self.now(), &TOPIC);
         self.pass(100);
         script.split(';').for_each(|command| self.act(command.trim()));
     }
 }
 
-fn told<T>(result: &Result<T, TransactionError>) -> String {
+fn summary<T>(result: &Result<T, TransactionError>) -> String {
     match result {
         Ok(_) => "ok".to_owned(),
         Err(error) => format!("{:?} {:?}", error.group, error.code),
@@ -353,7 +372,7 @@ fn told<T>(result: &Result<T, TransactionError>) -> String {
 fn short(error: &SendError) -> String {
     match error {
         SendError::Refused { code, .. } => format!("{code:?}"),
-        SendError::Transaction(error) => told::<()>(&Err(error.clone())),
+        SendError::Transaction(error) => summary::<()>(&Err(error.clone())),
         other => format!("{other:?}"),
     }
 }
@@ -388,7 +407,7 @@ fn check_with(mut fake: Fake, script: &str, expected: &str) {
 }
 
 #[test]
-fn version_1_adds_what_it_sends_to() {
+fn version_1_adds_partitions_and_groups_explicitly() {
     check(
         1,
         "init; begin; send 0; send 1; offsets; commit; begin; send 0; commit",
@@ -417,7 +436,7 @@ fn version_1_adds_what_it_sends_to() {
 }
 
 #[test]
-fn version_2_adds_by_sending() {
+fn version_2_adds_partitions_and_groups_implicitly() {
     check(
         2,
         "init; begin; send 0; send 1; offsets; commit; begin; send 0; commit",
@@ -443,7 +462,7 @@ fn version_2_adds_by_sending() {
 }
 
 #[test]
-fn what_is_empty_ends_without_a_question() {
+fn an_empty_transaction_ends_without_a_request() {
     check(
         2,
         "init; begin; commit; begin; abort; commit",
@@ -459,7 +478,7 @@ fn what_is_empty_ends_without_a_question() {
 }
 
 #[test]
-fn a_commit_that_nobody_awaits_goes_on() {
+fn a_commit_continues_without_being_awaited() {
     check(
         1,
         "init; begin; send 0; leave; pass 500; begin; send 0; leave; commit",
@@ -481,7 +500,7 @@ fn a_commit_that_nobody_awaits_goes_on() {
 }
 
 #[test]
-fn what_may_pass_is_asked_again() {
+fn retriable_errors_are_retried() {
     check(
         1,
         "init; begin; fail AddPartitionsToTxn 51; fail EndTxn 16; lose EndTxn; fail EndTxn 14; send 0; commit",
@@ -505,7 +524,7 @@ fn what_may_pass_is_asked_again() {
 }
 
 #[test]
-fn an_answer_that_is_lost_ends_in_the_same_epoch() {
+fn end_txn_is_retried_with_the_same_epoch_after_a_lost_response() {
     check(
         2,
         "init; begin; send 0; lose EndTxn; commit; begin; send 0; commit",
@@ -528,7 +547,7 @@ fn an_answer_that_is_lost_ends_in_the_same_epoch() {
 }
 
 #[test]
-fn what_was_refused_is_aborted_under_version_1() {
+fn a_rejected_record_requires_an_abort_in_version_1() {
     check(
         1,
         "init; begin; send 0; pass 50; fail Produce 87; send 0; send 1; commit; send 0; abort; begin; send 0; commit",
@@ -559,7 +578,7 @@ fn what_was_refused_is_aborted_under_version_1() {
 }
 
 #[test]
-fn what_was_refused_is_aborted_under_version_2() {
+fn a_rejected_record_requires_an_abort_in_version_2() {
     check(
         2,
         "init; begin; send 0; pass 50; fail Produce 120; send 0; commit; abort; begin; send 0; commit",
@@ -583,7 +602,7 @@ fn what_was_refused_is_aborted_under_version_2() {
 }
 
 #[test]
-fn an_abort_drops_what_was_not_sent() {
+fn an_abort_drops_unsent_records() {
     check(
         1,
         "init; begin; lose AddPartitionsToTxn; send 0; pass 20; abort; pass 20",
@@ -601,7 +620,7 @@ fn an_abort_drops_what_was_not_sent() {
 }
 
 #[test]
-fn what_may_not_have_begun_is_aborted_and_followed_by_another_epoch() {
+fn aborting_an_unconfirmed_transaction_bumps_the_epoch() {
     check(
         1,
         "init; begin; lose AddPartitionsToTxn; send 0; pass 20; fail EndTxn 48; abort; begin; send 0; commit",
@@ -625,7 +644,7 @@ fn what_may_not_have_begun_is_aborted_and_followed_by_another_epoch() {
 }
 
 #[test]
-fn before_kafka_2_5_what_was_refused_leaves_its_sequence_to_the_next() {
+fn before_kafka_2_5_a_rejected_batchs_sequence_is_reused() {
     let fake = Fake { is_old: true, ..Fake::transactional(1) };
     check_with(
         fake,
@@ -652,7 +671,7 @@ fn before_kafka_2_5_what_was_refused_leaves_its_sequence_to_the_next() {
 }
 
 #[test]
-fn before_kafka_2_5_nobody_goes_on_after_a_doubt() {
+fn before_kafka_2_5_an_unknown_outcome_is_fatal() {
     let fake = Fake { is_old: true, ..Fake::transactional(1) };
     check_with(
         fake,
@@ -676,7 +695,7 @@ fn before_kafka_2_5_nobody_goes_on_after_a_doubt() {
 }
 
 #[test]
-fn who_is_fenced_has_to_go() {
+fn a_fenced_producer_fails_every_call() {
     check(
         2,
         "init; begin; send 0; fail EndTxn 90; commit; abort; begin; send 0",
@@ -696,7 +715,7 @@ fn who_is_fenced_has_to_go() {
 }
 
 #[test]
-fn who_may_not_add_partitions_any_more_is_fenced() {
+fn an_invalid_epoch_in_add_partitions_fences_the_producer() {
     check(
         1,
         "init; begin; fail AddPartitionsToTxn 47; send 0; commit; abort",
@@ -712,9 +731,9 @@ fn who_may_not_add_partitions_any_more_is_fenced() {
     );
 }
 
-/// An epoch that a partition's leader refuses may be old: the coordinator knows.
+/// The producer's epoch may just be stale at the leader; only the coordinator can tell whether it is fenced.
 #[test]
-fn a_leader_fences_nobody() {
+fn an_invalid_epoch_from_a_leader_is_abortable() {
     check(
         1,
         "init; begin; fail Produce 47; send 0; commit; abort; begin; fail Produce 47; fail EndTxn 90; send 0; commit; abort",
@@ -740,7 +759,7 @@ fn a_leader_fences_nobody() {
 }
 
 #[test]
-fn who_may_not_use_an_id_is_told_so() {
+fn an_unauthorized_transactional_id_is_fatal() {
     check(
         1,
         "fail InitProducerId 53; init; begin",
@@ -754,7 +773,7 @@ fn who_may_not_use_an_id_is_told_so() {
 }
 
 #[test]
-fn what_is_under_way_is_given_up_when_its_time_is_over() {
+fn an_in_flight_batch_fails_at_its_delivery_timeout() {
     let options = ProducerOptions { delivery_timeout_ms: 1000, ..ProducerOptions::default() };
     check_with(
         Fake::new(0, options),
@@ -772,7 +791,7 @@ fn what_is_under_way_is_given_up_when_its_time_is_over() {
 }
 
 #[test]
-fn offsets_of_a_lost_member_abort() {
+fn offsets_of_an_unknown_member_require_an_abort() {
     check(
         2,
         "init; begin; fail TxnOffsetCommit 16; offsets; pass 500; fail TxnOffsetCommit 25; offsets; pass 50; commit; abort",
@@ -795,7 +814,7 @@ fn offsets_of_a_lost_member_abort() {
 }
 
 #[test]
-fn a_new_level_holds_from_the_next_transaction_on() {
+fn a_new_transaction_version_applies_from_the_next_transaction() {
     check(
         1,
         "init; begin; send 0; commit; level 2; lose Produce; begin; send 0; commit; begin; send 0; commit; begin; send 0; commit",
@@ -828,7 +847,7 @@ fn a_new_level_holds_from_the_next_transaction_on() {
 }
 
 #[test]
-fn calls_out_of_turn_change_nothing() {
+fn calls_in_the_wrong_state_change_nothing() {
     check(
         2,
         "begin; send 0; commit; init; send 0; begin; begin; init; send 0; commit",
@@ -856,7 +875,7 @@ fn check_idempotent(script: &str, expected: &str) {
 }
 
 #[test]
-fn what_is_too_large_goes_in_parts_with_its_sequences() {
+fn an_oversized_batch_is_split_and_keeps_its_sequences() {
     check_idempotent(
         "most 2; send 0; send 0; send 0; send 0; send 0; pass 50; send 0; pass 500",
         "
@@ -897,7 +916,7 @@ fn one_record_that_is_too_large_is_refused() {
 }
 
 #[test]
-fn a_gap_in_the_sequences_begins_a_new_epoch() {
+fn a_sequence_gap_starts_a_new_epoch() {
     check_idempotent(
         "send 0; pass 50; fail Produce 45; send 0; pass 500; fail Produce 59; send 0; pass 500",
         "
@@ -914,9 +933,9 @@ fn a_gap_in_the_sequences_begins_a_new_epoch() {
     );
 }
 
-/// The gap may be what was stored and is deleted by now: what follows it is asked for under its old sequence first.
+/// The gap may be stored records that were deleted since, so the next batch is first retried with its old sequence.
 #[test]
-fn what_follows_a_gap_is_not_stored_again() {
+fn the_batch_after_a_gap_is_not_duplicated() {
     check_idempotent(
         "send 0; pass 50; ignore Produce; ignore Produce; fail Produce 45; lose Produce; send 0; pass 8; send 0; pass 40000; send 0; pass 50",
         "
@@ -938,7 +957,7 @@ fn what_follows_a_gap_is_not_stored_again() {
 }
 
 #[test]
-fn who_may_not_be_idempotent_is_told_so_and_may_try_again() {
+fn an_unauthorized_init_producer_id_fails_records_and_is_retried() {
     check_idempotent(
         "fail InitProducerId 31; send 0; pass 50; send 0; pass 500",
         "

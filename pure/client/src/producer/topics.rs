@@ -10,15 +10,15 @@ use types::{Instant, PartitionIndex, Text};
 #[derive(Debug)]
 pub struct TopicState<T> {
     pub name: Text,
-    /// Partitions it has, none as long as it is not known; as of this answer about metadata.
+    /// The partition count as of the metadata epoch `epoch`; 0 while the topic is unknown.
     pub count: i32,
     pub epoch: u64,
-    /// When something was last sent there.
+    /// When a record was last sent to it.
     pub used_at: Instant,
-    /// By partition, as far as records were sent there.
+    /// Indexed by partition, up to the highest that was used.
     queues: Vec<PartitionQueue<T>>,
     sticky: Sticky,
-    /// Whose turn it is with `RoundRobin`.
+    /// The partition that `RoundRobin` chose last.
     turn: i32,
 }
 
@@ -29,7 +29,7 @@ impl<T: Default> TopicState<T> {
         self.epoch = cluster.metadata_epoch();
     }
 
-    /// Lets go of what is known of the topic; false where it is known no more, or records of it are under way.
+    /// Drops the topic's metadata. Returns false if it is already unknown, or has undelivered records.
     pub fn forget(&mut self) -> bool {
         let is_idle = self.count > 0 && self.queues.iter().all(|queue| queue.batches().next().is_none());
         if is_idle {
@@ -38,7 +38,7 @@ impl<T: Default> TopicState<T> {
         is_idle
     }
 
-    /// Where a record of this size goes that names no partition.
+    /// Chooses the partition for a record of this size that has none.
     pub fn partition(
         &mut self,
         now: Instant,
@@ -49,12 +49,12 @@ impl<T: Default> TopicState<T> {
         match (&options.partitioning, &record.key) {
             (Partitioning::Default, Some(key)) if !options.ignores_keys => Ok(partitioner::of_key(key, self.count)),
             (Partitioning::Default | Partitioning::UniformSticky, _) => Ok(self.stick(now, size, options, cluster)),
-            (Partitioning::RoundRobin, _) => Ok(self.take_turns(cluster)),
+            (Partitioning::RoundRobin, _) => Ok(self.round_robin(cluster)),
             (Partitioning::Custom(custom), _) => {
                 let topic = cluster.topic(&self.name).ok_or("no metadata for the record's topic")?;
                 let chosen = custom.partition(record, topic)?;
-                let is_there = topic.partition(chosen).is_some();
-                is_there.then_some(chosen).ok_or_else(|| {
+                let exists = topic.partition(chosen).is_some();
+                exists.then_some(chosen).ok_or_else(|| {
                     format!(
                         "the partitioner chose partition {chosen} of {}, which has {} partitions",
                         self.name, self.count
@@ -71,20 +71,20 @@ impl<T: Default> TopicState<T> {
             return partition;
         }
         let topic = cluster.topic(&self.name);
-        let is_led = |at| topic.and_then(|topic| topic.partition(at)).is_some_and(|known| known.leader.is_some());
+        let has_leader = |at| topic.and_then(|topic| topic.partition(at)).is_some_and(|known| known.leader.is_some());
         let is_adaptive = options.is_adaptive && matches!(options.partitioning, Partitioning::Default);
         let length = |at| {
             let queue = existing(queues, at);
             let is_stuck = is_adaptive && queue.is_some_and(|queue| queue.is_stuck(now, options));
             let length = if is_adaptive { queue.map_or(0, PartitionQueue::waiting) } else { 0 };
-            (is_led(at) && !is_stuck).then_some(length)
+            (has_leader(at) && !is_stuck).then_some(length)
         };
         let waiting: Vec<Option<usize>> = (0..self.count).map(|at| length(PartitionIndex(at))).collect();
         self.sticky.leave(size, &waiting, &mut cluster.rng)
     }
 
-    /// The next partition that has a leader, or the next one where none has.
-    fn take_turns(&mut self, cluster: &Cluster) -> PartitionIndex {
+    /// The next partition that has a leader. If none has, any partition.
+    fn round_robin(&mut self, cluster: &Cluster) -> PartitionIndex {
         let topic = cluster.topic(&self.name);
         for _ in 0..self.count {
             self.turn = (self.turn + 1) % self.count;
@@ -100,7 +100,7 @@ impl<T: Default> TopicState<T> {
         existing(&self.queues, partition)
     }
 
-    /// The lane of a partition that exists.
+    /// The queue of an existing partition, created on first use.
     pub fn queue(&mut self, partition: PartitionIndex) -> &mut PartitionQueue<T> {
         let at = usize::try_from(partition.0).expect("partitions are counted from zero");
         if self.queues.len() <= at {
@@ -118,18 +118,18 @@ fn existing<T>(queues: &[PartitionQueue<T>], partition: PartitionIndex) -> Optio
 pub struct Topics<T> {
     pub states: Vec<TopicState<T>>,
     numbers: BTreeMap<Text, usize>,
-    /// The one that was asked for last, which is often the next one too.
+    /// The index of the last topic looked up, which is often the next one too.
     last: usize,
-    /// Where batches may wait to be sent.
+    /// The queues that may have batches to send.
     pub active: BTreeSet<QueueId>,
 }
 
 impl<T: Default> Topics<T> {
-    /// The number of a topic; a new one where it was not known.
+    /// The index of a topic, which is added if it is new.
     pub fn find(&mut self, name: &Text) -> usize {
         if self.states.get(self.last).is_none_or(|state| state.name != *name) {
             self.last = self.numbers.get(name).copied().unwrap_or_else(|| {
-                // A slice of what it came in would hold all of that.
+                // A slice would keep its whole source buffer alive.
                 let name = name.detached();
                 self.numbers.insert(name.clone(), self.states.len());
                 let (queues, used_at) = (Vec::new(), Instant(0));
@@ -160,7 +160,7 @@ impl<T: Default> Topics<T> {
         self.states.iter_mut().flat_map(|state| &mut state.queues)
     }
 
-    /// Lanes in which batches wait.
+    /// The queues that may have batches to send.
     pub fn waiting(&self) -> impl Iterator<Item = &PartitionQueue<T>> {
         self.active.iter().filter_map(|(at, partition)| self.states.get(*at)?.existing(*partition))
     }

@@ -14,8 +14,8 @@ impl<T: Default> Producer<T> {
         self.transaction.as_mut().ok_or_else(|| TransactionError::misuse(misuse))
     }
 
-    /// Finds out who this producer is, and fences those before it with the same `transactional.id`. As `end_transaction`
-    /// it is to be called until it is ready, which may be each time something was handled.
+    /// Obtains the producer id and epoch, and fences earlier producers with the same `transactional.id`. Like
+    /// `end_transaction`, call it until it is ready, which can happen after any `handle`.
     pub fn init_transactions(&mut self, now: Now) -> Poll<Result<(), TransactionError>> {
         if self.transaction()?.init().is_pending() {
             self.drive_transaction(now);
@@ -23,7 +23,7 @@ impl<T: Default> Producer<T> {
         self.transaction()?.init()
     }
 
-    /// Opens a transaction: what is sent until its end belongs to it.
+    /// Opens a transaction. Records sent until it ends belong to it.
     pub fn begin_transaction(&mut self) -> Result<(), TransactionError> {
         self.transaction()?;
         let Some(transaction) = &mut self.transaction else { return Ok(()) };
@@ -33,8 +33,8 @@ impl<T: Default> Producer<T> {
         Ok(())
     }
 
-    /// Commits offsets of a consumer's group with the transaction; what becomes of it comes out of `poll_offsets` under
-    /// the returned number.
+    /// Commits a consumer group's offsets with the transaction. `poll_offsets` returns the result under the returned
+    /// number.
     pub fn send_offsets(
         &mut self,
         now: Now,
@@ -50,7 +50,7 @@ impl<T: Default> Producer<T> {
         self.transaction.as_mut()?.sent_offsets.pop_front()
     }
 
-    /// Commits or aborts the transaction. It goes on by itself once asked for; asked for again it says how far it is.
+    /// Commits or aborts the transaction. Once started, this continues by itself, and later calls report its progress.
     pub fn end_transaction(&mut self, now: Now, ending: Ending) -> Poll<Result<(), TransactionError>> {
         let done = self.transaction()?.end(ending);
         if done.is_ready() {
@@ -60,13 +60,13 @@ impl<T: Default> Producer<T> {
         self.transaction()?.end(ending)
     }
 
-    /// Whether a transaction is on its way to its end.
+    /// Whether a commit or abort is in progress.
     #[must_use]
     pub fn is_ending(&self) -> bool {
         self.transaction.as_ref().is_some_and(Transaction::is_ending)
     }
 
-    /// A record of the transaction was not taken: it cannot be committed.
+    /// Prevents the transaction from committing, because one of its records could not be enqueued.
     pub fn spoil(&mut self, error: &SendError) {
         self.transaction.iter_mut().for_each(|transaction| transaction.spoil(error));
     }

@@ -17,7 +17,7 @@ pub trait AdminRequest {
     fn read(&self, response: Response) -> Result<Self::Answer, Refused>;
 }
 
-/// An answer that says no more than whether it is done: all of it, or of the one thing that is in its list.
+/// Implements `read` for a response that holds only an error: at the top level, or in the single entry of `$list`.
 macro_rules! done {
     ($response:ident $(, $list:ident)?) => {
         type Answer = ();
@@ -35,20 +35,22 @@ pub(super) use done;
 /// A separate result for each requested partition.
 pub type PartitionResults<T> = Vec<(TopicPartition, Result<T, Refused>)>;
 
-/// What an answer says of each partition, by the names of its fields: the topics, and in each of them its name, its
-/// partitions and their numbers.
+/// Collects a value for each partition of a response. Takes the topic list and the names of the fields that hold a
+/// topic's name, its partitions and a partition's index.
 macro_rules! each {
-    ($topics:expr, $name:ident, $partitions:ident, $index:ident, |$known:ident| $said:expr) => {{
+    ($topics:expr, $name:ident, $partitions:ident, $index:ident, |$known:ident| $value:expr) => {{
         let mut each = Vec::new();
         for topic in &$topics {
-            each.extend(topic.$partitions.iter().map(|$known| (spot(&topic.$name, $known.$index), $said)));
+            each.extend(
+                topic.$partitions.iter().map(|$known| (to_topic_partition(&topic.$name, $known.$index), $value)),
+            );
         }
         each
     }};
 }
 pub(super) use each;
 
-/// What is said of partitions by topic, as requests list them.
+/// Groups per-partition entries by topic, as requests list them.
 pub(crate) fn by_topic<'a, P>(
     partitions: impl IntoIterator<Item = (&'a Text, P)>,
 ) -> impl Iterator<Item = (Text, Vec<P>)> {
@@ -59,15 +61,15 @@ pub(crate) fn by_topic<'a, P>(
     topics.into_iter().map(|(name, partitions)| (name.clone(), partitions))
 }
 
-/// As `by_topic`, where the numbers of the partitions are all there is to say.
+/// Like `by_topic`, for plain partition indexes.
 pub(crate) fn indexes_by_topic<'a>(
-    spots: impl IntoIterator<Item = &'a TopicPartition>,
+    partitions: impl IntoIterator<Item = &'a TopicPartition>,
 ) -> impl Iterator<Item = (Text, Vec<i32>)> {
-    by_topic(spots.into_iter().map(|(name, partition)| (name, partition.0)))
+    by_topic(partitions.into_iter().map(|(name, partition)| (name, partition.0)))
 }
 
-/// A partition as a response names it.
-pub(crate) fn spot(topic: &Text, partition: i32) -> TopicPartition {
+/// Builds a `TopicPartition` from the fields of a response.
+pub(crate) fn to_topic_partition(topic: &Text, partition: i32) -> TopicPartition {
     (topic.detached(), PartitionIndex(partition))
 }
 
@@ -81,7 +83,7 @@ pub struct Refused {
 }
 
 impl Refused {
-    /// The response is one to another request: never for what `Admin` gives back.
+    /// The response does not match the request. `Admin` never returns one of another API.
     pub(super) fn foreign() -> Refused {
         Refused {
             code: ErrorCode::UNKNOWN_SERVER_ERROR,

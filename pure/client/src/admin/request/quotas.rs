@@ -7,25 +7,25 @@ use types::Text;
 use wire::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use wire::{AlterClientQuotasRequest, DescribeClientQuotasRequest, Request, Response};
 
-/// Whom a quota is for: kinds (`user`, `client-id`, `ip`), each with a name or none for whoever has no quota of their own.
+/// A quota entity: entity types (`user`, `client-id`, `ip`), each with a name, or `None` for the default entity.
 type Entity = BTreeMap<Text, Option<Text>>;
 
 struct DescribeQuotas;
 
 struct AlterQuotas {
     entity: Entity,
-    /// None takes a limit away.
+    /// `None` removes a quota.
     limits: BTreeMap<Text, Option<f64>>,
     validate_only: bool,
 }
 
 impl Admin {
-    /// Asks for all quotas: whom each is for, and its limits by Kafka's names.
+    /// Lists all quota entities, with their quotas by Kafka's config keys.
     pub fn describe_quotas() -> impl AdminRequest<Answer = Vec<(Entity, BTreeMap<Text, f64>)>> {
         DescribeQuotas
     }
 
-    /// Sets limits of one entity and takes others away (none); those that are not named stay.
+    /// Sets quotas of one entity, or removes those that are `None`. Unlisted quotas are unchanged.
     pub fn alter_quotas(
         entity: Entity,
         limits: BTreeMap<Text, Option<f64>>,

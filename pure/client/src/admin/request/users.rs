@@ -8,26 +8,26 @@ use types::{ErrorCode, Text};
 use wire::alter_user_scram_credentials_request::{ScramCredentialDeletion, ScramCredentialUpsertion};
 use wire::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest, Request, Response};
 
-/// The numbers of mechanisms.
+/// The wire codes of the SCRAM mechanisms.
 const MECHANISMS: [(i8, SaslMechanism); 2] = [(1, SaslMechanism::ScramSha256), (2, SaslMechanism::ScramSha512)];
 
 struct DescribeUsers;
 
-/// One change of one user.
+/// One change to one user's credentials.
 struct AlterUser(AlterUserScramCredentialsRequest);
 
 fn number(mechanism: SaslMechanism) -> i8 {
-    // The brokers refuse what is none.
+    // Brokers reject the code 0, which means unknown.
     MECHANISMS.iter().find(|(_, known)| *known == mechanism).map_or(0, |(number, _)| *number)
 }
 
 impl Admin {
-    /// Asks for all users with a password: by which mechanisms they log in, and in how many iterations each is salted.
+    /// Lists all SCRAM users, with the iteration count for each of their mechanisms.
     pub fn describe_users() -> impl AdminRequest<Answer = BTreeMap<Text, BTreeMap<SaslMechanism, i32>>> {
         DescribeUsers
     }
 
-    /// Gives a user a password for one mechanism, in place of any before. The salt has to be random.
+    /// Creates or replaces a user's credential for one mechanism. The salt must be random.
     pub fn set_password(
         user: Text,
         mechanism: SaslMechanism,
@@ -46,10 +46,10 @@ impl Admin {
         AlterUser(AlterUserScramCredentialsRequest { upsertions: vec![new], ..Default::default() })
     }
 
-    /// Takes a user's password for one mechanism away.
+    /// Deletes a user's credential for one mechanism.
     pub fn remove_password(user: Text, mechanism: SaslMechanism) -> impl AdminRequest<Answer = ()> {
-        let gone = ScramCredentialDeletion { name: user, mechanism: number(mechanism), ..Default::default() };
-        AlterUser(AlterUserScramCredentialsRequest { deletions: vec![gone], ..Default::default() })
+        let deletion = ScramCredentialDeletion { name: user, mechanism: number(mechanism), ..Default::default() };
+        AlterUser(AlterUserScramCredentialsRequest { deletions: vec![deletion], ..Default::default() })
     }
 }
 
@@ -95,10 +95,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_leaves_salted_only() {
-        let question = Admin::set_password("alice".into(), SaslMechanism::ScramSha256, "pencil", (vec![7; 16], 4096));
-        let Request::AlterUserScramCredentials(asked) = question.request() else { panic!("another request") };
-        let new = &asked.upsertions[0];
+    fn only_the_salted_password_is_sent() {
+        let upsertion = Admin::set_password("alice".into(), SaslMechanism::ScramSha256, "pencil", (vec![7; 16], 4096));
+        let Request::AlterUserScramCredentials(request) = upsertion.request() else { panic!("another request") };
+        let new = &request.upsertions[0];
         assert_eq!((new.mechanism, new.iterations, new.salt.len(), new.salted_password.len()), (1, 4096, 16, 32));
         assert!(!new.salted_password.windows(6).any(|part| part == b"pencil"));
     }

@@ -74,7 +74,7 @@ impl Assignor {
         }
     }
 
-    /// What a member that was assigned `previous` in a generation tells the leader.
+    /// The subscription user data of a member that was assigned `previous` in `generation`.
     pub(super) fn user_data(
         &self,
         topics: &BTreeSet<Text>,
@@ -99,7 +99,7 @@ impl Assignor {
             Assignor::Custom(custom) => {
                 let mut assignment = custom.assign(members, topics);
                 assignment.retain(|id, _| members.contains_key(id));
-                let mut whole = nobody_has_any(members);
+                let mut whole = empty_assignment(members);
                 whole.append(&mut assignment);
                 whole
             }
@@ -129,7 +129,7 @@ pub type Members = BTreeMap<Text, Member>;
 /// Assigned partitions by member id.
 pub type Assignment = BTreeMap<Text, Vec<TopicPartition>>;
 
-pub(super) fn nobody_has_any(members: &Members) -> Assignment {
+pub(super) fn empty_assignment(members: &Members) -> Assignment {
     members.keys().map(|id| (id.clone(), Vec::new())).collect()
 }
 
@@ -137,7 +137,7 @@ pub(super) fn partitions(topics: &BTreeMap<Text, i32>) -> impl Iterator<Item = T
     topics.iter().flat_map(|(topic, count)| (0..*count).map(|index| (topic.clone(), PartitionIndex(index))))
 }
 
-/// Static members first, by their instance ids: a member that comes back under another id gets the same again.
+/// Static members come first, by instance id, so that they keep their partitions when they rejoin with a new member id.
 fn in_order(members: &Members) -> Vec<(&Text, &Member)> {
     let mut ordered: Vec<_> = members.iter().collect();
     ordered.sort_by_key(|(id, member)| (member.instance_id.is_none(), &member.instance_id, *id));
@@ -145,18 +145,18 @@ fn in_order(members: &Members) -> Vec<(&Text, &Member)> {
 }
 
 fn range(members: &Members, topics: &BTreeMap<Text, i32>) -> Assignment {
-    let mut assignment = nobody_has_any(members);
+    let mut assignment = empty_assignment(members);
     let ordered = in_order(members);
     for (topic, count) in topics {
-        let takers = ordered.iter().filter(|(_, member)| member.topics.contains(topic)).map(|(id, _)| *id);
-        let takers: Vec<&Text> = takers.collect();
-        let Ok(total @ 1..) = i32::try_from(takers.len()) else { continue };
+        let subscribers = ordered.iter().filter(|(_, member)| member.topics.contains(topic)).map(|(id, _)| *id);
+        let subscribers: Vec<&Text> = subscribers.collect();
+        let Ok(total @ 1..) = i32::try_from(subscribers.len()) else { continue };
         let (each, more) = (count / total, count % total);
         let mut next = 0;
-        for (place, taker) in (0..).zip(takers) {
-            let end = next + each + i32::from(place < more);
-            let spots = (next..end).map(|index| (topic.clone(), PartitionIndex(index)));
-            assignment.entry(taker.clone()).or_default().extend(spots);
+        for (position, subscriber) in (0..).zip(subscribers) {
+            let end = next + each + i32::from(position < more);
+            let partitions = (next..end).map(|index| (topic.clone(), PartitionIndex(index)));
+            assignment.entry(subscriber.clone()).or_default().extend(partitions);
             next = end;
         }
     }
@@ -164,14 +164,14 @@ fn range(members: &Members, topics: &BTreeMap<Text, i32>) -> Assignment {
 }
 
 fn round_robin(members: &Members, topics: &BTreeMap<Text, i32>) -> Assignment {
-    let mut assignment = nobody_has_any(members);
+    let mut assignment = empty_assignment(members);
     let ordered = in_order(members);
     let mut turn = 0;
-    for spot in partitions(topics) {
-        let takers = (0..ordered.len()).map(|step| (turn + step) % ordered.len());
-        let mut takers = takers.filter(|at| ordered[*at].1.topics.contains(&spot.0));
-        if let Some(at) = takers.next() {
-            assignment.entry(ordered[at].0.clone()).or_default().push(spot);
+    for partition in partitions(topics) {
+        let subscribers = (0..ordered.len()).map(|step| (turn + step) % ordered.len());
+        let mut subscribers = subscribers.filter(|at| ordered[*at].1.topics.contains(&partition.0));
+        if let Some(at) = subscribers.next() {
+            assignment.entry(ordered[at].0.clone()).or_default().push(partition);
             turn = at + 1;
         }
     }

@@ -7,9 +7,9 @@ fn text(name: &str) -> Text {
 }
 
 fn show(assignment: &Assignment) -> String {
-    let one = |(id, spots): (&Text, &Vec<TopicPartition>)| {
-        let spots: Vec<String> = spots.iter().map(|(topic, index)| format!("{topic}{index}")).collect();
-        format!("{id}: {}", spots.join(" "))
+    let one = |(id, partitions): (&Text, &Vec<TopicPartition>)| {
+        let partitions: Vec<String> = partitions.iter().map(|(topic, index)| format!("{topic}{index}")).collect();
+        format!("{id}: {}", partitions.join(" "))
     };
     assignment.iter().map(one).collect::<Vec<_>>().join(", ")
 }
@@ -23,15 +23,15 @@ fn member(topics: &[&str], owned: &[(&str, i32)]) -> Member {
     }
 }
 
-/// A member whose sticky strategy remembers what it had.
-fn with_memory(topics: &[&str], had: &[(&str, i32)], generation: i32) -> Member {
-    let had = had.iter().map(|(topic, index)| (text(topic), PartitionIndex(*index))).collect();
-    let user_data = Assignor::Sticky.user_data(&BTreeSet::new(), &had, generation);
+/// A member whose sticky user data holds its previous assignment.
+fn with_previous(topics: &[&str], previous: &[(&str, i32)], generation: i32) -> Member {
+    let previous = previous.iter().map(|(topic, index)| (text(topic), PartitionIndex(*index))).collect();
+    let user_data = Assignor::Sticky.user_data(&BTreeSet::new(), &previous, generation);
     Member { user_data, ..member(topics, &[]) }
 }
 
 #[test]
-fn range_gives_neighbours() {
+fn range_assigns_contiguous_partitions() {
     let mut members = Members::from([
         (text("x"), member(&["a", "b"], &[])),
         (text("y"), member(&["a", "b"], &[])),
@@ -44,7 +44,7 @@ fn range_gives_neighbours() {
 }
 
 #[test]
-fn round_robin_goes_on_from_topic_to_topic() {
+fn round_robin_continues_across_topics() {
     let members = Members::from([
         (text("x"), member(&["a"], &[])),
         (text("y"), member(&["a", "b"], &[])),
@@ -55,7 +55,7 @@ fn round_robin_goes_on_from_topic_to_topic() {
 }
 
 #[test]
-fn sticky_moves_in_two_steps_and_no_more_than_it_must() {
+fn cooperative_sticky_moves_the_minimum_in_two_rebalances() {
     let topics = BTreeMap::from([(text("a"), 4)]);
     let owned = [("a", 0), ("a", 1), ("a", 2), ("a", 3)];
     let mut members = Members::from([(text("x"), member(&["a"], &owned)), (text("y"), member(&["a"], &[]))]);
@@ -67,27 +67,27 @@ fn sticky_moves_in_two_steps_and_no_more_than_it_must() {
 }
 
 #[test]
-fn eager_sticky_remembers_by_what_members_say() {
+fn eager_sticky_reads_previous_assignments_from_user_data() {
     let topics = BTreeMap::from([(text("a"), 4)]);
     let members = Members::from([
-        (text("x"), with_memory(&["a"], &[("a", 1), ("a", 3)], 7)),
-        // What it had in an older generation is another's by now.
-        (text("y"), with_memory(&["a"], &[("a", 0), ("a", 1), ("a", 9)], 6)),
+        (text("x"), with_previous(&["a"], &[("a", 1), ("a", 3)], 7)),
+        // Its claim from an older generation loses to a newer one.
+        (text("y"), with_previous(&["a"], &[("a", 0), ("a", 1), ("a", 9)], 6)),
         (text("z"), member(&["a"], &[])),
     ]);
     assert_eq!(show(&Assignor::Sticky.assign(&members, &topics)), "x: a1 a3, y: a0, z: a2");
 }
 
 #[test]
-fn sticky_data_is_laid_out_as_kafkas() {
-    let had = BTreeSet::from([(text("ab"), PartitionIndex(1)), (text("ab"), PartitionIndex(2))]);
-    let data = Assignor::Sticky.user_data(&BTreeSet::new(), &had, 5).expect("it has some");
+fn sticky_user_data_has_kafkas_layout() {
+    let previous = BTreeSet::from([(text("ab"), PartitionIndex(1)), (text("ab"), PartitionIndex(2))]);
+    let data = Assignor::Sticky.user_data(&BTreeSet::new(), &previous, 5).expect("it has some");
     let topic = [&[0, 0, 0, 1, 0, 2, b'a', b'b'][..], &[0, 0, 0, 2, 0, 0, 0, 1, 0, 0, 0, 2]].concat();
     assert_eq!(data, [&topic[..], &[0, 0, 0, 5]].concat());
     assert_eq!(Assignor::Sticky.user_data(&BTreeSet::new(), &BTreeSet::new(), 5), None);
-    let data = Assignor::CooperativeSticky.user_data(&BTreeSet::new(), &had, 5);
+    let data = Assignor::CooperativeSticky.user_data(&BTreeSet::new(), &previous, 5);
     assert_eq!(data.as_deref(), Some(&[0, 0, 0, 5][..]));
-    // Without a generation, as the first version has it.
+    // Version 0 of the user data has no generation.
     let old = Member { user_data: Some(Bytes::from(topic)), ..member(&["ab"], &[]) };
     let topics = BTreeMap::from([(text("ab"), 3)]);
     let members = Members::from([(text("x"), old), (text("y"), member(&["ab"], &[]))]);

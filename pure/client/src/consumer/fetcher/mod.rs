@@ -13,7 +13,7 @@ use crate::cluster::Call;
 use std::collections::{BTreeMap, VecDeque};
 use types::{Instant, LeaderEpoch, NodeId, Offset, Timestamp};
 
-/// Answers of one partition that may wait to be polled, however small they are.
+/// The most responses buffered for one partition, however small they are.
 const BUFFERS_MAX: usize = 64;
 
 /// `auto.offset.reset`: where to start if there is no committed offset or the position is out of range.
@@ -58,29 +58,29 @@ pub struct Consumed {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
-    /// Where to begin is to be asked for.
+    /// The position must be looked up with this reset policy.
     Unknown(Reset),
-    Asked(Reset, Call),
+    Resetting(Reset, Call),
     #[default]
     At,
-    /// The leader is asked whether it has what was read (KIP-320).
+    /// The position is being validated against the leader's log (KIP-320).
     Validating(Call),
-    /// There is nothing to read at this position, and no policy to go elsewhere.
+    /// This position cannot be consumed, and no reset policy applies.
     Stuck,
 }
 
 #[derive(Debug, Default)]
 struct PartitionState {
     state: State,
-    /// Where polling goes on; means nothing until it is found.
+    /// The next offset to return from a poll. Meaningless until it has been looked up.
     position: Position,
-    /// The leader epoch under which that is known to be there.
+    /// The leader epoch in which the position was validated.
     validated: LeaderEpoch,
     queue: VecDeque<Buffer>,
     is_paused: bool,
-    /// Another replica to read from, and how long (KIP-392).
+    /// The preferred read replica, and when it expires (KIP-392).
     preferred: Option<(NodeId, Instant)>,
-    /// The offset before which everything may be read.
+    /// The end of the consumable offsets: the high watermark or last stable offset.
     end: Option<Offset>,
     not_before: Instant,
     failed: u32,
@@ -91,7 +91,7 @@ impl PartitionState {
         PartitionState { state, position, validated: LeaderEpoch::NONE, ..PartitionState::default() }
     }
 
-    /// Where to fetch from: after what waits to be polled.
+    /// The fetch position, which follows the buffered records.
     fn next(&self) -> Position {
         self.queue.back().map_or(self.position, |buffer| buffer.next)
     }
@@ -104,16 +104,16 @@ impl PartitionState {
         self.queue.len() >= BUFFERS_MAX || self.buffered_bytes() >= enough_bytes.max(1)
     }
 
-    /// Whether the log is known to have more than what was fetched.
+    /// Whether the log is known to extend beyond the fetch position.
     fn has_more(&self) -> bool {
         self.end.is_some_and(|end| end > self.next().offset)
     }
 }
 
-const NOWHERE: Position = Position { offset: Offset::NONE, epoch: LeaderEpoch::NONE };
+const NO_POSITION: Position = Position { offset: Offset::NONE, epoch: LeaderEpoch::NONE };
 
 #[derive(Debug)]
-struct Asked {
+struct InFlightFetch {
     node: NodeId,
     at: Instant,
     offsets: BTreeMap<TopicPartition, FetchTarget>,
@@ -122,15 +122,15 @@ struct Asked {
 #[derive(Debug, Default)]
 pub struct Fetcher {
     options: ConsumerOptions,
-    tracks: BTreeMap<TopicPartition, PartitionState>,
+    states: BTreeMap<TopicPartition, PartitionState>,
     sessions: BTreeMap<NodeId, Session>,
-    fetches: BTreeMap<Call, Asked>,
-    questions: BTreeMap<Call, Vec<TopicPartition>>,
-    /// Whose turn it is to be polled.
+    fetches: BTreeMap<Call, InFlightFetch>,
+    lookups: BTreeMap<Call, Vec<TopicPartition>>,
+    /// The partitions with buffered records, in polling order.
     turn: VecDeque<TopicPartition>,
-    /// Fetches that were answered, and the bytes of records in them.
-    pub answers: u64,
-    pub answered_bytes: u64,
+    /// The number of fetch responses, and the bytes of records in them.
+    pub response_count: u64,
+    pub response_bytes: u64,
     now: Instant,
 }
 
@@ -140,100 +140,105 @@ impl Fetcher {
         Fetcher { options, ..Fetcher::default() }
     }
 
-    pub fn assign(&mut self, spot: TopicPartition, from: Option<Position>) {
+    pub fn assign(&mut self, partition: TopicPartition, from: Option<Position>) {
         let state = from.map_or(State::Unknown(self.options.reset), |_| State::At);
-        self.tracks.insert(spot, PartitionState::new(state, from.unwrap_or(NOWHERE)));
+        self.states.insert(partition, PartitionState::new(state, from.unwrap_or(NO_POSITION)));
     }
 
-    pub fn unassign(&mut self, spot: &TopicPartition) {
-        self.tracks.remove(spot);
+    pub fn unassign(&mut self, partition: &TopicPartition) {
+        self.states.remove(partition);
     }
 
     pub fn unassign_all(&mut self) {
-        self.tracks.clear();
+        self.states.clear();
     }
 
-    /// Goes on elsewhere. False where the partition is not read.
-    pub fn seek(&mut self, spot: &TopicPartition, to: Result<Position, Reset>) -> bool {
-        let Some(track) = self.tracks.get_mut(spot) else { return false };
+    /// Moves the position. Returns false if the partition is not assigned.
+    pub fn seek(&mut self, partition: &TopicPartition, to: Result<Position, Reset>) -> bool {
+        let Some(partition_state) = self.states.get_mut(partition) else { return false };
         let state = to.map_or_else(State::Unknown, |_| State::At);
-        let is_paused = track.is_paused;
-        *track = PartitionState { is_paused, ..PartitionState::new(state, to.unwrap_or(NOWHERE)) };
+        let is_paused = partition_state.is_paused;
+        *partition_state = PartitionState { is_paused, ..PartitionState::new(state, to.unwrap_or(NO_POSITION)) };
         true
     }
 
-    /// Hands over nothing of a partition until it is resumed. False where the partition is not read.
-    pub fn pause(&mut self, spot: &TopicPartition, is_paused: bool) -> bool {
-        let Some(track) = self.tracks.get_mut(spot) else { return false };
-        if track.is_paused && !is_paused && !track.queue.is_empty() {
-            self.turn.push_back(spot.clone());
+    /// Pauses or resumes a partition. Returns false if it is not assigned.
+    pub fn pause(&mut self, partition: &TopicPartition, is_paused: bool) -> bool {
+        let Some(partition_state) = self.states.get_mut(partition) else { return false };
+        if partition_state.is_paused && !is_paused && !partition_state.queue.is_empty() {
+            self.turn.push_back(partition.clone());
         }
-        track.is_paused = is_paused;
+        partition_state.is_paused = is_paused;
         true
     }
 
     pub fn assigned(&self) -> impl Iterator<Item = (&TopicPartition, bool)> {
-        self.tracks.iter().map(|(spot, track)| (spot, track.is_paused))
+        self.states.iter().map(|(partition, partition_state)| (partition, partition_state.is_paused))
     }
 
-    pub fn position(&self, spot: &TopicPartition) -> Option<Position> {
-        let track = self.tracks.get(spot)?;
-        let is_known = !matches!(track.state, State::Unknown(_) | State::Asked(..));
-        is_known.then_some(track.position)
+    pub fn position(&self, partition: &TopicPartition) -> Option<Position> {
+        let partition_state = self.states.get(partition)?;
+        let is_known = !matches!(partition_state.state, State::Unknown(_) | State::Resetting(..));
+        is_known.then_some(partition_state.position)
     }
 
     pub fn positions(&self) -> BTreeMap<TopicPartition, Position> {
-        self.tracks.keys().filter_map(|spot| Some((spot.clone(), self.position(spot)?))).collect()
+        self.states.keys().filter_map(|partition| Some((partition.clone(), self.position(partition)?))).collect()
     }
 
-    /// What waits to be polled.
+    /// The bytes that are fetched but not yet polled.
     pub fn buffered_bytes(&self) -> usize {
-        self.tracks.values().map(PartitionState::buffered_bytes).sum()
+        self.states.values().map(PartitionState::buffered_bytes).sum()
     }
 
-    /// How many offsets lie ahead, as the last answer had it.
-    pub fn lag(&self, spot: &TopicPartition) -> Option<i64> {
-        let position = self.position(spot)?;
-        Some(self.tracks.get(spot)?.end?.minus(position.offset).max(0))
+    /// The lag in offsets, as of the last fetch response.
+    pub fn lag(&self, partition: &TopicPartition) -> Option<i64> {
+        let position = self.position(partition)?;
+        Some(self.states.get(partition)?.end?.minus(position.offset).max(0))
     }
 
-    /// Hands over at most `room` records of one partition. Says too whether there is room for more now.
+    /// Returns at most `room` records of one partition, and whether that has freed space for another fetch.
     pub fn poll(&mut self, room: usize, events: &mut VecDeque<ConsumerEvent>) -> (Option<Consumed>, bool) {
         let mut has_room = false;
         let least_bytes = self.enough_bytes(usize::MAX);
-        while let Some(spot) = self.turn.front() {
-            let track = self.tracks.get_mut(spot).filter(|track| !track.is_paused && track.state != State::Stuck);
-            let Some(track) = track.filter(|track| !track.queue.is_empty()) else {
+        while let Some(partition) = self.turn.front() {
+            let partition_state = self
+                .states
+                .get_mut(partition)
+                .filter(|partition_state| !partition_state.is_paused && partition_state.state != State::Stuck);
+            let Some(partition_state) = partition_state.filter(|partition_state| !partition_state.queue.is_empty())
+            else {
                 self.turn.pop_front();
                 continue;
             };
-            let was_full = track.is_full(least_bytes);
-            let before = track.position;
+            let was_full = partition_state.is_full(least_bytes);
+            let before = partition_state.position;
             let mut records = Vec::new();
-            let buffer = track.queue.front_mut().expect("it has one");
-            let read = buffer.read(&mut track.position, room, &mut records);
+            let buffer = partition_state.queue.front_mut().expect("it has one");
+            let read = buffer.read(&mut partition_state.position, room, &mut records);
             let Ends { high_watermark, log_start_offset, asked_at, .. } = buffer.ends;
-            let (spot, position) = (spot.clone(), track.position.offset);
-            has_room |= was_full && !track.is_full(least_bytes);
+            let (partition, position) = (partition.clone(), partition_state.position.offset);
+            has_room |= was_full && !partition_state.is_full(least_bytes);
             match read {
                 Ok(false) => {}
                 Ok(true) => {
                     has_room = true;
                     self.turn.pop_front();
-                    track.queue.pop_front();
-                    if !track.queue.is_empty() {
-                        self.turn.push_back(spot.clone());
+                    partition_state.queue.pop_front();
+                    if !partition_state.queue.is_empty() {
+                        self.turn.push_back(partition.clone());
                     }
                 }
                 Err(code) => {
                     self.turn.pop_front();
-                    track.state = State::Stuck;
-                    events.push_back(ConsumerEvent::Stuck { spot, position, code });
+                    partition_state.state = State::Stuck;
+                    events.push_back(ConsumerEvent::Stuck { spot: partition, position, code });
                     continue;
                 }
             }
             if position != before.offset {
-                let consumed = Consumed { spot, records, position, high_watermark, log_start_offset, asked_at };
+                let consumed =
+                    Consumed { spot: partition, records, position, high_watermark, log_start_offset, asked_at };
                 return (Some(consumed), has_room);
             }
         }
@@ -241,7 +246,12 @@ impl Fetcher {
     }
 
     pub fn next_wake(&self) -> Option<Instant> {
-        let preferred = self.tracks.values().filter_map(|track| Some(track.preferred?.1));
-        self.tracks.values().map(|track| track.not_before).chain(preferred).filter(|at| *at > self.now).min()
+        let preferred = self.states.values().filter_map(|partition_state| Some(partition_state.preferred?.1));
+        self.states
+            .values()
+            .map(|partition_state| partition_state.not_before)
+            .chain(preferred)
+            .filter(|at| *at > self.now)
+            .min()
     }
 }

@@ -12,27 +12,28 @@ use wire::join_group_request::JoinGroupRequestProtocol;
 use wire::sync_group_request::SyncGroupRequestAssignment;
 use wire::*;
 
-/// How long a leader waits to hear of topics that others subscribe to.
+/// How long a leader waits for metadata of the topics that other members subscribe to.
 const PLANNING_MS: u64 = 1000;
 
 impl Group {
-    /// Whether members keep what they have through a rebalance: where all strategies that this one names are such.
+    /// Whether this member keeps its partitions during a rebalance, which requires all its assignors to be cooperative.
     fn is_cooperative(&self) -> bool {
         self.options.assignors.iter().all(Assignor::is_cooperative)
     }
 
-    /// Commits what was read, so that whoever reads on begins there; and has the user let go of what it may not keep.
+    /// Commits the positions for the next owners, and asks the application to revoke the partitions that it cannot
+    /// keep.
     pub(super) fn prepare_join(&mut self, context: &mut Context, node: NodeId, fetcher: &mut Fetcher) {
         if self.topics.is_empty() {
             return;
         }
         self.auto_commit(context, node, fetcher);
-        let mut spots = std::mem::take(&mut self.surplus);
+        let mut partitions = std::mem::take(&mut self.surplus);
         let keeps = self.is_cooperative();
-        spots.extend(self.owned.iter().filter(|spot| !keeps || !self.topics.contains(&spot.0)).cloned());
-        spots.retain(|spot| self.owned.contains(spot));
-        if !spots.is_empty() {
-            return self.revoke(context, spots);
+        partitions.extend(self.owned.iter().filter(|partition| !keeps || !self.topics.contains(&partition.0)).cloned());
+        partitions.retain(|partition| self.owned.contains(partition));
+        if !partitions.is_empty() {
+            return self.revoke(context, partitions);
         }
         self.phase = Phase::Committing;
         if self.commits.is_empty() {
@@ -64,7 +65,7 @@ impl Group {
             ..Default::default()
         };
         self.joined_for.clone_from(&self.topics);
-        // The answer comes when all members have joined or were given up.
+        // The response arrives once all members have joined or timed out.
         let timeout_ms = self.options.poll_interval_max_ms.saturating_add(5000);
         let timeout_ms = timeout_ms.max(context.cluster.options.request_timeout_ms);
         let call = context.cluster.call_for(context.now.at, Target::Coordinator(node), request, timeout_ms);
@@ -80,16 +81,16 @@ impl Group {
         }
         self.planned = counts(context.cluster, &topics);
         let assignment = self.assignor.assign(&self.members, &self.planned);
-        let one = |(member_id, spots): (&Text, &Vec<TopicPartition>)| SyncGroupRequestAssignment {
+        let one = |(member_id, partitions): (&Text, &Vec<TopicPartition>)| SyncGroupRequestAssignment {
             member_id: member_id.clone(),
-            assignment: encode_assignment(spots),
+            assignment: encode_assignment(partitions),
             ..Default::default()
         };
         let assignments = assignment.iter().map(one).collect();
         self.sync(context, node, assignments);
     }
 
-    /// What all members subscribe to, where this one leads.
+    /// The topics that any member subscribes to. Known only to the leader.
     fn planned_topics(&self) -> BTreeSet<Text> {
         self.members.values().flat_map(|member| member.topics.iter().cloned()).collect()
     }
@@ -112,7 +113,7 @@ impl Group {
 
     pub(super) fn drive_stable(&mut self, context: &mut Context, node: NodeId, fetcher: &mut Fetcher) {
         let is_outgrown = !self.members.is_empty() && self.planned != counts(context.cluster, &self.planned_topics());
-        // There are other partitions than were planned with, or other wishes: the group meets again.
+        // The partition counts or the subscription have changed since the assignment, so rejoin.
         if is_outgrown || self.joined_for != self.topics {
             self.members.clear();
             self.phase = Phase::Unjoined;
@@ -189,7 +190,7 @@ impl Group {
                 self.phase = Phase::Assigning(until);
                 return self.plan(context, node, until);
             }
-            // A static leader that comes back keeps the assignment of before, and watches for more partitions (KIP-814).
+            // A returning static leader keeps the existing assignment, but watches for new partitions (KIP-814).
             self.planned = counts(context.cluster, &self.planned_topics());
         }
         self.sync(context, node, Vec::new());
@@ -214,7 +215,7 @@ impl Group {
         self.next_auto_commit = now.plus_ms(self.options.auto_commit_ms.unwrap_or(0));
         let assigned = decode_assignment(&response.assignment).unwrap_or_default();
         let added: Vec<TopicPartition> = assigned.difference(&self.owned).cloned().collect();
-        // What another is to have is let go of first, and then the group meets again.
+        // Partitions that move to another member are revoked first, followed by another rebalance.
         self.surplus = self.owned.difference(&assigned).cloned().collect();
         self.phase = if self.surplus.is_empty() { Phase::Stable } else { Phase::Unjoined };
         self.previous.clone_from(&assigned);
@@ -223,7 +224,7 @@ impl Group {
     }
 }
 
-/// How many partitions each topic has that is known.
+/// The partition count of each known topic.
 fn counts(cluster: &Cluster, topics: &BTreeSet<Text>) -> BTreeMap<Text, i32> {
     let count = |name: &Text| {
         let topic = cluster.topic(name).filter(|topic| !topic.partitions.is_empty())?;

@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, NodeId, Offset};
 use wire::*;
 
-/// Commits that may wait for the coordinator to be found.
+/// The most commits that may wait for coordinator discovery.
 const HELD_COMMITS_MAX: usize = 100;
 
 impl Group {
-    /// Commits where partitions are that were chosen by hand, before others are.
+    /// Auto-commits the positions of a manual assignment before it is replaced.
     pub fn commit_before(&mut self, context: &mut Context, fetcher: &Fetcher) {
         if let Some(node) = self.coordinator.filter(|_| self.commits_by_itself()) {
             self.auto_commit(context, node, fetcher);
@@ -40,7 +40,7 @@ impl Group {
         }
     }
 
-    /// Whether positions of what the user assigned are committed.
+    /// Whether the positions of a manual assignment are committed automatically.
     pub(super) fn commits_by_itself(&self) -> bool {
         self.is_manual && self.options.auto_commit_ms.is_some()
     }
@@ -55,10 +55,11 @@ impl Group {
         let Some(interval_ms) = self.options.auto_commit_ms else { return };
         self.next_auto_commit = context.now.at.plus_ms(interval_ms);
         let positions = fetcher.positions().into_iter();
-        let is_owned = |spot: &TopicPartition| self.is_manual || self.owned.contains(spot);
-        let owned = positions.filter(|(spot, _)| is_owned(spot) && !self.awaiting_offsets.contains(spot));
+        let is_owned = |partition: &TopicPartition| self.is_manual || self.owned.contains(partition);
+        let owned =
+            positions.filter(|(partition, _)| is_owned(partition) && !self.awaiting_offsets.contains(partition));
         let offsets: BTreeMap<TopicPartition, OffsetAndMetadata> =
-            owned.map(|(spot, position)| (spot, position.offset.into())).collect();
+            owned.map(|(partition, position)| (partition, position.offset.into())).collect();
         if !offsets.is_empty() && (self.is_manual || self.generation >= 0) {
             self.overtake(&offsets);
             let overtaken = BTreeSet::new();
@@ -66,7 +67,7 @@ impl Group {
         }
     }
 
-    /// An automatic commit that is tried again must not undo what was committed meanwhile.
+    /// A retried automatic commit must not overwrite a newer commit.
     fn overtake(&mut self, offsets: &BTreeMap<TopicPartition, OffsetAndMetadata>) {
         let open = self.commits.values_mut().chain(self.held.iter_mut().map(|(commit, _)| commit));
         for older in open.filter(|commit| commit.number.is_none()) {
@@ -88,14 +89,14 @@ impl Group {
         self.commits.insert(call, commit);
     }
 
-    /// Asks for the committed offsets of partitions that were just assigned.
+    /// Fetches the committed offsets of newly assigned partitions.
     pub(super) fn fetch_offsets(&mut self, context: &mut Context, node: NodeId) {
         if self.awaiting_offsets.is_empty() || self.offset_fetch.is_some() {
             return;
         }
         let member = Some((self.member_id.clone(), self.generation))
             .filter(|_| self.uses_consumer_protocol() && !self.is_manual);
-        let request = offsets::question(context.cluster, &self.options.id, member, &self.awaiting_offsets);
+        let request = offsets::fetch_request(context.cluster, &self.options.id, member, &self.awaiting_offsets);
         let now = context.now.at;
         self.offset_fetch = Some((context.cluster.call(now, Target::Coordinator(node), request), now));
     }
@@ -108,20 +109,20 @@ impl Group {
         fetcher: &mut Fetcher,
     ) -> ErrorCode {
         let by_id = |id| context.cluster.topic_by_id(id).map(|known| known.name.clone());
-        let (found, code) = offsets::answer(response, by_id);
-        for (spot, position) in found {
-            if !self.awaiting_offsets.remove(&spot) {
+        let (found, code) = offsets::read_committed_offsets(response, by_id);
+        for (partition, position) in found {
+            if !self.awaiting_offsets.remove(&partition) {
                 continue;
             }
             let position = Some(position).filter(|position| position.offset >= Offset::ZERO);
             let committed = position.map(|position| position.offset);
-            context.events.push_back(ConsumerEvent::Found { spot: spot.clone(), committed, asked_at });
+            context.events.push_back(ConsumerEvent::Found { spot: partition.clone(), committed, asked_at });
             if let Some(Position { epoch, .. }) = position {
-                context.cluster.saw_epoch(&spot, epoch);
+                context.cluster.saw_epoch(&partition, epoch);
             }
-            fetcher.assign(spot, position);
+            fetcher.assign(partition, position);
         }
-        // Whoever left some out is not asked again at once.
+        // If the response omits partitions, back off before retrying.
         if code.is_ok() && !self.awaiting_offsets.is_empty() { ErrorCode::COORDINATOR_LOAD_IN_PROGRESS } else { code }
     }
 
@@ -138,7 +139,7 @@ impl Group {
             Ok(code) => Err(CommitError::Refused(code)),
             Err(failure) => Err(CommitError::Failed(failure)),
         };
-        // Whoever reads on after this member would read again what the last commit was to tell.
+        // The last automatic commit is retried, or the next owner would consume its records again.
         let is_last =
             commit.number.is_none() && (self.closing || matches!(self.phase, Phase::Committing | Phase::Revoking));
         let is_retriable = match result {
@@ -153,7 +154,7 @@ impl Group {
         } else {
             commit.done(context.events, result);
         }
-        // An error of one partition says nothing about the member.
+        // A partition-level error does not affect membership.
         let is_about_member = matches!(
             code,
             Err(_)

@@ -3,7 +3,7 @@
 //! Commits, revocation and leaving are shared with the classic protocol. The assignor runs on the coordinator.
 
 use super::{Context, Fetcher, Group, Phase, TopicPartition, millis};
-use crate::admin::{indexes_by_topic, spot};
+use crate::admin::{indexes_by_topic, to_topic_partition};
 use crate::cluster::{Call, Cluster, Failure, Target};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, NodeId, Text, TopicId, Uuid};
@@ -15,13 +15,14 @@ const UNKNOWN_PROTOCOL: Text =
 
 #[derive(Debug, Default)]
 pub struct Heartbeats {
-    /// What names of topics are to match.
+    /// The subscription pattern.
     pub pattern: Option<Text>,
-    /// The coordinator looks for topics that match, and names this member itself where it does not.
-    is_matched_there: bool,
-    /// What the coordinator was told last, unless it may not have heard.
+    /// The coordinator resolves the pattern, and the client chooses its member id (version 1). In version 0 it is the
+    /// reverse.
+    has_server_side_pattern: bool,
+    /// The state last sent to the coordinator, unless the request may have been lost.
     reported: Option<Reported>,
-    /// What this member is to have, as the coordinator said last.
+    /// The latest target assignment from the coordinator.
     target: Option<BTreeMap<TopicId, Vec<i32>>>,
 }
 
@@ -33,7 +34,7 @@ struct Reported {
 }
 
 impl Heartbeats {
-    /// The member is none any more, or not yet.
+    /// Resets the state before a join or after the membership has ended.
     pub fn forget(&mut self) {
         *self = Heartbeats { pattern: self.pattern.take(), ..Heartbeats::default() };
     }
@@ -42,12 +43,14 @@ impl Heartbeats {
 impl Group {
     pub(super) fn drive_by_heartbeats(&mut self, context: &mut Context, node: NodeId, fetcher: &mut Fetcher) {
         match self.phase {
-            Phase::Unjoined if self.is_polled && self.is_subscribed() => return self.enter(context, node),
+            Phase::Unjoined if self.is_polled && self.is_subscribed() => {
+                return self.send_join_heartbeat(context, node);
+            }
             Phase::Committing if self.commits.is_empty() => {
                 self.phase = Phase::Stable;
                 self.reconcile(context, node, fetcher);
             }
-            // Whoever gets what was let go of goes on from what is being committed.
+            // The next owner of the revoked partitions must start from the offsets that are being committed.
             Phase::Committing => return,
             Phase::Stable => {
                 self.reconcile(context, node, fetcher);
@@ -62,19 +65,20 @@ impl Group {
             | Phase::Left => {}
         }
         let reported = self.to_report();
-        let is_news = self.heartbeats.reported.as_ref() != Some(&reported);
-        let is_due = is_news || self.next_heartbeat <= context.now.at;
+        let has_changed = self.heartbeats.reported.as_ref() != Some(&reported);
+        let is_due = has_changed || self.next_heartbeat <= context.now.at;
         if self.generation >= 0 && self.heartbeat.is_none() && is_due {
-            self.heartbeat = Some(self.send_heartbeat(context, node, self.generation, is_news.then_some(&reported)));
+            self.heartbeat =
+                Some(self.send_heartbeat(context, node, self.generation, has_changed.then_some(&reported)));
             self.heartbeats.reported = Some(reported);
         }
     }
 
-    fn enter(&mut self, context: &mut Context, node: NodeId) {
+    fn send_join_heartbeat(&mut self, context: &mut Context, node: NodeId) {
         self.heartbeats.forget();
-        // The first version of this request, of brokers before Kafka 4.0, has no patterns, and names members there.
+        // Version 0, which brokers before Kafka 4.0 use, has no patterns, and the coordinator assigns the member id.
         let has_v1 = context.cluster.version(ApiKey::ConsumerGroupHeartbeat).is_some_and(|version| version >= 1);
-        self.heartbeats.is_matched_there = has_v1;
+        self.heartbeats.has_server_side_pattern = has_v1;
         if has_v1 && self.member_id.is_empty() {
             let (high, low) = (context.cluster.rng.next_u64(), context.cluster.rng.next_u64());
             let id = Uuid((u128::from(high) << 64 | u128::from(low)).to_be_bytes());
@@ -88,13 +92,19 @@ impl Group {
     }
 
     fn to_report(&self) -> Reported {
-        let pattern = self.heartbeats.pattern.clone().filter(|_| self.heartbeats.is_matched_there);
+        let pattern = self.heartbeats.pattern.clone().filter(|_| self.heartbeats.has_server_side_pattern);
         let topics = if pattern.is_some() { BTreeSet::new() } else { self.topics.clone() };
         Reported { topics, pattern, owned: self.owned.clone() }
     }
 
-    /// A heartbeat, with everything about this member where there is news.
-    fn send_heartbeat(&self, context: &mut Context, node: NodeId, member_epoch: i32, news: Option<&Reported>) -> Call {
+    /// Sends a heartbeat, with the member's full state if that has changed.
+    fn send_heartbeat(
+        &self,
+        context: &mut Context,
+        node: NodeId,
+        member_epoch: i32,
+        changed: Option<&Reported>,
+    ) -> Call {
         let owned = |cluster: &Cluster, reported: &Reported| {
             let id = |topic: &Text| Some(cluster.topic(topic)?.id);
             let owned = indexes_by_topic(&reported.owned);
@@ -109,32 +119,32 @@ impl Group {
             member_id: self.member_id.clone(),
             member_epoch,
             instance_id: self.options.instance_id.clone(),
-            rack_id: news.map(|_| self.rack.clone()).filter(|rack| !rack.is_empty()),
-            rebalance_timeout_ms: news.map_or(-1, |_| millis(self.options.poll_interval_max_ms)),
-            subscribed_topic_names: news.map(|reported| reported.topics.iter().cloned().collect()),
-            // None leaves a pattern as it was; an empty one takes it back.
-            subscribed_topic_regex: news
+            rack_id: changed.map(|_| self.rack.clone()).filter(|rack| !rack.is_empty()),
+            rebalance_timeout_ms: changed.map_or(-1, |_| millis(self.options.poll_interval_max_ms)),
+            subscribed_topic_names: changed.map(|reported| reported.topics.iter().cloned().collect()),
+            // `None` leaves the pattern unchanged, and an empty one removes it.
+            subscribed_topic_regex: changed
                 .and_then(|reported| reported.pattern.clone().or(had_pattern.then(Text::default))),
-            server_assignor: news.and_then(|_| self.options.remote_assignor.clone()),
-            topic_partitions: news.map(|reported| owned(context.cluster, reported)),
+            server_assignor: changed.and_then(|_| self.options.remote_assignor.clone()),
+            topic_partitions: changed.map(|reported| owned(context.cluster, reported)),
             ..Default::default()
         };
         context.cluster.call(context.now.at, Target::Coordinator(node), request)
     }
 
-    /// Leaves for good, or as one that keeps its name for when it comes back.
+    /// Leaves permanently or, for a static member, temporarily.
     pub(super) fn send_leave_heartbeat(&self, context: &mut Context, node: NodeId) -> Call {
         self.send_heartbeat(context, node, if self.options.instance_id.is_some() { -2 } else { -1 }, None)
     }
 
-    /// Comes nearer to what the coordinator wants: first lets go, then takes. The user polls, or it waits.
+    /// Converges on the target assignment: first revokes, then adds partitions. Runs only during a poll.
     fn reconcile(&mut self, context: &mut Context, node: NodeId, fetcher: &mut Fetcher) {
         let Some(target) = self.heartbeats.target.as_ref().filter(|_| self.is_polled) else { return };
         let mut wanted = BTreeSet::new();
         for (id, indexes) in target {
             match context.cluster.topic_by_id(*id) {
-                Some(topic) => wanted.extend(indexes.iter().map(|index| spot(&topic.name, *index))),
-                // What is not known yet is taken later.
+                Some(topic) => wanted.extend(indexes.iter().map(|index| to_topic_partition(&topic.name, *index))),
+                // A topic that is not in the metadata yet is added later.
                 None => context.cluster.refresh_soon(context.now.at),
             }
         }
@@ -180,7 +190,7 @@ impl Group {
             }
             code @ (ErrorCode::FENCED_MEMBER_EPOCH | ErrorCode::UNKNOWN_MEMBER_ID) => {
                 self.on_result(context, fetcher, Ok(code));
-                // Whoever is fenced again and again does not ask at once.
+                // Back off, in case the member is fenced repeatedly.
                 return self.back_off(context);
             }
             code @ (ErrorCode::INVALID_REQUEST

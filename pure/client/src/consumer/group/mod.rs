@@ -21,15 +21,15 @@ use wire::*;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Phase {
-    /// Not in the group, or to join it again.
+    /// Not a member, or about to rejoin.
     #[default]
     Unjoined,
-    /// What is to be let go of is the user's until it is released.
+    /// Waiting for the application to release the revoked partitions.
     Revoking,
-    /// What was read is being committed before joining.
+    /// Committing positions before joining.
     Committing,
     Joining(Call),
-    /// This member leads and waits for metadata of what the others subscribe to, at most until then.
+    /// This member is the leader, and waits until this deadline for metadata of the members' topics.
     Assigning(Instant),
     Syncing(Call),
     Stable,
@@ -56,41 +56,42 @@ pub struct Group {
     options: GroupOptions,
     rack: Text,
     topics: BTreeSet<Text>,
-    /// What was subscribed to when this member joined.
+    /// The subscription with which this member last joined.
     joined_for: BTreeSet<Text>,
     phase: Phase,
     coordinator: Option<NodeId>,
     finding: Option<Call>,
     member_id: Text,
     generation: i32,
-    /// The strategy that the group has chosen.
+    /// The assignor that the group has selected.
     assignor: Assignor,
     owned: BTreeSet<TopicPartition>,
-    /// What of it is another's in the group's present plan; and what the user was asked to let go of.
+    /// The owned partitions that are no longer assigned to this member. `revoking` are those that the application must
+    /// release.
     surplus: BTreeSet<TopicPartition>,
     revoking: BTreeSet<TopicPartition>,
-    /// What it was assigned last, also when it is let go of.
+    /// The last assignment, kept even after its revocation.
     previous: BTreeSet<TopicPartition>,
     previous_generation: i32,
-    /// What the newer protocol needs beside.
+    /// The additional state of the KIP-848 protocol.
     heartbeats: Heartbeats,
     heartbeat: Option<Call>,
     next_heartbeat: Instant,
     next_auto_commit: Instant,
     commits: BTreeMap<Call, Commit>,
     held: Vec<(Commit, Instant)>,
-    /// Partitions whose committed offsets are not known yet, and the question under way.
+    /// Partitions whose committed offsets are not known yet. `offset_fetch` is the request in flight.
     awaiting_offsets: BTreeSet<TopicPartition>,
     offset_fetch: Option<(Call, Instant)>,
-    /// What the members said of themselves, where this one leads; and the partition counts it planned with.
+    /// For the leader: the members' subscriptions, and the partition counts that it assigned with.
     members: Members,
     planned: BTreeMap<Text, i32>,
-    /// The user chose what is read, and the group has no say in it.
+    /// The partitions are assigned manually, not by the group.
     is_manual: bool,
     not_before: Instant,
     failed: u32,
     closing: bool,
-    /// Whether the user polls, and when that was so last.
+    /// Whether the application is in a poll, and when it last was.
     is_polled: bool,
     polled_at: Instant,
     now: Instant,
@@ -107,7 +108,7 @@ impl Group {
         self.is_manual = false;
     }
 
-    /// Leaves without ending: a later subscription joins anew.
+    /// Leaves the group without closing: a later subscription joins again.
     pub fn unsubscribe(&mut self, context: &mut Context, fetcher: &mut Fetcher) {
         if let Some(node) = self.coordinator.filter(|_| !self.member_id.is_empty() || self.is_manual) {
             self.auto_commit(context, node, fetcher);
@@ -121,7 +122,7 @@ impl Group {
         self.lose(context, fetcher);
     }
 
-    /// Reads these without being a member, from where the group is.
+    /// Assigns partitions manually, starting from the group's committed offsets.
     pub fn assign(&mut self, now: Instant, awaiting_offsets: BTreeSet<TopicPartition>) {
         self.awaiting_offsets = awaiting_offsets;
         self.offset_fetch = None;
@@ -129,12 +130,12 @@ impl Group {
         self.next_auto_commit = now.plus_ms(self.options.auto_commit_ms.unwrap_or(0));
     }
 
-    /// Whether the place of a partition was still to be asked for; it is not any more.
-    pub fn cancel_offset_fetch(&mut self, spot: &TopicPartition) -> bool {
-        self.awaiting_offsets.remove(spot)
+    /// Stops waiting for a partition's committed offset. Returns whether it was pending.
+    pub fn cancel_offset_fetch(&mut self, partition: &TopicPartition) -> bool {
+        self.awaiting_offsets.remove(partition)
     }
 
-    /// Whose topics match, where the coordinator looks for them.
+    /// Sets the subscription pattern, for a coordinator that resolves it.
     pub fn set_pattern(&mut self, pattern: Option<Text>) {
         self.heartbeats.pattern = pattern.filter(|_| self.uses_consumer_protocol());
     }
@@ -143,7 +144,7 @@ impl Group {
         self.options.protocol == GroupProtocol::Consumer
     }
 
-    /// What is subscribed to.
+    /// The subscribed topics.
     pub fn topics(&self) -> &BTreeSet<Text> {
         &self.topics
     }
@@ -152,7 +153,7 @@ impl Group {
         !self.topics.is_empty() || self.heartbeats.pattern.is_some()
     }
 
-    /// True where that is news.
+    /// Returns true unless a poll was already in progress.
     pub fn begin_poll(&mut self) -> bool {
         !std::mem::replace(&mut self.is_polled, true)
     }
@@ -168,8 +169,8 @@ impl Group {
 
     pub fn release(&mut self, fetcher: &mut Fetcher) {
         if self.phase == Phase::Revoking {
-            let spots = std::mem::take(&mut self.revoking);
-            self.unassign(&spots, fetcher);
+            let partitions = std::mem::take(&mut self.revoking);
+            self.unassign(&partitions, fetcher);
             self.phase = Phase::Committing;
         }
     }
@@ -214,7 +215,7 @@ impl Group {
         times.into_iter().flatten().chain(held).filter(|at| *at > self.now).min()
     }
 
-    /// When the user will have stayed away for too long.
+    /// When `max.poll.interval.ms` expires.
     fn overdue_at(&self) -> Option<Instant> {
         let is_away = !self.is_polled && !self.closing && !self.member_id.is_empty();
         is_away.then(|| self.polled_at.plus_ms(self.options.poll_interval_max_ms))
@@ -264,7 +265,7 @@ impl Group {
         self.fetch_offsets(context, node);
     }
 
-    /// The coordinator's node; asks who it is where nobody knows.
+    /// The coordinator's node. Starts its discovery if it is unknown.
     fn find(&mut self, context: &mut Context) -> Option<NodeId> {
         if self.coordinator.is_none() && self.finding.is_none() {
             let request = FindCoordinatorRequest {
@@ -278,41 +279,41 @@ impl Group {
         self.coordinator
     }
 
-    /// Has the user let go of these.
-    fn revoke(&mut self, context: &mut Context, spots: BTreeSet<TopicPartition>) {
+    /// Asks the application to release these partitions.
+    fn revoke(&mut self, context: &mut Context, partitions: BTreeSet<TopicPartition>) {
         self.phase = Phase::Revoking;
-        context.events.push_back(ConsumerEvent::Revoked { spots: spots.iter().cloned().collect() });
-        self.revoking = spots;
+        context.events.push_back(ConsumerEvent::Revoked { spots: partitions.iter().cloned().collect() });
+        self.revoking = partitions;
     }
 
-    /// Takes what was added to what this member has.
+    /// Adds newly assigned partitions to the owned ones.
     fn take(&mut self, context: &mut Context, added: Vec<TopicPartition>, all: Vec<TopicPartition>) {
         self.awaiting_offsets.extend(added.iter().cloned());
         self.owned.extend(added.iter().cloned());
-        // A question asked for an earlier assignment may have an answer that is out of date by now.
+        // The response to an OffsetFetch for an earlier assignment may be stale.
         self.offset_fetch = None;
         context.events.push_back(ConsumerEvent::Assigned { generation: self.generation, added, all });
     }
 
-    fn unassign(&mut self, spots: &BTreeSet<TopicPartition>, fetcher: &mut Fetcher) {
-        for spot in spots {
-            fetcher.unassign(spot);
-            self.owned.remove(spot);
-            self.awaiting_offsets.remove(spot);
+    fn unassign(&mut self, partitions: &BTreeSet<TopicPartition>, fetcher: &mut Fetcher) {
+        for partition in partitions {
+            fetcher.unassign(partition);
+            self.owned.remove(partition);
+            self.awaiting_offsets.remove(partition);
         }
     }
 
-    /// The group does not know this member, or not in this generation: what it had is no longer its.
+    /// The coordinator does not know this member or its generation, so all its partitions are lost.
     fn lose(&mut self, context: &mut Context, fetcher: &mut Fetcher) {
-        let spots: Vec<TopicPartition> = std::mem::take(&mut self.owned).into_iter().collect();
-        spots.iter().for_each(|spot| fetcher.unassign(spot));
+        let partitions: Vec<TopicPartition> = std::mem::take(&mut self.owned).into_iter().collect();
+        partitions.iter().for_each(|partition| fetcher.unassign(partition));
         self.awaiting_offsets.clear();
         self.surplus.clear();
         self.revoking.clear();
-        // Nobody has to hand over what is lost.
+        // Lost partitions need no revocation.
         context.events.retain(|event| !matches!(event, ConsumerEvent::Revoked { .. }));
-        if !spots.is_empty() {
-            context.events.push_back(ConsumerEvent::Lost { spots });
+        if !partitions.is_empty() {
+            context.events.push_back(ConsumerEvent::Lost { spots: partitions });
         }
         self.heartbeats.forget();
         self.heartbeat = None;
@@ -320,8 +321,8 @@ impl Group {
         self.phase = Phase::Unjoined;
     }
 
-    /// Leaves because the user stays away: others are to have what it does not read. A static member keeps its place
-    /// until its session ends.
+    /// Leaves because the application has stopped polling, so that others take over its partitions. A static member
+    /// keeps them until its session expires.
     fn leave_after_poll_timeout(&mut self, context: &mut Context, fetcher: &mut Fetcher) {
         if let Some(node) = self.coordinator {
             self.send_leave(context, node);
@@ -338,10 +339,10 @@ impl Group {
         if !self.owned.is_empty() || self.is_manual {
             self.auto_commit(context, node, fetcher);
             self.is_manual = false;
-            let spots = std::mem::take(&mut self.owned);
-            self.unassign(&spots, fetcher);
-            if !spots.is_empty() {
-                context.events.push_back(ConsumerEvent::Revoked { spots: spots.into_iter().collect() });
+            let partitions = std::mem::take(&mut self.owned);
+            self.unassign(&partitions, fetcher);
+            if !partitions.is_empty() {
+                context.events.push_back(ConsumerEvent::Revoked { spots: partitions.into_iter().collect() });
             }
             if !self.commits.is_empty() {
                 return;
@@ -350,7 +351,7 @@ impl Group {
         self.phase = self.send_leave(context, node).map_or(Phase::Left, Phase::Leaving);
     }
 
-    /// A static member of the classic protocol says nothing, and keeps its place.
+    /// A static member of the classic protocol sends no LeaveGroup, and stays a member.
     fn send_leave(&mut self, context: &mut Context, node: NodeId) -> Option<Call> {
         if self.member_id.is_empty() {
             return None;

@@ -9,7 +9,7 @@ use types::{ErrorCode, Text};
 use wire::*;
 
 impl Group {
-    pub fn answered(
+    pub fn on_response(
         &mut self,
         context: &mut Context,
         fetcher: &mut Fetcher,
@@ -26,7 +26,7 @@ impl Group {
                 return self.on_heartbeat_response(context, fetcher, result);
             }
             let code = result.as_ref().map_err(|failure| *failure).map(error_code);
-            // Whether the heartbeat of a generation that has passed failed says nothing.
+            // An error for a heartbeat of a past generation is irrelevant.
             if matches!(self.phase, Phase::Stable | Phase::Unjoined | Phase::Revoking) || code.is_err() {
                 self.on_result(context, fetcher, code);
             }
@@ -35,7 +35,7 @@ impl Group {
         if let Some(commit) = self.commits.remove(&call) {
             return self.committed(context, fetcher, commit, result);
         }
-        if let Some((_, asked_at)) = self.offset_fetch.take_if(|(asked, _)| *asked == call) {
+        if let Some((_, asked_at)) = self.offset_fetch.take_if(|(pending, _)| *pending == call) {
             let code = match result {
                 Ok(Response::OffsetFetch(response)) => Ok(self.on_offsets(context, response, asked_at, fetcher)),
                 other => other.as_ref().map_err(|failure| *failure).map(error_code),
@@ -43,9 +43,9 @@ impl Group {
             return self.on_result(context, fetcher, code);
         }
         match self.phase {
-            Phase::Joining(asked) if asked == call => self.on_join_response(context, fetcher, result),
-            Phase::Syncing(asked) if asked == call => self.on_sync_response(context, fetcher, result),
-            Phase::Leaving(asked) if asked == call => self.phase = Phase::Left,
+            Phase::Joining(pending) if pending == call => self.on_join_response(context, fetcher, result),
+            Phase::Syncing(pending) if pending == call => self.on_sync_response(context, fetcher, result),
+            Phase::Leaving(pending) if pending == call => self.phase = Phase::Left,
             _ => {}
         }
     }
@@ -77,7 +77,7 @@ impl Group {
         self.failed += 1;
     }
 
-    /// What an answer of the coordinator means for this member's place.
+    /// Updates the membership for a coordinator's error code or a request failure.
     pub(super) fn on_result(&mut self, context: &mut Context, fetcher: &mut Fetcher, code: Result<ErrorCode, Failure>) {
         let is_waiting = matches!(self.phase, Phase::Joining(_) | Phase::Syncing(_) | Phase::Assigning(_));
         match code {
@@ -102,7 +102,7 @@ impl Group {
             }
             Ok(code) => {
                 if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
-                    // Which topic it is, brokers say with their metadata.
+                    // A metadata response reveals which topic it is.
                     context.cluster.refresh_soon(context.now.at);
                 }
                 self.back_off(context);
@@ -123,7 +123,7 @@ impl Group {
     }
 }
 
-/// The error of the answer, or the first one of a partition.
+/// The response's error, or the first partition-level error.
 pub(super) fn error_code(response: &Response) -> ErrorCode {
     match response {
         Response::Heartbeat(response) => response.error_code,

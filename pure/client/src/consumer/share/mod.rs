@@ -276,7 +276,7 @@ impl ShareConsumer {
     fn check_topics(&mut self, now: Now) {
         let mut events = VecDeque::new();
         let mut context = Context { now, cluster: &mut self.cluster, events: &mut events };
-        self.topic_errors.look(&mut context, self.membership.topics.iter(), std::iter::empty());
+        self.topic_errors.check(&mut context, self.membership.topics.iter(), std::iter::empty());
         for event in events {
             if let ConsumerEvent::TopicRefused { topic, code } = event {
                 self.events.push_back(ShareEvent::TopicFailed { topic, code });

@@ -24,10 +24,10 @@ type Results = BTreeMap<PartitionId, Refused>;
 
 impl ShareConsumer {
     pub(super) fn on_session_response(&mut self, now: Instant, call: Call, result: &Result<Response, Failure>) {
-        let answered = self.sessions.iter_mut().find_map(|(node, session)| {
+        let matched = self.sessions.iter_mut().find_map(|(node, session)| {
             Some((*node, session.epoch, session.in_flight.take_if(|request| request.call == call)?))
         });
-        let Some((node, epoch, request)) = answered else { return };
+        let Some((node, epoch, request)) = matched else { return };
         let error = match result {
             _ if epoch == CLOSE_EPOCH => return self.end_session(node),
             Ok(Response::ShareFetch(response)) if response.error_code.is_ok() => {

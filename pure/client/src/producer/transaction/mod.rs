@@ -18,23 +18,24 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::task::Poll;
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text};
 
-/// Most commits of offsets that may wait in one transaction.
+/// The most offset commits that may be pending in one transaction.
 const OFFSETS_WAITING_MAX: usize = 1000;
 
-/// In these versions partitions and groups have to be added before; in those above, a request adds its own.
+/// The last versions of protocol version 1, which adds partitions and groups explicitly. Later ones add them
+/// implicitly.
 const PRODUCE_V1_MAX: i16 = 11;
 
 const COMMIT_OFFSETS_V1_MAX: i16 = 4;
 
 const END_V1_MAX: i16 = 4;
 
-/// Above it only brokers ask.
+/// Later versions are only for brokers.
 const ADD_PARTITIONS_MAX: i16 = 3;
 
-/// From it on a producer may ask for another epoch of its own (KIP-360).
+/// The first InitProducerId version with which a producer can bump its own epoch (KIP-360).
 const RENEW_MIN: i16 = 3;
 
-/// How a transaction is to end.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
     Commit,
@@ -47,15 +48,15 @@ enum Phase {
     #[default]
     New,
     Initializing,
-    /// No transaction is open; how the last one ended, where nobody was told yet.
+    /// No transaction is open. Holds the outcome of the last one until it is reported.
     Ready(Option<Ending>),
     Open,
     Ending(Ending),
-    /// It has ended, and the next one needs an epoch of its own first.
+    /// The transaction has ended, and the epoch must be bumped before the next.
     Renewing(Ending),
 }
 
-/// What is asked.
+/// A coordinator request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     FindCoordinator,
@@ -67,7 +68,7 @@ enum Step {
     End(Ending),
 }
 
-/// What a transaction works with.
+/// The producer state that a transaction uses during one step.
 #[derive(Debug)]
 pub struct Context<'a> {
     pub now: Instant,
@@ -75,13 +76,13 @@ pub struct Context<'a> {
     pub identity: &'a mut Identity,
 }
 
-/// Offsets that are to be committed with the transaction.
+/// Offsets to commit with the transaction.
 #[derive(Debug)]
 struct Offsets {
     number: u64,
     group: GroupMetadata,
     offsets: BTreeMap<TopicPartition, OffsetAndMetadata>,
-    /// The coordinator knows that the group has a part in the transaction.
+    /// The group has been added to the transaction.
     is_added: bool,
 }
 
@@ -90,28 +91,28 @@ pub struct Transaction {
     id: Text,
     timeout_ms: u64,
     phase: Phase,
-    /// Version 2 of the protocol is spoken.
+    /// Protocol version 2 is in use.
     is_v2: bool,
-    /// Why it cannot be committed.
+    /// Why the transaction cannot be committed.
     error: Option<TransactionError>,
     coordinator: Option<NodeId>,
     group_coordinator: Option<(Text, NodeId)>,
-    asked: Option<(Call, Step)>,
+    in_flight: Option<(Call, Step)>,
     not_before: Instant,
     failed: u32,
-    /// The brokers may know of it.
+    /// A request for it has been sent, so brokers may know of it.
     is_started: bool,
-    /// Its coordinator has said so.
+    /// The coordinator has confirmed that it started.
     is_confirmed: bool,
-    /// What was sent may be stored or not: nobody will know.
+    /// A record's outcome is unknown, and cannot be determined.
     is_in_doubt: bool,
-    /// Partitions that are part of it, those that are to be, and those for whom that was asked.
+    /// The partitions in the transaction. `pending` are yet to be added, and `adding` are in the request in flight.
     added: BTreeSet<TopicPartition>,
     pending: BTreeSet<TopicPartition>,
     adding: BTreeSet<TopicPartition>,
     offsets: VecDeque<Offsets>,
     next_number: u64,
-    /// What became of commits of offsets.
+    /// The results of offset commits.
     pub sent_offsets: VecDeque<(u64, Result<(), TransactionError>)>,
 }
 
@@ -120,7 +121,8 @@ impl Transaction {
         Transaction { id, timeout_ms, ..Transaction::default() }
     }
 
-    /// Finds out who this producer is and fences those before it of the same id; ready once that is done.
+    /// Obtains the producer id and epoch, which fences earlier producers with this transactional id. Ready once that is
+    /// done.
     pub fn init(&mut self) -> Poll<Result<(), TransactionError>> {
         if let Some(error) = &self.error {
             return Poll::Ready(Err(error.clone()));
@@ -133,7 +135,7 @@ impl Transaction {
         Poll::Pending
     }
 
-    /// Opens a transaction. True where the protocol's version has changed, so that it needs an epoch of its own.
+    /// Opens a transaction. Returns true if the protocol version has changed, which requires a new epoch.
     pub fn begin(&mut self, cluster: &Cluster) -> Result<bool, TransactionError> {
         if let Some(error) = &self.error {
             return Err(error.clone());
@@ -156,16 +158,16 @@ impl Transaction {
         Ok(is_new)
     }
 
-    /// Ends the transaction, and tells when that is done. A commit that has begun goes on though nobody asks about it;
-    /// who asks again is told of the same.
+    /// Ends the transaction, and is ready once that is done. A commit that has started continues without being polled,
+    /// and later calls report its progress.
     pub fn end(&mut self, ending: Ending) -> Poll<Result<(), TransactionError>> {
         let error = self.error.as_ref().filter(|error| ending == Ending::Commit || error.is_fatal());
         if let Some(error) = error {
             return Poll::Ready(Err(error.clone()));
         }
         let obstacle = match self.phase {
-            Phase::Ending(goes_on) | Phase::Renewing(goes_on) if goes_on == ending => return Poll::Pending,
-            // The commit got no further.
+            Phase::Ending(in_progress) | Phase::Renewing(in_progress) if in_progress == ending => return Poll::Pending,
+            // The commit has failed, so it can be aborted.
             Phase::Ending(Ending::Commit) if self.error.is_some() => None,
             Phase::Open => None,
             Phase::Ready(Some(ended)) if ended == ending => {
@@ -199,7 +201,7 @@ impl Transaction {
         Ok(number)
     }
 
-    /// Whether something may be added to it.
+    /// Fails unless records and offsets may be added.
     pub fn check_open(&self) -> Result<(), TransactionError> {
         match (&self.error, self.phase) {
             (Some(error), _) => Err(error.clone()),
@@ -208,25 +210,28 @@ impl Transaction {
         }
     }
 
-    /// A record waits for this partition. True where that has to be added first.
+    /// Notes a record for this partition. Returns true if the partition must be added first.
     pub fn add(&mut self, topic: &Text, partition: PartitionIndex) -> bool {
-        let spot = (topic.clone(), partition);
-        !self.is_v2 && !self.added.contains(&spot) && !self.adding.contains(&spot) && self.pending.insert(spot)
+        let topic_partition = (topic.clone(), partition);
+        !self.is_v2
+            && !self.added.contains(&topic_partition)
+            && !self.adding.contains(&topic_partition)
+            && self.pending.insert(topic_partition)
     }
 
-    /// Whether records that were not sent yet may go to this partition.
+    /// Whether unsent records may be sent to this partition.
     pub fn admits(&self, topic: &Text, partition: PartitionIndex) -> bool {
         let is_open = matches!(self.phase, Phase::Open | Phase::Ending(Ending::Commit)) && self.error.is_none();
         is_open && (self.is_v2 || self.added.contains(&(topic.clone(), partition)))
     }
 
-    /// Records are on their way; the versions of the request that bring them.
+    /// Marks the transaction as started, and returns the Produce versions to use.
     pub fn produce_versions(&mut self) -> Range {
         self.is_started = true;
         if self.is_v2 { (PRODUCE_V1_MAX + 1, i16::MAX) } else { (0, PRODUCE_V1_MAX) }
     }
 
-    /// What records are told that will not be sent any more.
+    /// The error for records that will no longer be sent, if the transaction has failed or is aborting.
     pub fn gives_up(&self) -> Option<TransactionError> {
         match (&self.error, self.phase) {
             (Some(error), _) => Some(error.clone()),
@@ -235,7 +240,7 @@ impl Transaction {
         }
     }
 
-    /// Whether the next transaction must not go on with the sequences of this one.
+    /// Whether the next transaction needs a new epoch instead of continuing these sequences.
     pub fn needs_epoch(&self) -> bool {
         self.error.is_some() && !self.is_v2
     }
@@ -244,12 +249,12 @@ impl Transaction {
         self.error.as_ref().is_some_and(TransactionError::is_fatal)
     }
 
-    /// Whether it would be wrong to go away now.
+    /// Whether a commit or abort is in progress, so that closing now would interrupt it.
     pub fn is_ending(&self) -> bool {
         matches!(self.phase, Phase::Ending(_)) && !self.is_fatal()
     }
 
-    /// A record of the transaction failed.
+    /// Fails the transaction, because one of its records has failed.
     pub fn spoil(&mut self, error: &SendError) {
         self.is_in_doubt |= matches!(error, SendError::TimedOut { was_sent: true } | SendError::Aborted);
         if !matches!(self.phase, Phase::Open | Phase::Ending(Ending::Commit)) {
@@ -264,7 +269,7 @@ impl Transaction {
         }
     }
 
-    /// It cannot be committed, at the least. The first reason stays, unless a worse one comes.
+    /// Makes the transaction abortable or the producer unusable. The first error is kept, unless a fatal one follows.
     fn fail(&mut self, code: ErrorCode, message: Option<String>, may_abort: bool) {
         let group = match code {
             ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_ID_MAPPING => ErrorGroup::ApplicationRecoverable,
@@ -283,7 +288,7 @@ impl Transaction {
         }
     }
 
-    /// What to look at.
+    /// The likely cause or fix for an error code.
     fn hint(&self, code: ErrorCode) -> Option<String> {
         let (id, timeout_ms) = (&self.id, self.timeout_ms);
         Some(match code {

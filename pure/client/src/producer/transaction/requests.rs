@@ -17,9 +17,9 @@ use wire::{
 };
 
 impl Transaction {
-    /// Asks the next thing that there is to ask. An ending of what the brokers know nothing of is done at once.
+    /// Sends the next request, if any. A transaction that no broker knows of ends immediately.
     pub fn drive(&mut self, context: Context<'_>, is_quiet: bool) {
-        if self.asked.is_some() || context.now < self.not_before {
+        if self.in_flight.is_some() || context.now < self.not_before {
             return;
         }
         let Some(step) = self.step(context.identity, is_quiet) else { return };
@@ -35,7 +35,7 @@ impl Transaction {
         };
         let Some(node) = found else {
             let (request, versions) = self.request(finder, &context);
-            self.asked = Some((context.cluster.call_in(context.now, Target::Any, request, versions), finder));
+            self.in_flight = Some((context.cluster.call_in(context.now, Target::Any, request, versions), finder));
             return;
         };
         let (request, versions) = self.request(step, &context);
@@ -43,7 +43,8 @@ impl Transaction {
         if step == Step::AddPartitions {
             self.adding = std::mem::take(&mut self.pending);
         }
-        self.asked = Some((context.cluster.call_in(context.now, Target::Coordinator(node), request, versions), step));
+        self.in_flight =
+            Some((context.cluster.call_in(context.now, Target::Coordinator(node), request, versions), step));
     }
 
     fn request(&self, step: Step, context: &Context<'_>) -> (Request, Range) {
@@ -56,7 +57,7 @@ impl Transaction {
                 let (key, key_type) = if step == Step::FindGroup { (group_id, 0) } else { (transactional_id, 1) };
                 let coordinator_keys = vec![key.clone()];
                 let request = FindCoordinatorRequest { key, key_type, coordinator_keys, ..Default::default() };
-                // Version 0 knows groups alone.
+                // Version 0 supports only group coordinators.
                 (request.into(), (key_type.into(), i16::MAX))
             }
             Step::Identify => {
@@ -122,18 +123,18 @@ impl Transaction {
         ending.filter(|_| may_end).map(Step::End)
     }
 
-    /// The offsets that wait first.
+    /// The TxnOffsetCommit request for the first pending offsets.
     fn commit(&self, context: &Context<'_>) -> TxnOffsetCommitRequest {
         let Some(Offsets { group, offsets, .. }) = self.offsets.front() else { return Default::default() };
-        let partitions = offsets.iter().map(|(spot, committed)| {
+        let partitions = offsets.iter().map(|(topic_partition, committed)| {
             let partition = TxnOffsetCommitRequestPartition {
-                partition_index: spot.1.0,
+                partition_index: topic_partition.1.0,
                 committed_offset: committed.offset.0,
-                committed_leader_epoch: committed.epoch_of(spot, context.cluster),
+                committed_leader_epoch: committed.epoch_of(topic_partition, context.cluster),
                 committed_metadata: Some(committed.metadata.clone()),
                 ..Default::default()
             };
-            (&spot.0, partition)
+            (&topic_partition.0, partition)
         });
         let topic = |(name, partitions)| TxnOffsetCommitRequestTopic { name, partitions, ..Default::default() };
         TxnOffsetCommitRequest {
@@ -146,8 +147,8 @@ impl Transaction {
         }
     }
 
-    /// When there will be something to ask that is not asked for now.
+    /// When the backoff before the next retry ends.
     pub fn next_wake(&self) -> Option<Instant> {
-        (self.asked.is_none() && self.failed > 0).then_some(self.not_before)
+        (self.in_flight.is_none() && self.failed > 0).then_some(self.not_before)
     }
 }

@@ -7,13 +7,13 @@ use crate::producer::Identity;
 use types::{ErrorCode, ProducerEpoch, ProducerId};
 use wire::Response;
 
-/// The wait while a coordinator completes the transaction before.
+/// The backoff while the coordinator completes the previous transaction.
 const CONCURRENT_WAIT_MS: u64 = 20;
 
 impl Transaction {
-    /// Takes an answer where it is to what was asked.
-    pub fn answered(&mut self, context: Context<'_>, call: Call, result: &Result<Response, Failure>) -> bool {
-        let Some((_, step)) = self.asked.take_if(|(asked, _)| *asked == call) else { return false };
+    /// Handles a response. Returns whether it is to this transaction's request.
+    pub fn on_response(&mut self, context: Context<'_>, call: Call, result: &Result<Response, Failure>) -> bool {
+        let Some((_, step)) = self.in_flight.take_if(|(pending, _)| *pending == call) else { return false };
         let (code, message) = match result {
             Ok(response) => match read(response, step) {
                 (ErrorCode::NONE, _) => {
@@ -24,7 +24,7 @@ impl Transaction {
                 problem => problem,
             },
             Err(Failure::Unsupported) => match self.phase {
-                // Before Kafka 2.5 a producer keeps its epoch, and goes on with the sequences that are not used.
+                // Before Kafka 2.5 a producer keeps its epoch, and reuses the unused sequence numbers.
                 Phase::Renewing(ended) if !self.is_in_doubt => {
                     let (ProducerId(id), ProducerEpoch(epoch)) = context.identity.pair();
                     context.identity.become_known(id, epoch);
@@ -46,7 +46,7 @@ impl Transaction {
         true
     }
 
-    /// What was asked is done.
+    /// Applies a successful response.
     fn done(&mut self, context: Context<'_>, step: Step, response: &Response) {
         match (step, response) {
             (Step::FindCoordinator | Step::FindGroup, found) => self.found(context, step, found),
@@ -80,7 +80,7 @@ impl Transaction {
                 }
                 self.ended(context.identity);
             }
-            // `read` takes no others.
+            // `read` rejects any other response.
             (Step::Identify | Step::End(_), _) => {}
         }
     }
@@ -117,8 +117,8 @@ impl Transaction {
     fn on_error(&mut self, context: Context<'_>, step: Step, code: ErrorCode, message: Option<String>) {
         self.pending.append(&mut self.adding);
         match code {
-            // It was to begin with a request whose answer is lost, and did not. That may still be on its way, so that the next
-            // transaction needs an epoch of its own.
+            // The request that should have started the transaction got no response, and has not taken effect. It may
+            // still arrive, so the next transaction needs a new epoch.
             ErrorCode::INVALID_TXN_STATE if step == Step::End(Ending::Abort) && !self.is_v2 && !self.is_confirmed => {
                 let (id, epoch) = context.identity.pair();
                 *context.identity = Identity::Spent(id, epoch);
@@ -147,7 +147,7 @@ impl Transaction {
             | ErrorCode::THROTTLING_QUOTA_EXCEEDED
             | ErrorCode::KAFKA_STORAGE_ERROR
             | ErrorCode::NOT_ENOUGH_REPLICAS => self.back_off(context, code),
-            // Older coordinators have no other word for it.
+            // Older coordinators have no separate code for fencing.
             ErrorCode::INVALID_PRODUCER_EPOCH => self.fail(ErrorCode::PRODUCER_FENCED, message, false),
             ErrorCode::TRANSACTION_ABORTABLE
             | ErrorCode::TOPIC_AUTHORIZATION_FAILED
@@ -167,17 +167,17 @@ impl Transaction {
 
     fn back_off(&mut self, context: Context<'_>, code: ErrorCode) {
         let wait_ms = context.cluster.backoff_ms(self.failed);
-        // It is a matter of moments, and of every transaction that follows another closely.
+        // This resolves quickly, and affects every transaction that closely follows another.
         let is_brief = code == ErrorCode::CONCURRENT_TRANSACTIONS;
         self.not_before = context.now.plus_ms(if is_brief { wait_ms.min(CONCURRENT_WAIT_MS) } else { wait_ms });
         self.failed += 1;
     }
 }
 
-/// What an answer says: the one thing that went wrong, if anything.
+/// The error in a response, if any.
 fn read(response: &Response, step: Step) -> (ErrorCode, Option<String>) {
     let first = |codes: &mut dyn Iterator<Item = ErrorCode>| {
-        // The others were not tried on its account.
+        // OPERATION_NOT_ATTEMPTED only results from another partition's error, so prefer that.
         codes.filter(|code| !code.is_ok()).min_by_key(|code| *code == ErrorCode::OPERATION_NOT_ATTEMPTED)
     };
     let code = match (step, response) {
