@@ -19,21 +19,21 @@ use wire::{
     DescribeAclsResponse,
 };
 
-/// Why there are no rules to speak of.
+/// The error message when authorization is disabled.
 const DISABLED: &str = "no authorizer is configured: set authorizer.class.name";
 
-/// What stands for nothing that Kafka knows, in each field of a filter that is a number.
+/// The UNKNOWN code of each numeric filter field.
 const UNKNOWN: i8 = 0;
 
-pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: DescribeAclsRequest) -> Step {
+pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: DescribeAclsRequest) -> Step {
     let filter = Filter {
-        resource_type: asked.resource_type_filter,
-        resource_name: asked.resource_name_filter,
-        pattern_type: asked.pattern_type_filter,
-        principal: asked.principal_filter,
-        host: asked.host_filter,
-        operation: asked.operation,
-        permission_type: asked.permission_type,
+        resource_type: body.resource_type_filter,
+        resource_name: body.resource_name_filter,
+        pattern_type: body.pattern_type_filter,
+        principal: body.principal_filter,
+        host: body.host_filter,
+        operation: body.operation,
+        permission_type: body.permission_type,
     };
     if let Err(refused) = enabled(shard).and_then(|()| known(&filter)) {
         shard.context.metrics.error(request.key, refused.code);
@@ -78,19 +78,19 @@ fn known(filter: &Filter) -> Result<(), Refused> {
     ))
 }
 
-/// Whether who asks may change rules, and there are any.
+/// Checks that the caller may change ACLs, and that an authorizer is configured.
 fn allowed(shard: &Shard, request: &Request) -> Result<(), Refused> {
     let may = Caller::of(shard, request).may_on_cluster(shard, Operation::Alter);
     may.map_err(|code| Refused::new(code, "changing ACLs requires the ALTER operation on the cluster"))?;
     enabled(shard)
 }
 
-pub(crate) fn start_create(shard: &mut Shard, request: Request, asked: CreateAclsRequest) -> Step {
+pub(crate) fn start_create(shard: &mut Shard, request: Request, body: CreateAclsRequest) -> Step {
     if let Err(refused) = allowed(shard, &request) {
-        let results = asked.creations.iter().map(|_| Err(refused.clone())).collect();
+        let results = body.creations.iter().map(|_| Err(refused.clone())).collect();
         return created(shard, &request, results);
     }
-    let checked: Vec<Result<Acl, Refused>> = asked.creations.into_iter().map(acl).collect();
+    let checked: Vec<Result<Acl, Refused>> = body.creations.into_iter().map(acl).collect();
     let acls = checked.iter().flatten().cloned().collect();
     Step::one(ShardOp::controller(Command::CreateAcls { acls }), move |shard, outcome| {
         let mut results = match outcome {
@@ -109,22 +109,22 @@ pub(crate) fn start_create(shard: &mut Shard, request: Request, asked: CreateAcl
     })
 }
 
-fn acl(asked: AclCreation) -> Result<Acl, Refused> {
+fn acl(creation: AclCreation) -> Result<Acl, Refused> {
     let refused = |message: String| Err(Refused::new(ErrorCode::INVALID_REQUEST, message));
-    if asked.resource_type == ResourceType::Cluster.code() && asked.resource_name != *CLUSTER {
+    if creation.resource_type == ResourceType::Cluster.code() && creation.resource_name != *CLUSTER {
         return refused(format!("The only valid name for the CLUSTER resource is {CLUSTER}"));
     }
-    if !asked.principal.contains(':') {
-        return refused(format!("invalid principal {:?}: expected TYPE:NAME, such as User:alice", asked.principal));
+    if !creation.principal.contains(':') {
+        return refused(format!("invalid principal {:?}: expected TYPE:NAME, such as User:alice", creation.principal));
     }
     Ok(Acl {
-        resource_type: asked.resource_type,
-        resource_name: asked.resource_name.detached(),
-        pattern_type: asked.resource_pattern_type,
-        principal: asked.principal.detached(),
-        host: asked.host.detached(),
-        operation: asked.operation,
-        permission_type: asked.permission_type,
+        resource_type: creation.resource_type,
+        resource_name: creation.resource_name.detached(),
+        pattern_type: creation.resource_pattern_type,
+        principal: creation.principal.detached(),
+        host: creation.host.detached(),
+        operation: creation.operation,
+        permission_type: creation.permission_type,
         ..Default::default()
     })
 }
@@ -139,8 +139,8 @@ fn created(shard: &mut Shard, request: &Request, results: Vec<Result<(), Refused
     request.reply(&CreateAclsResponse { results, ..Default::default() })
 }
 
-pub(crate) fn start_delete(shard: &mut Shard, request: Request, asked: DeleteAclsRequest) -> Step {
-    let filters: Vec<Filter> = asked.filters.into_iter().map(filter).collect();
+pub(crate) fn start_delete(shard: &mut Shard, request: Request, body: DeleteAclsRequest) -> Step {
+    let filters: Vec<Filter> = body.filters.into_iter().map(filter).collect();
     let count = filters.len();
     let allowed = allowed(shard, &request).and_then(|()| filters.iter().try_for_each(known));
     if let Err(refused) = allowed {
@@ -158,15 +158,15 @@ pub(crate) fn start_delete(shard: &mut Shard, request: Request, asked: DeleteAcl
     })
 }
 
-fn filter(asked: DeleteAclsFilter) -> Filter {
+fn filter(requested: DeleteAclsFilter) -> Filter {
     Filter {
-        resource_type: asked.resource_type_filter,
-        resource_name: asked.resource_name_filter.as_ref().map(Text::detached),
-        pattern_type: asked.pattern_type_filter,
-        principal: asked.principal_filter.as_ref().map(Text::detached),
-        host: asked.host_filter.as_ref().map(Text::detached),
-        operation: asked.operation,
-        permission_type: asked.permission_type,
+        resource_type: requested.resource_type_filter,
+        resource_name: requested.resource_name_filter.as_ref().map(Text::detached),
+        pattern_type: requested.pattern_type_filter,
+        principal: requested.principal_filter.as_ref().map(Text::detached),
+        host: requested.host_filter.as_ref().map(Text::detached),
+        operation: requested.operation,
+        permission_type: requested.permission_type,
     }
 }
 

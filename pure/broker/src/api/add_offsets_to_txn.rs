@@ -11,35 +11,35 @@ use ::metadata::names::CONSUMER_OFFSETS;
 use types::{ErrorCode, Text};
 use wire::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: AddOffsetsToTxnRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: AddOffsetsToTxnRequest) -> Step {
     let caller = Caller::of(shard, &request);
     let allowed = caller
-        .may(shard, Operation::Write, ResourceType::TransactionalId, &asked.transactional_id)
-        .and_then(|()| caller.may(shard, Operation::Read, ResourceType::Group, &asked.group_id));
+        .may(shard, Operation::Write, ResourceType::TransactionalId, &body.transactional_id)
+        .and_then(|()| caller.may(shard, Operation::Read, ResourceType::Group, &body.group_id));
     if let Err(code) = allowed {
-        return answer(shard, &request, code);
+        return respond(shard, &request, code);
     }
     with_topic(shard, CONSUMER_OFFSETS, move |shard, code| {
-        let Some(partition) = Groups::partition(&shard.context, &asked.group_id) else {
-            // The client asks the same coordinator again; the topic is there in a moment.
+        let Some(partition) = Groups::partition(&shard.context, &body.group_id) else {
+            // The client retries on the same coordinator, and the topic will exist shortly.
             let code = if code == ErrorCode::COORDINATOR_NOT_AVAILABLE {
                 ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
             } else {
                 code
             };
-            return answer(shard, &request, code);
+            return respond(shard, &request, code);
         };
-        let id = asked.transactional_id;
-        let producer = producer(asked.producer_id, asked.producer_epoch);
+        let id = body.transactional_id;
+        let producer = producer(body.producer_id, body.producer_epoch);
         let partitions = [(Text::from_static(CONSUMER_OFFSETS), partition.partition)].into();
         add(shard, (&id, producer), partitions, move |shard, code| {
             let code = as_known(&request, 2, code);
-            answer(shard, &request, code)
+            respond(shard, &request, code)
         })
     })
 }
 
-fn answer(shard: &mut Shard, request: &Request, error_code: ErrorCode) -> Step {
+fn respond(shard: &mut Shard, request: &Request, error_code: ErrorCode) -> Step {
     shard.context.metrics.error(request.key, error_code);
     request.reply(&AddOffsetsToTxnResponse { error_code, ..Default::default() })
 }

@@ -4,7 +4,7 @@
 //! producers (KIP-890).
 
 use super::authorization::Caller;
-use super::transactions::{add, as_known, producer, said_of};
+use super::transactions::{add, as_known, error_for, producer};
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::coordinators::{Transactions, find};
 use ::metadata::acl::{Operation, ResourceType};
@@ -18,38 +18,38 @@ use wire::add_partitions_to_txn_response::{
 };
 use wire::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: AddPartitionsToTxnRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: AddPartitionsToTxnRequest) -> Step {
     let caller = Caller::of(shard, &request);
     if request.version >= 4 {
         if let Err(error_code) = caller.may_on_cluster(shard, Operation::ClusterAction) {
             shard.context.metrics.error(request.key, error_code);
             return request.reply(&AddPartitionsToTxnResponse { error_code, ..Default::default() });
         }
-        return for_brokers(shard, request, asked.transactions);
+        return for_brokers(shard, request, body.transactions);
     }
-    let topics = asked.v3_and_below_topics;
+    let topics = body.v3_and_below_topics;
     let places = places(&topics);
-    let id = asked.v3_and_below_transactional_id;
+    let id = body.v3_and_below_transactional_id;
     if let Err(code) = caller.may(shard, Operation::Write, ResourceType::TransactionalId, &id) {
         shard.context.metrics.error(request.key, code);
-        return answer(&request, &topics, |_| code);
+        return respond(&request, &topics, |_| code);
     }
     let may = |place: &Place| caller.may(shard, Operation::Write, ResourceType::Topic, &place.0);
     if let Some(faults) = faults(shard, &places, may) {
         shard.context.metrics.error(request.key, faults.values().next().copied().unwrap_or_default());
-        return answer(&request, &topics, |place| not_attempted(&faults, place));
+        return respond(&request, &topics, |place| not_attempted(&faults, place));
     }
-    let producer = producer(asked.v3_and_below_producer_id, asked.v3_and_below_producer_epoch);
+    let producer = producer(body.v3_and_below_producer_id, body.v3_and_below_producer_epoch);
     add(shard, (&id, producer), places, move |shard, code| {
         let code = as_known(&request, 2, code);
         shard.context.metrics.error(request.key, code);
-        answer(&request, &topics, |_| code)
+        respond(&request, &topics, |_| code)
     })
 }
 
 type Faults = BTreeMap<Place, ErrorCode>;
 
-/// Those that are not there or not for this client, where there are any.
+/// The errors of unknown or unauthorized partitions, if there are any.
 fn faults(shard: &Shard, places: &BTreeSet<Place>, may: impl Fn(&Place) -> Result<(), ErrorCode>) -> Option<Faults> {
     let fault = |place: &Place| match may(place) {
         Err(code) => Some((place.clone(), code)),
@@ -60,7 +60,7 @@ fn faults(shard: &Shard, places: &BTreeSet<Place>, may: impl Fn(&Place) -> Resul
     (!faults.is_empty()).then_some(faults)
 }
 
-/// On account of one with a fault, none is added or looked for.
+/// If one partition has an error, none is added or verified.
 fn not_attempted(faults: &Faults, place: &Place) -> ErrorCode {
     faults.get(place).copied().unwrap_or(ErrorCode::OPERATION_NOT_ATTEMPTED)
 }
@@ -73,7 +73,7 @@ fn places(topics: &[AddPartitionsToTxnTopic]) -> BTreeSet<Place> {
     topics.iter().flat_map(of).collect()
 }
 
-fn answer(request: &Request, topics: &[AddPartitionsToTxnTopic], code: impl Fn(&Place) -> ErrorCode) -> Step {
+fn respond(request: &Request, topics: &[AddPartitionsToTxnTopic], code: impl Fn(&Place) -> ErrorCode) -> Step {
     let results_by_topic_v3_and_below = results(topics, code);
     request.reply(&AddPartitionsToTxnResponse { results_by_topic_v3_and_below, ..Default::default() })
 }
@@ -96,39 +96,44 @@ fn results(
 }
 
 fn for_brokers(shard: &mut Shard, request: Request, transactions: Vec<AddPartitionsToTxnTransaction>) -> Step {
-    let unknown: Vec<_> = transactions.iter().map(|asked| faults(shard, &places(&asked.topics), |_| Ok(()))).collect();
-    let shard_op = |(asked, unknown): (&AddPartitionsToTxnTransaction, &Option<Faults>)| {
+    let unknown: Vec<_> =
+        transactions.iter().map(|transaction| faults(shard, &places(&transaction.topics), |_| Ok(()))).collect();
+    let shard_op = |(transaction, unknown): (&AddPartitionsToTxnTransaction, &Option<Faults>)| {
         if unknown.is_some() {
             return ShardOp::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, String::new());
         }
         let add = AddPartitions {
-            id: asked.transactional_id.detached(),
-            producer: producer(asked.producer_id, asked.producer_epoch),
-            partitions: places(&asked.topics),
-            bumps_epoch: !asked.verify_only,
-            // Other brokers' questions come behind this one on the same connection.
+            id: transaction.transactional_id.detached(),
+            producer: producer(transaction.producer_id, transaction.producer_epoch),
+            partitions: places(&transaction.topics),
+            bumps_epoch: !transaction.verify_only,
+            // Other requests from brokers queue behind this one on the same connection.
             is_patient: false,
         };
-        let command = if asked.verify_only { Command::Verify(add) } else { Command::AddPartitions(add) };
-        Transactions::shard_op(&shard.context, &asked.transactional_id, command)
+        let command = if transaction.verify_only { Command::Verify(add) } else { Command::AddPartitions(add) };
+        Transactions::shard_op(&shard.context, &transaction.transactional_id, command)
     };
     let shard_ops = transactions.iter().zip(&unknown).map(shard_op).collect();
     Step::all(shard_ops, move |shard, outcomes| {
-        let one = |((asked, unknown), outcome): ((AddPartitionsToTxnTransaction, Option<Faults>), Outcome)| {
+        let one = |((transaction, unknown), outcome): ((AddPartitionsToTxnTransaction, Option<Faults>), Outcome)| {
             let topic_results = match (unknown, outcome) {
-                (Some(unknown), _) => results(&asked.topics, |place| not_attempted(&unknown, place)),
+                (Some(unknown), _) => results(&transaction.topics, |place| not_attempted(&unknown, place)),
                 (None, Outcome::Transaction(Reply::Verify(Ok(found)))) => {
-                    results(&asked.topics, |place| said_of(&found, place))
+                    results(&transaction.topics, |place| error_for(&found, place))
                 }
                 (None, Outcome::Transaction(Reply::AddPartitions(code) | Reply::Verify(Err(code)))) => {
-                    results(&asked.topics, |_| code)
+                    results(&transaction.topics, |_| code)
                 }
                 (None, other) => {
                     let code = other.into_failure().0;
-                    results(&asked.topics, |_| code)
+                    results(&transaction.topics, |_| code)
                 }
             };
-            AddPartitionsToTxnResult { transactional_id: asked.transactional_id, topic_results, ..Default::default() }
+            AddPartitionsToTxnResult {
+                transactional_id: transaction.transactional_id,
+                topic_results,
+                ..Default::default()
+            }
         };
         let results_by_transaction: Vec<_> = transactions.into_iter().zip(unknown).zip(outcomes).map(one).collect();
         let topics = results_by_transaction.iter().flat_map(|result| &result.topic_results);

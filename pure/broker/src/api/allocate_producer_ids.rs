@@ -1,12 +1,12 @@
-//! AllocateProducerIds 0 (KIP-730): a broker asks the controller for a block of producer ids.
+//! AllocateProducerIds 0 (KIP-730): a broker requests a block of producer ids from the controller.
 
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::controller::{Command, Reply};
 use types::NodeId;
 use wire::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 
-pub(crate) fn start(_: &mut Shard, request: Request, asked: AllocateProducerIdsRequest) -> Step {
-    let (broker, epoch) = (NodeId(asked.broker_id), asked.broker_epoch);
+pub(crate) fn start(_: &mut Shard, request: Request, body: AllocateProducerIdsRequest) -> Step {
+    let (broker, epoch) = (NodeId(body.broker_id), body.broker_epoch);
     let allocate = ShardOp::controller(Command::AllocateProducerIds { broker, epoch });
     Step::one(allocate, move |shard, outcome| {
         let response = match outcome {

@@ -17,32 +17,32 @@ use wire::{
     alter_configs_response, incremental_alter_configs_response,
 };
 
-/// A resource as the request named it, and what is to become of it.
-struct Asked {
+/// A resource in the request, and its change.
+struct ResourceChange {
     kind: i8,
     name: Text,
     change: ConfigChange,
 }
 
-/// What became of it.
-struct Answered {
+/// The result for one resource.
+struct ResourceResult {
     kind: i8,
     name: Text,
     error_code: ErrorCode,
     error_message: Option<Text>,
 }
 
-/// What became of each, as an answer says it: the two answers are the same but for their names.
+/// Builds the per-resource responses. Both APIs have the same layout under different type names.
 macro_rules! responses {
-    ($answered:ident, $module:ident) => {{
-        let response = |answered: Answered| $module::AlterConfigsResourceResponse {
-            error_code: answered.error_code,
-            error_message: answered.error_message,
-            resource_type: answered.kind,
-            resource_name: answered.name,
+    ($results:ident, $module:ident) => {{
+        let response = |result: ResourceResult| $module::AlterConfigsResourceResponse {
+            error_code: result.error_code,
+            error_message: result.error_message,
+            resource_type: result.kind,
+            resource_name: result.name,
             ..Default::default()
         };
-        $answered.into_iter().map(response).collect()
+        $results.into_iter().map(response).collect()
     }};
 }
 
@@ -54,8 +54,8 @@ pub(super) fn route(shard: &mut Shard, request: &Request, body: &Reader) -> Rout
             let changes = $changes(local.clone());
             let (resources, mut position) = (std::mem::take(&mut local.resources), positions(&changes));
             let mut remainder = local.clone();
-            for (asked, resource) in changes.iter().zip(resources) {
-                let part = if is_local(shard, request, asked) { &mut local } else { &mut remainder };
+            for (change, resource) in changes.iter().zip(resources) {
+                let part = if is_local(shard, request, change) { &mut local } else { &mut remainder };
                 part.resources.push(resource);
             }
             match (local.resources.is_empty(), remainder.resources.is_empty()) {
@@ -76,26 +76,26 @@ pub(super) fn route(shard: &mut Shard, request: &Request, body: &Reader) -> Rout
 }
 
 /// A response lists the resources in the order of its request. Each position is returned once, so duplicates keep theirs.
-fn positions(asked: &[Asked]) -> impl FnMut(i8, &Text) -> Option<usize> + use<> {
-    let mut positions = positions_by_resource(asked);
+fn positions(requested: &[ResourceChange]) -> impl FnMut(i8, &Text) -> Option<usize> + use<> {
+    let mut positions = positions_by_resource(requested);
     move |kind, name| positions.get_mut(&(kind, name.clone()))?.pop_front()
 }
 
-fn positions_by_resource(asked: &[Asked]) -> BTreeMap<(i8, Text), VecDeque<usize>> {
+fn positions_by_resource(requested: &[ResourceChange]) -> BTreeMap<(i8, Text), VecDeque<usize>> {
     let mut positions = BTreeMap::<_, VecDeque<_>>::new();
-    for (at, resource) in asked.iter().enumerate() {
+    for (at, resource) in requested.iter().enumerate() {
         positions.entry((resource.kind, resource.name.clone())).or_default().push_back(at);
     }
     positions
 }
 
-fn is_local(shard: &Shard, request: &Request, asked: &Asked) -> bool {
-    match ResourceKind::from_code(asked.kind) {
+fn is_local(shard: &Shard, request: &Request, entry: &ResourceChange) -> bool {
+    match ResourceKind::from_code(entry.kind) {
         Some(ResourceKind::BrokerLogger) => request.key == ApiKey::IncrementalAlterConfigs,
         Some(ResourceKind::Broker) => {
-            let resource = Resource::new(ResourceKind::Broker, asked.name.clone());
+            let resource = Resource::new(ResourceKind::Broker, entry.name.clone());
             Caller::of(shard, request).runs(shard, acl::Operation::AlterConfigs)
-                && check_locally(shard, request, &resource, &asked.change).is_err()
+                && check_locally(shard, request, &resource, &entry.change).is_err()
         }
         _ => false,
     }
@@ -155,29 +155,29 @@ fn check_listeners(
     } else {
         Ok(())
     };
-    checked.map_err(|why| Refused::new(ErrorCode::INVALID_REQUEST, why))
+    checked.map_err(|message| Refused::new(ErrorCode::INVALID_REQUEST, message))
 }
 
-fn replacements(asked: AlterConfigsRequest) -> Vec<Asked> {
+fn replacements(body: AlterConfigsRequest) -> Vec<ResourceChange> {
     let resource = |resource: wire::alter_configs_request::AlterConfigsResource| {
         let pair = |config: wire::alter_configs_request::AlterableConfig| {
             (config.name.detached(), config.value.as_ref().map(Text::detached))
         };
         let change = ConfigChange::Replace(resource.configs.into_iter().map(pair).collect());
-        Asked { kind: resource.resource_type, name: resource.resource_name.detached(), change }
+        ResourceChange { kind: resource.resource_type, name: resource.resource_name.detached(), change }
     };
-    refuse_duplicates(asked.resources.into_iter().map(resource).collect())
+    refuse_duplicates(body.resources.into_iter().map(resource).collect())
 }
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: AlterConfigsRequest) -> Step {
-    let validate_only = asked.validate_only;
-    alter(shard, request, replacements(asked), validate_only, |request, answered| {
-        let responses = responses!(answered, alter_configs_response);
+pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterConfigsRequest) -> Step {
+    let validate_only = body.validate_only;
+    alter(shard, request, replacements(body), validate_only, |request, entries| {
+        let responses = responses!(entries, alter_configs_response);
         request.reply(&AlterConfigsResponse { responses, ..Default::default() })
     })
 }
 
-fn operations(asked: IncrementalAlterConfigsRequest) -> Vec<Asked> {
+fn operations(body: IncrementalAlterConfigsRequest) -> Vec<ResourceChange> {
     let resource = |resource: wire::incremental_alter_configs_request::AlterConfigsResource| {
         let operation = |config: wire::incremental_alter_configs_request::AlterableConfig| {
             let value = config.value.as_ref().map(Text::detached);
@@ -185,47 +185,47 @@ fn operations(asked: IncrementalAlterConfigsRequest) -> Vec<Asked> {
         };
         let operations: Result<Vec<_>, Refused> = resource.configs.into_iter().map(operation).collect();
         let change = operations.map_or_else(ConfigChange::Refused, ConfigChange::Incremental);
-        Asked { kind: resource.resource_type, name: resource.resource_name.detached(), change }
+        ResourceChange { kind: resource.resource_type, name: resource.resource_name.detached(), change }
     };
-    refuse_duplicates(asked.resources.into_iter().map(resource).collect())
+    refuse_duplicates(body.resources.into_iter().map(resource).collect())
 }
 
-pub(crate) fn start_incremental(shard: &mut Shard, request: Request, asked: IncrementalAlterConfigsRequest) -> Step {
-    let validate_only = asked.validate_only;
-    alter(shard, request, operations(asked), validate_only, |request, answered| {
-        let responses = responses!(answered, incremental_alter_configs_response);
+pub(crate) fn start_incremental(shard: &mut Shard, request: Request, body: IncrementalAlterConfigsRequest) -> Step {
+    let validate_only = body.validate_only;
+    alter(shard, request, operations(body), validate_only, |request, entries| {
+        let responses = responses!(entries, incremental_alter_configs_response);
         request.reply(&IncrementalAlterConfigsResponse { responses, ..Default::default() })
     })
 }
 
 /// The controller would not see a duplicate whose other entry is handled locally.
-fn refuse_duplicates(mut asked: Vec<Asked>) -> Vec<Asked> {
-    for at in positions_by_resource(&asked).into_values().filter(|positions| positions.len() > 1).flatten() {
+fn refuse_duplicates(mut requested: Vec<ResourceChange>) -> Vec<ResourceChange> {
+    for at in positions_by_resource(&requested).into_values().filter(|positions| positions.len() > 1).flatten() {
         let refused = Refused::new(ErrorCode::INVALID_REQUEST, "Each resource must appear at most once.");
-        asked[at].change = ConfigChange::Refused(refused);
+        requested[at].change = ConfigChange::Refused(refused);
     }
-    asked
+    requested
 }
 
 fn alter(
     shard: &mut Shard,
     request: Request,
-    asked: Vec<Asked>,
+    requested: Vec<ResourceChange>,
     validate_only: bool,
-    reply: fn(&Request, Vec<Answered>) -> Step,
+    reply: fn(&Request, Vec<ResourceResult>) -> Step,
 ) -> Step {
-    let mut position = positions(&asked);
-    let (done, changes) = preprocess(shard, &request, asked, validate_only);
-    let mut tell = move |shard: &mut Shard, mut answered: Vec<Answered>| {
-        answered.sort_by_cached_key(|it| position(it.kind, &it.name));
-        for entry in &answered {
+    let mut position = positions(&requested);
+    let (done, changes) = preprocess(shard, &request, requested, validate_only);
+    let mut respond = move |shard: &mut Shard, mut entries: Vec<ResourceResult>| {
+        entries.sort_by_cached_key(|it| position(it.kind, &it.name));
+        for entry in &entries {
             shard.context.metrics.error(request.key, entry.error_code);
         }
-        reply(&request, answered)
+        reply(&request, entries)
     };
     let resources: Vec<Resource> = changes.iter().map(|(resource, _)| resource.clone()).collect();
     if resources.is_empty() {
-        return tell(shard, done);
+        return respond(shard, done);
     }
     let alter = ShardOp::controller(Command::AlterConfigs { changes, validate_only });
     Step::one(alter, move |shard: &mut Shard, outcome| {
@@ -233,10 +233,10 @@ fn alter(
             Outcome::Controller(Reply::AlterConfigs(results)) => results,
             other => other.refuse_all(resources),
         };
-        let mut answered: Vec<Answered> =
-            results.into_iter().map(|(resource, result)| answer(resource, result)).collect();
-        answered.extend(done);
-        tell(shard, answered)
+        let mut entries: Vec<ResourceResult> =
+            results.into_iter().map(|(resource, result)| resource_result(resource, result)).collect();
+        entries.extend(done);
+        respond(shard, entries)
     })
 }
 
@@ -244,21 +244,21 @@ fn alter(
 fn preprocess(
     shard: &Shard,
     request: &Request,
-    asked: Vec<Asked>,
+    requested: Vec<ResourceChange>,
     validate_only: bool,
-) -> (Vec<Answered>, Vec<(Resource, ConfigChange)>) {
-    let (mut done, mut changes) = (Vec::new(), Vec::with_capacity(asked.len()));
+) -> (Vec<ResourceResult>, Vec<(Resource, ConfigChange)>) {
+    let (mut done, mut changes) = (Vec::new(), Vec::with_capacity(requested.len()));
     let caller = Caller::of(shard, request);
     let may = |resource: &Resource| {
         let may = caller.may_with_configs(shard, acl::Operation::AlterConfigs, resource);
         may.map_err(|code| Refused::new(code, code.to_string()))
     };
-    for Asked { kind, name, change } in asked {
+    for ResourceChange { kind, name, change } in requested {
         let resource = ResourceKind::from_code(kind).map(|kind| Resource::new(kind, name.clone()));
         if let Some(resource) = resource
             && let Err(may_not) = may(&resource).and_then(|()| check_locally(shard, request, &resource, &change))
         {
-            done.push(answer(resource, Err(may_not)));
+            done.push(resource_result(resource, Err(may_not)));
             continue;
         }
         match ResourceKind::from_code(kind) {
@@ -269,24 +269,24 @@ fn preprocess(
                         loggers::alter((node.id, &node.loggers), &name, operations, validate_only)
                     }
                     ConfigChange::Refused(refused) => Err(refused.clone()),
-                    // As Kafka says it.
+                    // Kafka's error message.
                     ConfigChange::Replace(_) => {
                         Err(Refused::new(ErrorCode::INVALID_REQUEST, format!("Unknown resource type {kind}")))
                     }
                 };
-                done.push(answer(Resource::new(ResourceKind::BrokerLogger, name), result));
+                done.push(resource_result(Resource::new(ResourceKind::BrokerLogger, name), result));
             }
             Some(known) => changes.push((Resource::new(known, name), change)),
             None => {
                 let error_message = Some(Text::from(format!("resource type {kind} is unknown")));
-                done.push(Answered { kind, name, error_code: ErrorCode::INVALID_REQUEST, error_message });
+                done.push(ResourceResult { kind, name, error_code: ErrorCode::INVALID_REQUEST, error_message });
             }
         }
     }
     (done, changes)
 }
 
-fn answer(resource: Resource, result: Result<(), Refused>) -> Answered {
+fn resource_result(resource: Resource, result: Result<(), Refused>) -> ResourceResult {
     let (error_code, error_message) = error_fields(result);
-    Answered { kind: resource.kind.code(), name: resource.name, error_code, error_message }
+    ResourceResult { kind: resource.kind.code(), name: resource.name, error_code, error_message }
 }

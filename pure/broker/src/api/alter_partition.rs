@@ -7,27 +7,27 @@ use super::metadata::ids;
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::controller::{Command, IsrChange, PartitionState, Reply};
 use types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicId, TopicPartition};
-use wire::alter_partition_request::PartitionData as Asked;
+use wire::alter_partition_request::PartitionData as RequestPartition;
 use wire::alter_partition_response::{PartitionData, TopicData};
 use wire::{AlterPartitionRequest, AlterPartitionResponse};
 
-pub(crate) fn start(_: &mut Shard, request: Request, asked: AlterPartitionRequest) -> Step {
-    let changes = asked.topics.iter().flat_map(|topic| {
+pub(crate) fn start(_: &mut Shard, request: Request, body: AlterPartitionRequest) -> Step {
+    let changes = body.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|part| {
             let partition = TopicPartition { topic: topic.topic_id, partition: PartitionIndex(part.partition_index) };
             change(partition, part)
         })
     });
     let command = Command::AlterPartition {
-        broker: NodeId(asked.broker_id),
-        epoch: asked.broker_epoch,
+        broker: NodeId(body.broker_id),
+        epoch: body.broker_epoch,
         partitions: changes.collect(),
     };
     let shard_op = ShardOp::controller(command);
     Step::one(shard_op, move |shard, outcome| {
         let response = match outcome {
-            Outcome::Controller(Reply::AlterPartition(Ok(answers))) => {
-                AlterPartitionResponse { topics: by_topic(answers), ..Default::default() }
+            Outcome::Controller(Reply::AlterPartition(Ok(results))) => {
+                AlterPartitionResponse { topics: by_topic(results), ..Default::default() }
             }
             other => AlterPartitionResponse { error_code: other.into_failure().0, ..Default::default() },
         };
@@ -36,7 +36,7 @@ pub(crate) fn start(_: &mut Shard, request: Request, asked: AlterPartitionReques
     })
 }
 
-fn change(partition: TopicPartition, part: &Asked) -> IsrChange {
+fn change(partition: TopicPartition, part: &RequestPartition) -> IsrChange {
     let known = |epoch: i64| (epoch >= 0).then_some(epoch);
     let with_epochs = part.new_isr_with_epochs.iter();
     let with_epochs = with_epochs.map(|state| (NodeId(state.broker_id), known(state.broker_epoch)));
@@ -50,10 +50,10 @@ fn change(partition: TopicPartition, part: &Asked) -> IsrChange {
     }
 }
 
-fn by_topic(answers: Vec<(TopicPartition, Result<PartitionState, ErrorCode>)>) -> Vec<TopicData> {
+fn by_topic(results: Vec<(TopicPartition, Result<PartitionState, ErrorCode>)>) -> Vec<TopicData> {
     let mut topics: Vec<(TopicId, Vec<PartitionData>)> = Vec::new();
-    for (partition, answer) in answers {
-        let data = match answer {
+    for (partition, result) in results {
+        let data = match result {
             Ok(altered) => PartitionData {
                 partition_index: partition.partition.0,
                 leader_id: altered.leader.map_or(-1, |leader| leader.0),

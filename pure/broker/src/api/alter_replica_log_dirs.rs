@@ -11,11 +11,11 @@ use types::{ErrorCode, PartitionIndex, Text, Uuid};
 use wire::alter_replica_log_dirs_response::{AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult};
 use wire::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: AlterReplicaLogDirsRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterReplicaLogDirsRequest) -> Step {
     let allowed = Caller::of(shard, &request).may_on_cluster(shard, Operation::Alter);
     let mut named = Vec::new();
     let mut shard_ops = Vec::new();
-    for wanted in &asked.dirs {
+    for wanted in &body.dirs {
         let path = wanted.path.trim_end_matches('/');
         let directory = shard.replicas.paths().position(|known| known.trim_end_matches('/') == path);
         let directory = directory.filter(|directory| shard.replicas.takes_replicas(*directory));

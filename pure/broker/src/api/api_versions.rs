@@ -1,8 +1,8 @@
 //! ApiVersions 0 to 4: what this broker serves, and the finalised features.
 //!
 //! Version 3 is flexible and names the client's software (KIP-511); 4 fixes features with a minimum of 0 (KIP-1022).
-//! The response's header is of version 0 always, and a version that is not known is answered in version 0, so that a
-//! newer client can find out what to speak.
+//! The response header is always version 0, and an unsupported version gets a version 0 response, so that a newer
+//! client can negotiate.
 
 use super::{BETWEEN_NODES, Request, SERVED, Shard, Step};
 use crate::interface::ConnId;
@@ -13,13 +13,13 @@ use types::{ErrorCode, Text};
 use wire::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use wire::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: ApiVersionsRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ApiVersionsRequest) -> Step {
     if request.version >= 3 {
-        if !is_software_name(&asked.client_software_name) || !is_software_name(&asked.client_software_version) {
+        if !is_software_name(&body.client_software_name) || !is_software_name(&body.client_software_version) {
             let response = ApiVersionsResponse { error_code: ErrorCode::INVALID_REQUEST, ..Default::default() };
             return request.reply(&response);
         }
-        let (name, version) = (asked.client_software_name.detached(), asked.client_software_version.detached());
+        let (name, version) = (body.client_software_name.detached(), body.client_software_version.detached());
         shard.connections.name_software(request.slot.connection, name, version);
     }
     let (image, gate) = (&shard.context.image, Text::from_static(upgrade::FEATURE));
@@ -56,7 +56,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: ApiVersionsReque
     request.reply(&response)
 }
 
-/// The answer to a version that is not known.
+/// The response to an unsupported version.
 pub(crate) fn unsupported(correlation_id: i32) -> Bytes {
     let response = ApiVersionsResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION,

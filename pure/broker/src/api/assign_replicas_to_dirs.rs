@@ -1,4 +1,4 @@
-//! AssignReplicasToDirs 0: a broker tells the controller in which of its log directories its replicas are (KIP-858).
+//! AssignReplicasToDirs 0: a broker reports the log directory of each replica to the controller (KIP-858).
 
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::controller::{Command, Reply};
@@ -6,21 +6,21 @@ use types::{ErrorCode, NodeId, PartitionIndex, TopicPartition, Uuid};
 use wire::assign_replicas_to_dirs_response::{DirectoryData, PartitionData, TopicData};
 use wire::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: AssignReplicasToDirsRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: AssignReplicasToDirsRequest) -> Step {
     let mut assignments = Vec::new();
-    for directory in &asked.directories {
+    for directory in &body.directories {
         for topic in &directory.topics {
             let partition = |index| TopicPartition { topic: topic.topic_id, partition: PartitionIndex(index) };
             assignments.extend(topic.partitions.iter().map(|part| (partition(part.partition_index), directory.id)));
         }
     }
     shard.context.metrics.error(request.key, ErrorCode::NONE);
-    let (broker, epoch) = (NodeId(asked.broker_id), asked.broker_epoch);
+    let (broker, epoch) = (NodeId(body.broker_id), body.broker_epoch);
     let shard_op = ShardOp::controller(Command::AssignReplicasToDirs { broker, epoch, assignments });
     Step::one(shard_op, move |_, outcome| {
         let response = match outcome {
-            Outcome::Controller(Reply::AssignReplicasToDirs(Ok(answers))) => {
-                AssignReplicasToDirsResponse { directories: grouped(&answers), ..Default::default() }
+            Outcome::Controller(Reply::AssignReplicasToDirs(Ok(results))) => {
+                AssignReplicasToDirsResponse { directories: grouped(&results), ..Default::default() }
             }
             other => AssignReplicasToDirsResponse { error_code: other.into_failure().0, ..Default::default() },
         };
@@ -28,10 +28,10 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: AssignReplicasTo
     })
 }
 
-/// The answers in the order of the question, which had those of one directory and topic together.
-fn grouped(answers: &[(TopicPartition, Uuid, ErrorCode)]) -> Vec<DirectoryData> {
+/// Groups the results in request order, in which those of one directory and topic are adjacent.
+fn grouped(results: &[(TopicPartition, Uuid, ErrorCode)]) -> Vec<DirectoryData> {
     let mut directories: Vec<DirectoryData> = Vec::new();
-    for (partition, id, error_code) in answers {
+    for (partition, id, error_code) in results {
         if directories.last().is_none_or(|last| last.id != *id) {
             directories.push(DirectoryData { id: *id, ..Default::default() });
         }

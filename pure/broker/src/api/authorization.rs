@@ -11,16 +11,16 @@ use std::sync::Arc;
 use types::{ErrorCode, Text, TopicId};
 use wire::ApiKey;
 
-/// What may be needed, and of which kind of resource.
+/// An operation on a resource type.
 type Need = (Operation, ResourceType);
 
 /// The permissions that an API requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Needs {
     Nothing,
-    /// This on the cluster, or nothing of it is done.
+    /// This operation on the cluster, or the whole request is denied.
     Cluster(Operation),
-    /// Some of these for each thing that it names or would be told of: its handler asks.
+    /// Some of these for each resource in the request or response. The handler checks them.
     Each(&'static [Need]),
 }
 
@@ -32,7 +32,7 @@ use Operation::{
 use ResourceType::{Cluster as TheCluster, DelegationToken, Group, Topic, TransactionalId, User};
 
 const NEEDS: &[(ApiKey, Needs)] = &[
-    // Who fetches as a replica is a node.
+    // Fetching as a replica requires ClusterAction.
     (ApiKey::Produce, Each(&[(Write, TransactionalId), (Write, Topic)])),
     (ApiKey::Fetch, Each(&[(Read, Topic), (ClusterAction, TheCluster)])),
     (ApiKey::ListOffsets, Each(&[(Describe, Topic)])),
@@ -47,14 +47,14 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::DescribeGroups, Each(&[(Describe, Group)])),
     (ApiKey::ListGroups, Each(&[(Describe, TheCluster), (Describe, Group)])),
     (ApiKey::ApiVersions, Nothing),
-    // Who is not let in yet has no rights.
+    // A client has no principal before it authenticates.
     (ApiKey::SaslHandshake, Nothing),
     (ApiKey::SaslAuthenticate, Nothing),
     (ApiKey::CreateTopics, Each(&[(Create, TheCluster), (Create, Topic), (DescribeConfigs, Topic)])),
     (ApiKey::DeleteTopics, Each(&[(Delete, TheCluster), (Delete, Topic), (Describe, Topic)])),
     (ApiKey::DeleteRecords, Each(&[(Delete, Topic)])),
     (ApiKey::InitProducerId, Each(&[(Write, TransactionalId), (IdempotentWrite, TheCluster), (Write, Topic)])),
-    // From version 4 on nodes ask.
+    // Brokers send version 4 and later.
     (ApiKey::AddPartitionsToTxn, Each(&[(Write, TransactionalId), (Write, Topic), (ClusterAction, TheCluster)])),
     (ApiKey::AddOffsetsToTxn, Each(&[(Write, TransactionalId), (Read, Group)])),
     (ApiKey::EndTxn, Each(&[(Write, TransactionalId)])),
@@ -78,7 +78,7 @@ const NEEDS: &[(ApiKey, Needs)] = &[
         Each(&[(AlterConfigs, Topic), (AlterConfigs, Group), (AlterConfigs, TheCluster)]),
     ),
     (ApiKey::OffsetDelete, Each(&[(Delete, Group), (Read, Topic)])),
-    // Who has logged in may ask for a token of its own, and its owner change it.
+    // An authenticated user may create its own tokens, and a token's owner may change it.
     (ApiKey::CreateDelegationToken, Each(&[(CreateTokens, User)])),
     (ApiKey::RenewDelegationToken, Nothing),
     (ApiKey::ExpireDelegationToken, Nothing),
@@ -91,7 +91,7 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::DescribeProducers, Each(&[(Read, Topic)])),
     (ApiKey::DescribeTransactions, Each(&[(Describe, TransactionalId), (Describe, Topic)])),
     (ApiKey::ListTransactions, Each(&[(Describe, TransactionalId)])),
-    // What a client says of itself.
+    // A client's own telemetry.
     (ApiKey::GetTelemetrySubscriptions, Nothing),
     (ApiKey::PushTelemetry, Nothing),
     (ApiKey::ListConfigResources, Cluster(DescribeConfigs)),
@@ -120,7 +120,7 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::DescribeShareGroupOffsets, Each(&[(Describe, Group), (Describe, Topic)])),
     (ApiKey::AlterShareGroupOffsets, Each(&[(Read, Group), (Read, Topic)])),
     (ApiKey::DeleteShareGroupOffsets, Each(&[(Delete, Group), (Read, Topic)])),
-    // What nodes ask each other.
+    // Requests between nodes.
     (ApiKey::Vote, Cluster(ClusterAction)),
     (ApiKey::BeginQuorumEpoch, Cluster(ClusterAction)),
     (ApiKey::EndQuorumEpoch, Cluster(ClusterAction)),
@@ -136,14 +136,14 @@ const NEEDS: &[(ApiKey, Needs)] = &[
 ];
 
 fn needs(key: ApiKey) -> Needs {
-    // What is not in the table is for nodes: nobody else may do what nobody thought of.
+    // An API that is missing from the table is restricted to nodes, which is the safe default.
     NEEDS.iter().find(|(known, _)| *known == key).map_or(Cluster(ClusterAction), |(_, needs)| *needs)
 }
 
 /// The principal of a request, for authorization and auditing.
 #[derive(Clone, Debug)]
 pub(super) enum Caller {
-    /// There is no authorizer, and nobody wants to read of it.
+    /// Authorization and auditing are both disabled.
     Anybody,
     Somebody(ApiKey, Arc<Requester>, Option<Text>),
 }
@@ -157,7 +157,7 @@ impl Caller {
         Caller::Somebody(request.key, request.requester(shard), client)
     }
 
-    /// Whether they may do this, or the error that says they may not.
+    /// Authorizes an operation on a resource.
     pub fn may(
         &self,
         shard: &Shard,
@@ -168,7 +168,7 @@ impl Caller {
         if self.is_allowed(shard, operation, resource, Some(name), false) { Ok(()) } else { Err(error(resource)) }
     }
 
-    /// As `may`, of a topic by its id.
+    /// As `may`, for a topic by id.
     pub fn may_by_id(&self, shard: &Shard, operation: Operation, id: TopicId) -> Result<(), ErrorCode> {
         if matches!(self, Caller::Anybody) {
             return Ok(());
@@ -181,17 +181,17 @@ impl Caller {
         self.may(shard, operation, ResourceType::Cluster, &Text::from_static(CLUSTER))
     }
 
-    /// As `may`, for what they have not asked for by its name: that it is left out is nobody's worry.
+    /// As `may`, for a resource that the request does not name. A denial only omits it, and is not logged.
     pub fn sees(&self, shard: &Shard, operation: Operation, resource: ResourceType, name: &Text) -> bool {
         self.is_allowed(shard, operation, resource, Some(name), true)
     }
 
-    /// As `sees`, for the cluster: something else may do in its place.
+    /// As `sees`, for a cluster permission that another permission can substitute for.
     pub fn runs(&self, shard: &Shard, operation: Operation) -> bool {
         self.sees(shard, operation, ResourceType::Cluster, &Text::from_static(CLUSTER))
     }
 
-    /// Whether they may do this to the configurations of something.
+    /// Authorizes an operation on a resource's configs.
     pub fn may_with_configs(&self, shard: &Shard, operation: Operation, of: &Resource) -> Result<(), ErrorCode> {
         match of.kind {
             ResourceKind::Topic => self.may(shard, operation, ResourceType::Topic, &of.name),
@@ -202,7 +202,7 @@ impl Caller {
         }
     }
 
-    /// Whether there is a resource of this type that they may do this to.
+    /// Whether the operation is allowed on any resource of this type.
     pub fn may_any(&self, shard: &Shard, operation: Operation, resource: ResourceType) -> bool {
         self.is_allowed(shard, operation, resource, None, false)
     }
@@ -225,11 +225,11 @@ impl Caller {
             "the table does not say that {key:?} needs {operation:?} on {resource:?}"
         );
         if !shard.membership.knows_image() {
-            // Nor any rule: nodes have to be super users to find each other.
+            // The ACLs are not loaded either, so nodes must be super users to form a cluster.
             return shard.authorization.trusts(&requester.principal);
         }
-        let act = Action { operation, resource, name: name.cloned() };
-        let (is_allowed, is_first) = shard.authorization.allows(&shard.context.image, requester, act, quietly);
+        let action = Action { operation, resource, name: name.cloned() };
+        let (is_allowed, is_first) = shard.authorization.allows(&shard.context.image, requester, action, quietly);
         // Each attempt at a change may have other content.
         let is_first = is_first || !is_allowed && super::audit::is_change(*key);
         // Resetting a share group's offsets is a change, although it needs only Read.
@@ -240,7 +240,7 @@ impl Caller {
         is_allowed
     }
 
-    /// They change a topic because they may change all, which an audit is told by the topic's name.
+    /// Audits, under the topic's name, a change that a cluster permission allowed.
     pub fn changes_topic(&self, shard: &Shard, operation: Operation, name: &Text) {
         if shard.authorization.wanted.is_some_and(|wanted| wanted.takes(operation, true, false)) {
             self.note(shard, (operation, ResourceType::Topic), Some(name), true);
@@ -258,20 +258,20 @@ impl Caller {
         });
     }
 
-    /// All that they may do to a resource, as bits by Kafka's numbers of operations (KIP-430).
+    /// The authorized operations on a resource, as a bit field of Kafka's operation codes (KIP-430).
     pub fn operations(&self, shard: &Shard, resource: ResourceType, name: &Text) -> i32 {
         let is_allowed = |operation: &Operation| match self {
             Caller::Anybody => true,
             Caller::Somebody(_, requester, _) => {
-                let act = Action { operation: *operation, resource, name: Some(name.clone()) };
-                shard.authorization.allows(&shard.context.image, requester, act, true).0
+                let action = Action { operation: *operation, resource, name: Some(name.clone()) };
+                shard.authorization.allows(&shard.context.image, requester, action, true).0
             }
         };
         let allowed = resource.operations().iter().filter(|operation| is_allowed(operation));
         allowed.fold(0, |bits, operation| bits | 1 << operation.code())
     }
 
-    /// The same of the cluster, for who may see it.
+    /// As `operations`, for the cluster. Empty unless the caller may describe it.
     pub fn operations_on_cluster(&self, shard: &Shard) -> i32 {
         let visible = self.may_on_cluster(shard, Operation::Describe).is_ok();
         if visible { self.operations(shard, ResourceType::Cluster, &Text::from_static(CLUSTER)) } else { 0 }
@@ -279,7 +279,7 @@ impl Caller {
 }
 
 impl Request {
-    /// Who asks. Whose connection is gone is nobody.
+    /// The request's principal and host. Empty if its connection has closed.
     pub fn requester(&self, shard: &Shard) -> Arc<Requester> {
         let requester = match &self.envelope {
             Some(envelope) => Some(envelope.requester.clone()),
@@ -289,7 +289,7 @@ impl Request {
     }
 }
 
-/// What somebody is told who may not.
+/// The authorization error of a resource type.
 fn error(resource: ResourceType) -> ErrorCode {
     match resource {
         ResourceType::Topic => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
@@ -301,7 +301,7 @@ fn error(resource: ResourceType) -> ErrorCode {
 }
 
 impl ShardOp {
-    /// The operation, unless its asker may not have it done.
+    /// The operation, or its rejection if authorization failed.
     pub fn where_allowed(self, allowed: Result<(), ErrorCode>) -> ShardOp {
         match allowed {
             Ok(()) => self,
@@ -310,7 +310,7 @@ impl ShardOp {
     }
 }
 
-/// The answers that say of a whole request what is wrong.
+/// Builds a response with a top-level error code.
 macro_rules! refuse_whole {
     ($request:expr, $code:expr, $($key:ident => $response:ident,)*) => {
         match $request.key {
@@ -338,7 +338,7 @@ pub(super) fn refuse_unless_node(shard: &mut Shard, request: &Request) -> Option
     )))
 }
 
-/// The answer to who may not ask this at all; none where they may, or where it depends on what they ask for.
+/// The response if the whole request is denied. `None` if it is allowed, or if that depends on its resources.
 pub(super) fn refuse(shard: &mut Shard, request: &Request) -> Option<Step> {
     if super::BETWEEN_NODES.iter().any(|(key, ..)| *key == request.key)
         && let Some(refusal) = refuse_unless_node(shard, request)
@@ -386,7 +386,7 @@ mod tests {
     use crate::api::{BETWEEN_NODES, SERVED};
 
     #[test]
-    fn every_key_says_what_it_needs() {
+    fn every_served_api_lists_its_permissions() {
         let served: Vec<ApiKey> = SERVED.iter().chain(BETWEEN_NODES).map(|(key, ..)| *key).collect();
         let mut listed: Vec<ApiKey> = NEEDS.iter().map(|(key, _)| *key).collect();
         for key in &served {

@@ -7,19 +7,19 @@ use ::metadata::controller::{Command, Heartbeat, Reply};
 use types::{NodeId, Offset};
 use wire::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: BrokerHeartbeatRequest) -> Step {
-    if shard.context.image.broker(NodeId(asked.broker_id)).is_some() {
-        let (connection, broker) = (request.slot.connection, NodeId(asked.broker_id));
-        shard.connections.note_heartbeat(connection, broker, asked.broker_epoch);
+pub(crate) fn start(shard: &mut Shard, request: Request, body: BrokerHeartbeatRequest) -> Step {
+    if shard.context.image.broker(NodeId(body.broker_id)).is_some() {
+        let (connection, broker) = (request.slot.connection, NodeId(body.broker_id));
+        shard.connections.note_heartbeat(connection, broker, body.broker_epoch);
     }
     let heartbeat = Heartbeat {
-        broker: NodeId(asked.broker_id),
-        epoch: asked.broker_epoch,
-        metadata_offset: Offset(asked.current_metadata_offset),
-        want_fence: asked.want_fence,
-        want_shutdown: asked.want_shut_down,
-        offline_directories: asked.offline_log_dirs,
-        cordoned_directories: asked.cordoned_log_dirs,
+        broker: NodeId(body.broker_id),
+        epoch: body.broker_epoch,
+        metadata_offset: Offset(body.current_metadata_offset),
+        want_fence: body.want_fence,
+        want_shutdown: body.want_shut_down,
+        offline_directories: body.offline_log_dirs,
+        cordoned_directories: body.cordoned_log_dirs,
         others_know: false,
     };
     let shard_op = ShardOp::controller(Command::Heartbeat(heartbeat));

@@ -11,16 +11,16 @@ use ::metadata::{Broker, Endpoint};
 use types::{ErrorCode, NodeId, Text};
 use wire::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: BrokerRegistrationRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: BrokerRegistrationRequest) -> Step {
     let reject = |error_code| BrokerRegistrationResponse { error_code, broker_epoch: -1, ..Default::default() };
-    if *asked.cluster_id != *shard.context.node.cluster_id {
+    if *body.cluster_id != *shard.context.node.cluster_id {
         return request.reply(&reject(ErrorCode::INCONSISTENT_CLUSTER_ID));
     }
     // A Kafka broker in ZooKeeper mode needs a controller that sends it LeaderAndIsr requests.
-    if asked.is_migrating_zk_broker {
+    if body.is_migrating_zk_broker {
         return request.reply(&reject(ErrorCode::BROKER_ID_NOT_REGISTERED));
     }
-    let broker = broker(asked);
+    let broker = broker(body);
     let last_stop = last_stop(&broker);
     let shard_op = ShardOp::Controller(Box::new(ControllerOp::Register { broker, last_stop }));
     Step::one(shard_op, move |shard, outcome| {
@@ -43,7 +43,7 @@ fn last_stop(broker: &Broker) -> LastStop {
     }
 }
 
-fn broker(asked: BrokerRegistrationRequest) -> Broker {
+fn broker(body: BrokerRegistrationRequest) -> Broker {
     let endpoint = |listener: &wire::broker_registration_request::Listener| Endpoint {
         name: listener.name.detached(),
         host: listener.host.detached(),
@@ -54,15 +54,15 @@ fn broker(asked: BrokerRegistrationRequest) -> Broker {
         (feature.name.detached(), feature.min_supported_version, feature.max_supported_version)
     };
     Broker {
-        id: NodeId(asked.broker_id),
-        epoch: asked.previous_broker_epoch,
-        incarnation: asked.incarnation_id,
-        endpoints: asked.listeners.iter().map(endpoint).collect(),
-        features: asked.features.iter().map(feature).collect(),
-        rack: asked.rack.as_ref().map(Text::detached),
+        id: NodeId(body.broker_id),
+        epoch: body.previous_broker_epoch,
+        incarnation: body.incarnation_id,
+        endpoints: body.listeners.iter().map(endpoint).collect(),
+        features: body.features.iter().map(feature).collect(),
+        rack: body.rack.as_ref().map(Text::detached),
         fenced: true,
         in_controlled_shutdown: false,
-        directories: asked.log_dirs,
+        directories: body.log_dirs,
         cordoned_directories: Vec::new(),
     }
 }

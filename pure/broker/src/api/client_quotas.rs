@@ -16,18 +16,18 @@ use wire::{
     alter_client_quotas_response,
 };
 
-// How a part of an entity is asked for.
+// The match types of a filter component.
 const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const ANY: i8 = 2;
 
-/// What an entity must have of each kind: this name, or none for the default; any where nothing is said.
+/// The required name for each entity type: `Some(None)` is the default entity, and `None` matches any.
 type Filter = BTreeMap<Text, Option<Option<Text>>>;
 
-type Wrong = (ErrorCode, String);
+type FilterError = (ErrorCode, String);
 
-pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: DescribeClientQuotasRequest) -> Step {
-    let filter = match filter(&asked.components) {
+pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: DescribeClientQuotasRequest) -> Step {
+    let filter = match filter(&body.components) {
         Ok(filter) => filter,
         Err((error_code, message)) => {
             shard.context.metrics.error(request.key, error_code);
@@ -40,7 +40,7 @@ pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: Describ
             });
         }
     };
-    let quotas = shard.context.image.quotas().iter().filter(|(entity, _)| fits(entity, &filter, asked.strict));
+    let quotas = shard.context.image.quotas().iter().filter(|(entity, _)| fits(entity, &filter, body.strict));
     let part = |(kind, name): &(Text, Option<Text>)| EntityData {
         entity_type: kind.clone(),
         entity_name: name.clone(),
@@ -55,8 +55,8 @@ pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: Describ
     request.reply(&DescribeClientQuotasResponse { entries: Some(entries.collect()), ..Default::default() })
 }
 
-fn filter(components: &[ComponentData]) -> Result<Filter, Wrong> {
-    let invalid = |why: String| Err((ErrorCode::INVALID_REQUEST, why));
+fn filter(components: &[ComponentData]) -> Result<Filter, FilterError> {
+    let invalid = |message: String| Err((ErrorCode::INVALID_REQUEST, message));
     let mut filter = Filter::new();
     for ComponentData { entity_type: kind, match_type, r#match: name, .. } in components {
         if kind.is_empty() {
@@ -68,30 +68,31 @@ fn filter(components: &[ComponentData]) -> Result<Filter, Wrong> {
         if ![USER, CLIENT_ID, IP].contains(&kind.as_str()) {
             return Err((ErrorCode::UNSUPPORTED_VERSION, format!("Unsupported entity type {kind}")));
         }
-        let said = |what| invalid(format!("Request specified MATCH_TYPE_{what}, but also specified a match string."));
+        let unexpected_match =
+            |what| invalid(format!("Request specified MATCH_TYPE_{what}, but also specified a match string."));
         let wanted = match (*match_type, name) {
             (EXACT, Some(name)) => Some(Some(name.clone())),
             (EXACT, None) => {
                 return invalid("Request specified MATCH_TYPE_EXACT, but set match string to null.".to_owned());
             }
             (DEFAULT, None) => Some(None),
-            (DEFAULT, Some(_)) => return said("DEFAULT"),
+            (DEFAULT, Some(_)) => return unexpected_match("DEFAULT"),
             (ANY, None) => None,
-            (ANY, Some(_)) => return said("SPECIFIED"),
+            (ANY, Some(_)) => return unexpected_match("SPECIFIED"),
             (other, _) => return invalid(format!("Unknown match type {other}")),
         };
         filter.insert(kind.clone(), wanted);
     }
     if filter.contains_key(IP) && filter.len() > 1 {
-        let why = "Invalid entity filter component combination. IP filter component should not be used with user or \
+        let message = "Invalid entity filter component combination. IP filter component should not be used with user or \
                    clientId filter component.";
-        return invalid(why.to_owned());
+        return invalid(message.to_owned());
     }
     Ok(filter)
 }
 
-/// Whether an entity has all that is asked for, and where the question is strict nothing else. Of nothing, strictly, there is
-/// none.
+/// Whether an entity has all components of the filter and, if `strict`, no others. An empty strict filter matches
+/// nothing.
 fn fits(entity: &Entity, filter: &Filter, strict: bool) -> bool {
     let has = |(kind, wanted): (&Text, &Option<Option<Text>>)| {
         let part = entity.iter().find(|(known, _)| known == kind);
@@ -100,24 +101,24 @@ fn fits(entity: &Entity, filter: &Filter, strict: bool) -> bool {
     filter.iter().all(has) && (!strict || entity.len() == filter.len())
 }
 
-pub(crate) fn start_alter(shard: &mut Shard, request: Request, asked: AlterClientQuotasRequest) -> Step {
+pub(crate) fn start_alter(shard: &mut Shard, request: Request, body: AlterClientQuotasRequest) -> Step {
     let limit = |op: &OpData| (op.key.detached(), (!op.remove).then_some(op.value));
     let change = |entry: &wire::alter_client_quotas_request::EntryData| {
         let part = |part: &wire::alter_client_quotas_request::EntityData| {
             (part.entity_type.detached(), part.entity_name.as_ref().map(Text::detached))
         };
-        // Of two parts of one kind the last counts, as in Kafka.
+        // If an entity type is repeated, the last counts, as in Kafka.
         let entity: BTreeMap<Text, Option<Text>> = entry.entity.iter().map(part).collect();
         QuotaChange { entity: entity.into_iter().collect(), limits: entry.ops.iter().map(limit).collect() }
     };
-    let changes: Vec<QuotaChange> = asked.entries.iter().map(change).collect();
+    let changes: Vec<QuotaChange> = body.entries.iter().map(change).collect();
     let entities: Vec<Entity> = changes.iter().map(|change| change.entity.clone()).collect();
     if let Err(code) = Caller::of(shard, &request).may_on_cluster(shard, Operation::AlterConfigs) {
         let refused = Refused::new(code, "changing quotas requires the ALTER_CONFIGS operation on the cluster");
         let results = vec![Err(refused); entities.len()];
         return altered(shard, &request, entities, results);
     }
-    let alter = ShardOp::controller(Command::AlterQuotas { changes, validate_only: asked.validate_only });
+    let alter = ShardOp::controller(Command::AlterQuotas { changes, validate_only: body.validate_only });
     Step::one(alter, move |shard, outcome| {
         let results = match outcome {
             Outcome::Controller(Reply::AlterQuotas(results)) => results,
@@ -142,7 +143,7 @@ fn altered(shard: &mut Shard, request: &Request, entities: Vec<Entity>, results:
         let entity = entity.into_iter().map(part).collect();
         alter_client_quotas_response::EntryData { error_code, error_message, entity, ..Default::default() }
     };
-    // Of an entity that is named twice the last is said, as in Kafka.
+    // A duplicate entity gets its last result, as in Kafka.
     let results: BTreeMap<Entity, _> = entities.into_iter().zip(results).collect();
     let entries = results.into_iter().map(entry).collect();
     request.reply(&AlterClientQuotasResponse { entries, ..Default::default() })

@@ -1,6 +1,7 @@
 //! CreateTopics 2 to 7.
 //!
-//! 4 knows defaults as -1 (KIP-464), 5 is flexible and returns the topic as it was created (KIP-525), 7 its id (KIP-516).
+//! 4 accepts -1 for the defaults (KIP-464), 5 is flexible and returns the topic as it was created (KIP-525), 7 its id
+//! (KIP-516).
 
 use super::authorization::Caller;
 use super::{Outcome, Request, Shard, ShardOp, Step};
@@ -13,21 +14,21 @@ use wire::create_topics_request::CreatableTopic;
 use wire::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use wire::{CreateTopicsRequest, CreateTopicsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, mut asked: CreateTopicsRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, mut body: CreateTopicsRequest) -> Step {
     let (caller, mut refused) = (Caller::of(shard, &request), Vec::new());
     if !caller.runs(shard, Operation::Create) {
-        asked.topics.retain(|topic| {
+        body.topics.retain(|topic| {
             let may = caller.may(shard, Operation::Create, ResourceType::Topic, &topic.name);
             refused
                 .extend(may.err().map(|code| (topic.name.clone(), Err(Refused::new(code, "Authorization failed.")))));
             may.is_ok()
         });
     } else {
-        asked.topics.iter().for_each(|topic| caller.changes_topic(shard, Operation::Create, &topic.name));
+        body.topics.iter().for_each(|topic| caller.changes_topic(shard, Operation::Create, &topic.name));
     }
-    let names: Vec<Text> = asked.topics.iter().map(|topic| topic.name.clone()).collect();
-    let topics = asked.topics.into_iter().map(new_topic).collect();
-    let create = ShardOp::controller(Command::CreateTopics { topics, validate_only: asked.validate_only });
+    let names: Vec<Text> = body.topics.iter().map(|topic| topic.name.clone()).collect();
+    let topics = body.topics.into_iter().map(new_topic).collect();
+    let create = ShardOp::controller(Command::CreateTopics { topics, validate_only: body.validate_only });
     Step::one(create, move |shard, outcome| {
         let results = match outcome {
             Outcome::Controller(Reply::CreateTopics(results)) => results,

@@ -22,15 +22,15 @@ use wire::{
 
 const USER: &str = "User";
 
-pub(crate) fn start_create(shard: &mut Shard, request: Request, asked: CreateDelegationTokenRequest) -> Step {
+pub(crate) fn start_create(shard: &mut Shard, request: Request, body: CreateDelegationTokenRequest) -> Step {
     let requester = request.requester(shard);
-    let owner = match (asked.owner_principal_type, asked.owner_principal_name) {
+    let owner = match (body.owner_principal_type, body.owner_principal_name) {
         (kind, Some(name)) if !name.is_empty() => Text::from(format!("{}:{name}", kind.unwrap_or_default())),
         _ => requester.principal.clone(),
     };
-    let (principal_type, principal_name) = halves(&owner);
-    let (token_requester_principal_type, token_requester_principal_name) = halves(&requester.principal);
-    let answer = CreateDelegationTokenResponse {
+    let (principal_type, principal_name) = split_principal(&owner);
+    let (token_requester_principal_type, token_requester_principal_name) = split_principal(&requester.principal);
+    let response = CreateDelegationTokenResponse {
         principal_type,
         principal_name,
         token_requester_principal_type,
@@ -38,11 +38,11 @@ pub(crate) fn start_create(shard: &mut Shard, request: Request, asked: CreateDel
         ..Default::default()
     };
     let may_for_others = || Caller::of(shard, &request).may(shard, Operation::CreateTokens, ResourceType::User, &owner);
-    let refused = if !may_ask(&requester) {
+    let refused = if !may_use_token_apis(&requester) {
         Some(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
     } else if owner != requester.principal && may_for_others().is_err() {
         Some(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED)
-    } else if asked.renewers.iter().any(|renewer| renewer.principal_type != *USER) {
+    } else if body.renewers.iter().any(|renewer| renewer.principal_type != *USER) {
         Some(ErrorCode::INVALID_PRINCIPAL_TYPE)
     } else {
         None
@@ -52,14 +52,14 @@ pub(crate) fn start_create(shard: &mut Shard, request: Request, asked: CreateDel
         (refused, _) => {
             let error_code = refused.unwrap_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED);
             shard.context.metrics.error(request.key, error_code);
-            return request.reply(&CreateDelegationTokenResponse { error_code, ..answer });
+            return request.reply(&CreateDelegationTokenResponse { error_code, ..response });
         }
     };
     let now = shard.context.now.wall.0;
-    let most = shard.context.settings.values.i64("delegation.token.max.lifetime.ms");
-    let lifetime = if asked.max_lifetime_ms > 0 { most.min(asked.max_lifetime_ms) } else { most };
+    let max_ms = shard.context.settings.values.i64("delegation.token.max.lifetime.ms");
+    let lifetime = if body.max_lifetime_ms > 0 { max_ms.min(body.max_lifetime_ms) } else { max_ms };
     let max_timestamp = now.saturating_add(lifetime);
-    let renewers = asked.renewers.iter().map(|renewer| Text::from(format!("{USER}:{}", renewer.principal_name)));
+    let renewers = body.renewers.iter().map(|renewer| Text::from(format!("{USER}:{}", renewer.principal_name)));
     let token_id = Text::from(Uuid::random(&mut shard.context.rng).to_string());
     let token = DelegationTokenRecord {
         owner: owner.detached(),
@@ -71,36 +71,36 @@ pub(crate) fn start_create(shard: &mut Shard, request: Request, asked: CreateDel
         token_id: token_id.clone(),
         ..Default::default()
     };
-    let answer = CreateDelegationTokenResponse {
+    let response = CreateDelegationTokenResponse {
         issue_timestamp_ms: token.issue_timestamp,
         expiry_timestamp_ms: token.expiration_timestamp,
         max_timestamp_ms: token.max_timestamp,
         hmac: token_secret(&key, &token_id).into(),
         token_id,
-        ..answer
+        ..response
     };
     Step::one(ShardOp::controller(Command::SetToken(Box::new(token))), move |shard, outcome| {
-        let answer = match failure(outcome) {
-            None => answer,
-            // Nobody gets a secret for a token that is not there.
+        let response = match failure(outcome) {
+            None => response,
+            // The HMAC of a token that was not created must not be returned.
             Some(error_code) => CreateDelegationTokenResponse { error_code, ..Default::default() },
         };
-        shard.context.metrics.error(request.key, answer.error_code);
-        request.reply(&answer)
+        shard.context.metrics.error(request.key, response.error_code);
+        request.reply(&response)
     })
 }
 
-pub(crate) fn start_renew(shard: &mut Shard, request: Request, asked: RenewDelegationTokenRequest) -> Step {
+pub(crate) fn start_renew(shard: &mut Shard, request: Request, body: RenewDelegationTokenRequest) -> Step {
     let refuse = |shard: &mut Shard, request: &Request, error_code| {
         shard.context.metrics.error(request.key, error_code);
         request.reply(&RenewDelegationTokenResponse { error_code, ..Default::default() })
     };
-    let token = match owned(shard, &request, &asked.hmac) {
+    let token = match owned(shard, &request, &body.hmac) {
         Ok(token) => token,
         Err(code) => return refuse(shard, &request, code),
     };
-    let most = renewal_ms(shard);
-    let period = if asked.renew_period_ms > 0 { most.min(asked.renew_period_ms) } else { most };
+    let max_ms = renewal_ms(shard);
+    let period = if body.renew_period_ms > 0 { max_ms.min(body.renew_period_ms) } else { max_ms };
     let expiry_timestamp_ms = token.max_timestamp.min(shard.context.now.wall.0.saturating_add(period));
     let token = DelegationTokenRecord { expiration_timestamp: expiry_timestamp_ms, ..token };
     Step::one(ShardOp::controller(Command::SetToken(Box::new(token))), move |shard, outcome| match failure(outcome) {
@@ -109,17 +109,17 @@ pub(crate) fn start_renew(shard: &mut Shard, request: Request, asked: RenewDeleg
     })
 }
 
-pub(crate) fn start_expire(shard: &mut Shard, request: Request, asked: ExpireDelegationTokenRequest) -> Step {
+pub(crate) fn start_expire(shard: &mut Shard, request: Request, body: ExpireDelegationTokenRequest) -> Step {
     let refuse = |shard: &mut Shard, request: &Request, error_code| {
         shard.context.metrics.error(request.key, error_code);
         request.reply(&ExpireDelegationTokenResponse { error_code, ..Default::default() })
     };
-    let token = match owned(shard, &request, &asked.hmac) {
+    let token = match owned(shard, &request, &body.hmac) {
         Ok(token) => token,
         Err(code) => return refuse(shard, &request, code),
     };
-    // A negative time ends it now, and that is what the answer says.
-    let (command, expiry_timestamp_ms) = match asked.expiry_time_period_ms {
+    // A negative period expires the token at once, and is echoed in the response.
+    let (command, expiry_timestamp_ms) = match body.expiry_time_period_ms {
         period @ ..0 => (Command::RemoveTokens { ids: vec![token.token_id] }, period),
         period => {
             let until = token.max_timestamp.min(shard.context.now.wall.0.saturating_add(period));
@@ -133,35 +133,36 @@ pub(crate) fn start_expire(shard: &mut Shard, request: Request, asked: ExpireDel
     })
 }
 
-pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: DescribeDelegationTokenRequest) -> Step {
+pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: DescribeDelegationTokenRequest) -> Step {
     let requester = request.requester(shard);
-    let key = match (may_ask(&requester), secret_key(shard)) {
+    let key = match (may_use_token_apis(&requester), secret_key(shard)) {
         (true, Some(key)) => key,
-        (may_ask, _) => {
+        (may_use_token_apis, _) => {
             let disabled = ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED;
-            let error_code = if may_ask { disabled } else { ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED };
+            let error_code =
+                if may_use_token_apis { disabled } else { ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED };
             shard.context.metrics.error(request.key, error_code);
             return request.reply(&DescribeDelegationTokenResponse { error_code, ..Default::default() });
         }
     };
-    // No list is everybody, and an empty one nobody.
-    let owners: Option<Vec<Text>> = asked.owners.map(|owners| {
+    // A null list matches all owners, and an empty one none.
+    let owners: Option<Vec<Text>> = body.owners.map(|owners| {
         owners.iter().map(|owner| Text::from(format!("{}:{}", owner.principal_type, owner.principal_name))).collect()
     });
     let caller = Caller::of(shard, &request);
     let is_shown = |token: &DelegationTokenRecord| {
-        let is_asked = owners.as_ref().is_none_or(|owners| owners.iter().any(|owner| has_part_in(token, owner)));
-        is_asked
+        let matches_filter = owners.as_ref().is_none_or(|owners| owners.iter().any(|owner| has_part_in(token, owner)));
+        matches_filter
             && (has_part_in(token, &requester.principal)
                 || caller.sees(shard, Operation::Describe, ResourceType::DelegationToken, &token.token_id)
                 || caller.sees(shard, Operation::DescribeTokens, ResourceType::User, &token.owner))
     };
     let shown = shard.context.image.users().tokens().filter(|token| is_shown(token));
     let tokens = shown.map(|token| {
-        let (principal_type, principal_name) = halves(&token.owner);
-        let (token_requester_principal_type, token_requester_principal_name) = halves(&token.requester);
+        let (principal_type, principal_name) = split_principal(&token.owner);
+        let (token_requester_principal_type, token_requester_principal_name) = split_principal(&token.requester);
         let renewer = |renewer: &Text| {
-            let (principal_type, principal_name) = halves(renewer);
+            let (principal_type, principal_name) = split_principal(renewer);
             DescribedDelegationTokenRenewer { principal_type, principal_name, ..Default::default() }
         };
         DescribedDelegationToken {
@@ -182,8 +183,8 @@ pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: Describ
     request.reply(&DescribeDelegationTokenResponse { tokens, ..Default::default() })
 }
 
-/// Only who has proven who it is, and not by another token.
-fn may_ask(requester: &Arc<Requester>) -> bool {
+/// Token requests need an authenticated principal that did not use a token itself.
+fn may_use_token_apis(requester: &Arc<Requester>) -> bool {
     !requester.by_token && !requester.principal.is_empty() && requester.principal != *ANONYMOUS
 }
 
@@ -196,25 +197,25 @@ fn renewal_ms(shard: &Shard) -> i64 {
 }
 
 /// The type and the name of a principal.
-fn halves(principal: &Text) -> (Text, Text) {
+fn split_principal(principal: &Text) -> (Text, Text) {
     let (kind, name) = principal.split_once(':').unwrap_or((USER, principal));
     (Text::from(kind), Text::from(name))
 }
 
-/// Whether somebody owns a token or may renew it.
+/// Whether a principal owns a token or may renew it.
 fn may_change(token: &DelegationTokenRecord, principal: &Text) -> bool {
     token.owner == *principal || token.renewers.contains(principal)
 }
 
-/// Who asked for a token for another sees it, and may do no more.
+/// A principal that requested a token for another owner may describe it, but not change it.
 fn has_part_in(token: &DelegationTokenRecord, principal: &Text) -> bool {
     may_change(token, principal) || token.requester == *principal
 }
 
-/// The token of a secret, where who asks may change it and it has not ended.
+/// The token with this HMAC, if the caller may change it and it has not expired.
 fn owned(shard: &Shard, request: &Request, secret: &[u8]) -> Result<DelegationTokenRecord, ErrorCode> {
     let requester = request.requester(shard);
-    if !may_ask(&requester) {
+    if !may_use_token_apis(&requester) {
         return Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
     }
     let key = secret_key(shard).ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)?;

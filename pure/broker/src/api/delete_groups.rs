@@ -12,19 +12,19 @@ use types::Text;
 use wire::delete_groups_response::DeletableGroupResult;
 use wire::{DeleteGroupsRequest, DeleteGroupsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, mut asked: DeleteGroupsRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, mut body: DeleteGroupsRequest) -> Step {
     let mut seen = BTreeSet::new();
-    asked.groups_names.retain(|group| seen.insert(group.clone()));
+    body.groups_names.retain(|group| seen.insert(group.clone()));
     let caller = Caller::of(shard, &request);
     let delete = |group: &Text| {
         let allowed = caller.may(shard, Operation::Delete, ResourceType::Group, group);
         let groups = vec![group.detached()];
         Groups::shard_op(&shard.context, group, Command::DeleteGroups(DeleteGroups { groups })).where_allowed(allowed)
     };
-    let shard_ops = asked.groups_names.iter().map(delete).collect();
+    let shard_ops = body.groups_names.iter().map(delete).collect();
     Step::all(shard_ops, move |shard, outcomes| {
         let mut results = Vec::with_capacity(outcomes.len());
-        for (group_id, outcome) in asked.groups_names.into_iter().zip(outcomes) {
+        for (group_id, outcome) in body.groups_names.into_iter().zip(outcomes) {
             let error_code = match outcome {
                 Outcome::Group(Reply::DeleteGroups(deleted)) => deleted.first().map_or_else(Default::default, |d| d.1),
                 other => other.into_failure().0,

@@ -12,8 +12,8 @@ use wire::delete_records_request::DeleteRecordsPartition;
 use wire::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use wire::{DeleteRecordsRequest, DeleteRecordsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: DeleteRecordsRequest) -> Step {
-    let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partitions)).collect();
+pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteRecordsRequest) -> Step {
+    let topics = body.topics.into_iter().map(|topic| (topic.name, topic.partitions)).collect();
     let caller = Caller::of(shard, &request);
     let shard_op = |topic: &Text, part: &DeleteRecordsPartition| {
         let may = caller.may(shard, Operation::Delete, ResourceType::Topic, topic);
@@ -21,22 +21,22 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: DeleteRecordsReq
         let resolved = resolved.and_then(|partition| allowed(shard, topic).map(|()| partition));
         ShardOp::of_partition(resolved, PartitionOp::DeleteRecords { before: Offset(part.offset) })
     };
-    of_each(request, topics, shard_op, answer, |topics| {
+    of_each(request, topics, shard_op, partition_result, |topics| {
         let topic = |(name, partitions)| DeleteRecordsTopicResult { name, partitions, ..Default::default() };
         DeleteRecordsResponse { topics: topics.into_iter().map(topic).collect(), ..Default::default() }
     })
 }
 
-fn answer(asked: DeleteRecordsPartition, outcome: Outcome) -> (ErrorCode, DeleteRecordsPartitionResult) {
+fn partition_result(requested: DeleteRecordsPartition, outcome: Outcome) -> (ErrorCode, DeleteRecordsPartitionResult) {
     let (error_code, low_watermark) = match outcome {
         Outcome::Deleted { log_start_offset } => (ErrorCode::NONE, log_start_offset.0),
         other => (other.into_failure().0, -1),
     };
-    let partition_index = asked.partition_index;
+    let partition_index = requested.partition_index;
     (error_code, DeleteRecordsPartitionResult { partition_index, low_watermark, error_code, ..Default::default() })
 }
 
-/// Records go by an offset only where they would go by age or size too.
+/// Records may be deleted by offset only if the cleanup policy includes `delete`.
 fn allowed(shard: &Shard, topic: &Text) -> Result<(), ErrorCode> {
     if is_internal(topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);

@@ -11,24 +11,24 @@ use types::{ErrorCode, Text, Uuid};
 use wire::delete_topics_response::DeletableTopicResult;
 use wire::{DeleteTopicsRequest, DeleteTopicsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: DeleteTopicsRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteTopicsRequest) -> Step {
     let mut topics: Vec<TopicName> = if request.version >= 6 {
         let topic = |topic: wire::delete_topics_request::DeleteTopicState| TopicName {
             name: topic.name.as_ref().map(Text::detached),
             id: topic.topic_id,
         };
-        asked.topics.into_iter().map(topic).collect()
+        body.topics.into_iter().map(topic).collect()
     } else {
         let named = |name: &Text| TopicName { name: Some(name.detached()), id: Uuid::ZERO };
-        asked.topic_names.iter().map(named).collect()
+        body.topic_names.iter().map(named).collect()
     };
     let (caller, mut refused) = (Caller::of(shard, &request), Vec::new());
     if !caller.runs(shard, Operation::Delete) {
         topics.retain(|topic| {
-            let told = refuse(shard, &caller, topic);
-            let is_allowed = told.is_none();
+            let denied = refuse(shard, &caller, topic);
+            let is_allowed = denied.is_none();
             let refusal = Refused::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, "Authorization failed.");
-            refused.extend(told.map(|told| (told, Err(refusal))));
+            refused.extend(denied.map(|denied| (denied, Err(refusal))));
             is_allowed
         });
     } else {
@@ -45,18 +45,18 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: DeleteTopicsRequ
             Outcome::Controller(Reply::DeleteTopics(results)) => results,
             other => other.refuse_all(topics),
         };
-        let answer = |(TopicName { name, id: topic_id }, result)| {
+        let topic_result = |(TopicName { name, id: topic_id }, result)| {
             let (error_code, error_message) = error_fields(result);
             shard.context.metrics.error(request.key, error_code);
             DeletableTopicResult { name, topic_id, error_code, error_message, ..Default::default() }
         };
-        let responses = results.into_iter().chain(refused).map(answer).collect();
+        let responses = results.into_iter().chain(refused).map(topic_result).collect();
         request.reply(&DeleteTopicsResponse { responses, ..Default::default() })
     })
 }
 
-/// What is said of a topic that somebody may not delete: its name only where they gave it or may see it. None where they may,
-/// and where it is not there and they may know that.
+/// The result entry for a topic that the caller may not delete, with its name only if the caller sent it or may
+/// describe it. `None` if deletion is allowed, or if the topic does not exist and the caller may know that.
 fn refuse(shard: &Shard, caller: &Caller, topic: &TopicName) -> Option<TopicName> {
     let name = match &topic.name {
         Some(name) => name.clone(),

@@ -15,12 +15,12 @@ use wire::{DescribeClusterRequest, DescribeClusterResponse};
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeClusterRequest) -> Step {
-    if asked.endpoint_type == CONTROLLERS && shard.is_controller_endpoint(request.slot.connection) {
-        return request.reply(&describe_controllers(shard, &request, &asked));
+pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeClusterRequest) -> Step {
+    if body.endpoint_type == CONTROLLERS && shard.is_controller_endpoint(request.slot.connection) {
+        return request.reply(&describe_controllers(shard, &request, &body));
     }
-    if request.version >= 1 && asked.endpoint_type != BROKERS {
-        let (error_code, message) = match asked.endpoint_type {
+    if request.version >= 1 && body.endpoint_type != BROKERS {
+        let (error_code, message) = match body.endpoint_type {
             CONTROLLERS => (
                 ErrorCode::MISMATCHED_ENDPOINT_TYPE,
                 "the request is for endpoint type CONTROLLER, but this is a BROKER endpoint",
@@ -41,7 +41,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeClusterR
     let reachable = shard.reachable_brokers(request.slot.connection);
     let controller = shard.controller_among(&reachable);
     let mut brokers: Vec<_> = reachable.into_iter().map(broker).collect();
-    if asked.include_fenced_brokers {
+    if body.include_fenced_brokers {
         let fenced =
             shard.context.image.brokers().filter(|known| !brokers.iter().any(|listed| listed.broker_id == known.id.0));
         let connection = request.slot.connection;
@@ -54,7 +54,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeClusterR
         cluster_id: shard.context.node.cluster_id.clone(),
         controller_id: controller.0,
         brokers,
-        cluster_authorized_operations: authorized_operations(shard, &request, &asked),
+        cluster_authorized_operations: authorized_operations(shard, &request, &body),
         ..Default::default()
     })
 }
@@ -105,7 +105,7 @@ fn authorized_operations(shard: &Shard, request: &Request, body: &DescribeCluste
     }
 }
 
-/// One that does not serve, where it said it would be reached.
+/// A broker that is not serving, at its registered endpoint.
 fn fenced_broker(broker: &Broker, reachable: Reachable) -> DescribeClusterBroker {
     let known = reached!(reachable, DescribeClusterBroker { broker_id });
     DescribeClusterBroker { is_fenced: broker.fenced, ..known }

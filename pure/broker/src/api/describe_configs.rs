@@ -13,25 +13,25 @@ use wire::describe_configs_request::DescribeConfigsResource;
 use wire::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym};
 use wire::{DescribeConfigsRequest, DescribeConfigsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeConfigsRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeConfigsRequest) -> Step {
     // Topics must exist to be described, so the cluster bounds their number.
-    let kinds = asked.resources.iter().filter_map(|resource| ResourceKind::from_code(resource.resource_type));
+    let kinds = body.resources.iter().filter_map(|resource| ResourceKind::from_code(resource.resource_type));
     if kinds.filter(|kind| *kind != ResourceKind::Topic).flat_map(definitions).nth(DESCRIBED_CONFIGS_MAX).is_some() {
         return Step::Close(format!("a DescribeConfigs request is for more than {DESCRIBED_CONFIGS_MAX} configs"));
     }
-    let resources = asked.resources.iter().map(|resource| (resource.resource_type, &resource.resource_name));
+    let resources = body.resources.iter().map(|resource| (resource.resource_type, &resource.resource_name));
     if let Some(refused) = refuse_repeats(&request, resources) {
         return refused;
     }
-    let mut results = Vec::with_capacity(asked.resources.len());
+    let mut results = Vec::with_capacity(body.resources.len());
     let caller = Caller::of(shard, &request);
-    for resource in &asked.resources {
+    for resource in &body.resources {
         let mut result = one(shard, &caller, resource);
         for config in &mut result.configs {
-            if !asked.include_synonyms {
+            if !body.include_synonyms {
                 config.synonyms.clear();
             }
-            if !asked.include_documentation {
+            if !body.include_documentation {
                 config.documentation = None;
             }
         }
@@ -41,24 +41,24 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeConfigsR
     request.reply(&DescribeConfigsResponse { results, ..Default::default() })
 }
 
-fn one(shard: &Shard, caller: &Caller, asked: &DescribeConfigsResource) -> DescribeConfigsResult {
+fn one(shard: &Shard, caller: &Caller, requested: &DescribeConfigsResource) -> DescribeConfigsResult {
     let mut result = DescribeConfigsResult {
-        resource_type: asked.resource_type,
-        resource_name: asked.resource_name.clone(),
+        resource_type: requested.resource_type,
+        resource_name: requested.resource_name.clone(),
         ..Default::default()
     };
-    let Some(kind) = ResourceKind::from_code(asked.resource_type) else {
+    let Some(kind) = ResourceKind::from_code(requested.resource_type) else {
         result.error_code = ErrorCode::INVALID_REQUEST;
-        result.error_message = Some(Text::from(format!("resource type {} is unknown", asked.resource_type)));
+        result.error_message = Some(Text::from(format!("resource type {} is unknown", requested.resource_type)));
         return result;
     };
-    let resource = Resource::new(kind, asked.resource_name.clone());
+    let resource = Resource::new(kind, requested.resource_name.clone());
     if let Err(code) = caller.may_with_configs(shard, Operation::DescribeConfigs, &resource) {
         (result.error_code, result.error_message) = (code, Some(Text::from(code.to_string())));
         return result;
     }
-    // An empty list of names means all of them, like none.
-    let keys = asked.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
+    // An empty list of names means all configs, like null.
+    let keys = requested.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
     match describe(&resource, &shard.context.image, &shard.context.settings.values, keys) {
         Ok(_) if kind == ResourceKind::BrokerLogger => {
             result.configs = loggers::describe(&shard.context.node.loggers, keys);

@@ -1,6 +1,6 @@
 //! DescribeGroups 0 to 6.
 //!
-//! 3 has authorised operations (KIP-430), 4 static members (KIP-345), 5 is flexible, 6 says that a group is not found
+//! 3 has authorised operations (KIP-430), 4 static members (KIP-345), 5 is flexible, 6 returns GROUP_ID_NOT_FOUND
 //! (KIP-1043).
 
 use super::authorization::Caller;
@@ -13,8 +13,8 @@ use types::Text;
 use wire::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use wire::{DescribeGroupsRequest, DescribeGroupsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeGroupsRequest) -> Step {
-    if let Some(refused) = refuse_repeats(&request, asked.groups.iter()) {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeGroupsRequest) -> Step {
+    if let Some(refused) = refuse_repeats(&request, body.groups.iter()) {
         return refused;
     }
     let knows_group_id_not_found = request.version >= 6;
@@ -25,10 +25,10 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeGroupsRe
         let command = Command::DescribeGroups(DescribeGroups { groups, knows_group_id_not_found });
         Groups::shard_op(&shard.context, group, command).where_allowed(allowed)
     };
-    let shard_ops = asked.groups.iter().map(describe).collect();
+    let shard_ops = body.groups.iter().map(describe).collect();
     Step::all(shard_ops, move |shard, outcomes| {
         let mut groups = Vec::with_capacity(outcomes.len());
-        for (group_id, outcome) in asked.groups.into_iter().zip(outcomes) {
+        for (group_id, outcome) in body.groups.into_iter().zip(outcomes) {
             match outcome {
                 Outcome::Group(Reply::DescribeGroups(described)) => {
                     groups.extend(described.into_iter().map(described_group));
@@ -47,7 +47,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeGroupsRe
                 }
             }
         }
-        if asked.include_authorized_operations {
+        if body.include_authorized_operations {
             for group in groups.iter_mut().filter(|group| group.error_code.is_ok()) {
                 group.authorized_operations = caller.operations(shard, ResourceType::Group, &group.group_id);
             }

@@ -1,7 +1,7 @@
 //! DescribeLogDirs 1 to 5: replica sizes and free space per log directory.
 //!
-//! 2 is flexible, 3 has an error for the whole (KIP-784), 4 the sizes of the volume (KIP-827), 5 says whether a
-//! directory is cordoned.
+//! 2 is flexible, 3 has a top-level error (KIP-784), 4 the sizes of the volume (KIP-827), 5 says whether a directory is
+//! cordoned.
 
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use log::Disk;
@@ -10,8 +10,8 @@ use types::{PartitionIndex, Text};
 use wire::describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic};
 use wire::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeLogDirsRequest) -> Step {
-    let wanted: Option<BTreeSet<(Text, PartitionIndex)>> = asked.topics.map(|topics| {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeLogDirsRequest) -> Step {
+    let wanted: Option<BTreeSet<(Text, PartitionIndex)>> = body.topics.map(|topics| {
         let pairs = topics.into_iter().flat_map(|topic| {
             let name = topic.topic;
             topic.partitions.into_iter().map(move |index| (name.clone(), PartitionIndex(index)))

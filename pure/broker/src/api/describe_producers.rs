@@ -8,21 +8,21 @@ use types::{ErrorCode, Offset, PartitionIndex, ProducerId, Text, Uuid};
 use wire::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use wire::{DescribeProducersRequest, DescribeProducersResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeProducersRequest) -> Step {
-    let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect();
+pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeProducersRequest) -> Step {
+    let topics = body.topics.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect();
     let caller = Caller::of(shard, &request);
     let shard_op = |topic: &Text, index: &i32| {
         let may = caller.may(shard, Operation::Read, ResourceType::Topic, topic);
         let resolved = may.and_then(|()| shard.resolve(Uuid::ZERO, topic, PartitionIndex(*index)));
         ShardOp::of_partition(resolved, PartitionOp::Producers)
     };
-    of_each(request, topics, shard_op, answer, |topics| {
+    of_each(request, topics, shard_op, partition_result, |topics| {
         let topic = |(name, partitions)| TopicResponse { name, partitions, ..Default::default() };
         DescribeProducersResponse { topics: topics.into_iter().map(topic).collect(), ..Default::default() }
     })
 }
 
-fn answer(partition_index: i32, outcome: Outcome) -> (ErrorCode, PartitionResponse) {
+fn partition_result(partition_index: i32, outcome: Outcome) -> (ErrorCode, PartitionResponse) {
     let mut result = PartitionResponse { partition_index, ..Default::default() };
     match outcome {
         Outcome::Producers(producers) => result.active_producers = producers.iter().map(producer_state).collect(),

@@ -1,6 +1,6 @@
 //! DescribeQuorum 0 to 2: the metadata quorum's leader and the progress of its replicas.
 //!
-//! 1 tells when replicas fetched (KIP-836), 2 names directories and endpoints (KIP-853).
+//! 1 has the replicas' fetch timestamps (KIP-836), 2 names directories and endpoints (KIP-853).
 
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::raft::METADATA_NAME;
@@ -9,14 +9,14 @@ use types::{ErrorCode, NodeId, Text};
 use wire::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
 use wire::{DescribeQuorumRequest, DescribeQuorumResponse};
 
-pub(crate) fn start(_: &mut Shard, request: Request, asked: DescribeQuorumRequest) -> Step {
+pub(crate) fn start(_: &mut Shard, request: Request, body: DescribeQuorumRequest) -> Step {
     let is_metadata = matches!(
-        &asked.topics[..],
+        &body.topics[..],
         [topic] if *topic.topic_name == *METADATA_NAME
             && matches!(&topic.partitions[..], [partition] if partition.partition_index == 0)
     );
     if !is_metadata {
-        return request.reply(&unknown(asked));
+        return request.reply(&unknown(body));
     }
     Step::one(ShardOp::DescribeQuorum, move |shard, outcome| {
         let response = match outcome {
@@ -31,8 +31,8 @@ pub(crate) fn start(_: &mut Shard, request: Request, asked: DescribeQuorumReques
     })
 }
 
-/// The answer to who asks for anything but the metadata's partition: each partition that was named, as unknown.
-fn unknown(asked: DescribeQuorumRequest) -> DescribeQuorumResponse {
+/// The response to a request for anything but the metadata partition: each named partition is unknown.
+fn unknown(body: DescribeQuorumRequest) -> DescribeQuorumResponse {
     let error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
     let message = format!("only partition 0 of {METADATA_NAME} has a quorum");
     let topic = |topic: wire::describe_quorum_request::TopicData| TopicData {
@@ -47,7 +47,7 @@ fn unknown(asked: DescribeQuorumRequest) -> DescribeQuorumResponse {
             .collect(),
         ..Default::default()
     };
-    DescribeQuorumResponse { topics: asked.topics.into_iter().map(topic).collect(), ..Default::default() }
+    DescribeQuorumResponse { topics: body.topics.into_iter().map(topic).collect(), ..Default::default() }
 }
 
 fn response(view: Description) -> DescribeQuorumResponse {

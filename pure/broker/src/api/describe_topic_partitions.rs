@@ -14,28 +14,28 @@ use wire::describe_topic_partitions_response::{
 };
 use wire::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeTopicPartitionsRequest) -> Step {
-    let (from_topic, from_partition) = match &asked.cursor {
-        Some(cursor) if cursor.partition_index < 0 || !is_listed(&asked.topics, &cursor.topic_name) => {
-            let topics = asked.topics.into_iter().map(|topic| refused(topic.name, ErrorCode::INVALID_REQUEST));
+pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeTopicPartitionsRequest) -> Step {
+    let (from_topic, from_partition) = match &body.cursor {
+        Some(cursor) if cursor.partition_index < 0 || !is_listed(&body.topics, &cursor.topic_name) => {
+            let topics = body.topics.into_iter().map(|topic| refused(topic.name, ErrorCode::INVALID_REQUEST));
             let response = DescribeTopicPartitionsResponse { topics: topics.collect(), ..Default::default() };
             return request.reply(&response);
         }
         Some(cursor) => (cursor.topic_name.clone(), cursor.partition_index),
         None => (Text::default(), 0),
     };
-    let limit = usize::try_from(asked.response_partition_limit).unwrap_or(0).max(1);
+    let limit = usize::try_from(body.response_partition_limit).unwrap_or(0).max(1);
     let mut left = limit.min(shard.context.settings.describe_partitions_max());
     let mut response = DescribeTopicPartitionsResponse::default();
     let unreachable = shard.brokers_out_of_reach(request.slot.connection);
-    let all = asked.topics.is_empty();
+    let all = body.topics.is_empty();
     let (caller, mut hidden) = (Caller::of(shard, &request), Vec::new());
     let names: BTreeSet<Text> = if all {
         let names = shard.context.image.topics_from(&from_topic).map(|topic| topic.name.clone());
         let seen = names.filter(|name| caller.sees(shard, Operation::Describe, ResourceType::Topic, name));
         seen.take(left + 1).collect()
     } else {
-        let named: BTreeSet<Text> = asked.topics.into_iter().map(|topic| topic.name).collect();
+        let named: BTreeSet<Text> = body.topics.into_iter().map(|topic| topic.name).collect();
         let named = named.into_iter().filter(|name| *name >= from_topic);
         let (seen, others) =
             named.partition(|name| caller.may(shard, Operation::Describe, ResourceType::Topic, name).is_ok());
@@ -76,12 +76,12 @@ fn cursor(topic_name: Text, partition_index: i32) -> Cursor {
     Cursor { topic_name, partition_index, ..Default::default() }
 }
 
-/// A cursor points to a topic that is asked for.
+/// A cursor must point to a requested topic.
 fn is_listed(topics: &[TopicRequest], name: &Text) -> bool {
     topics.is_empty() || topics.iter().any(|topic| topic.name == *name)
 }
 
-/// A topic that nothing is said of.
+/// A topic with only an error code.
 fn refused(name: Text, error_code: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
     DescribeTopicPartitionsResponseTopic {
         error_code,
@@ -104,12 +104,12 @@ fn unknown(name: Text, error_code: ErrorCode, operations: i32) -> DescribeTopicP
 /// The cluster as one client sees it.
 struct Seen<'a> {
     image: &'a Image,
-    /// Brokers without the listener that it came through.
+    /// Brokers that lack the client's listener.
     unreachable: &'a [NodeId],
 }
 
-fn describe(seen: &Seen<'_>, topic: &Topic, first: usize, most: usize) -> DescribeTopicPartitionsResponseTopic {
-    let partitions = (0..).zip(&topic.partitions).skip(first).take(most);
+fn describe(seen: &Seen<'_>, topic: &Topic, first: usize, count_max: usize) -> DescribeTopicPartitionsResponseTopic {
+    let partitions = (0..).zip(&topic.partitions).skip(first).take(count_max);
     DescribeTopicPartitionsResponseTopic {
         name: Some(topic.name.clone()),
         topic_id: topic.id,

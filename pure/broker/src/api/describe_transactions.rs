@@ -13,14 +13,14 @@ use types::{ErrorCode, Text};
 use wire::describe_transactions_response::{TopicData, TransactionState};
 use wire::{DescribeTransactionsRequest, DescribeTransactionsResponse};
 
-/// The tagged field that says whose a transaction is: Kafka has none for it, and clients skip what they do not know.
+/// The tagged field that names a transaction's client. Kafka has no such field, and clients skip unknown tags.
 const CLIENT_TAG: u32 = 10_000;
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: DescribeTransactionsRequest) -> Step {
-    if let Some(refused) = refuse_repeats(&request, asked.transactional_ids.iter()) {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeTransactionsRequest) -> Step {
+    if let Some(refused) = refuse_repeats(&request, body.transactional_ids.iter()) {
         return refused;
     }
-    let ids: Vec<Text> = asked.transactional_ids.iter().map(Text::detached).collect();
+    let ids: Vec<Text> = body.transactional_ids.iter().map(Text::detached).collect();
     let caller = Caller::of(shard, &request);
     let shard_op = |id: &Text| {
         let allowed = caller.may(shard, Operation::Describe, ResourceType::TransactionalId, id);

@@ -1,6 +1,6 @@
 //! ElectLeaders 0 to 2: preferred and unclean leader election.
 //!
-//! 1 knows unclean elections (KIP-460), 2 is flexible.
+//! 1 has unclean elections (KIP-460), 2 is flexible.
 
 use super::authorization::Caller;
 use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
@@ -13,17 +13,17 @@ use wire::elect_leaders_request::TopicPartitions;
 use wire::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use wire::{ElectLeadersRequest, ElectLeadersResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: ElectLeadersRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ElectLeadersRequest) -> Step {
     if let Err(code) = Caller::of(shard, &request).may_on_cluster(shard, Operation::Alter) {
         shard.context.metrics.error(request.key, code);
-        return refuse(&request, asked, code, &code.to_string());
+        return refuse(&request, body, code, &code.to_string());
     }
-    let code = if request.version == 0 { 0 } else { asked.election_type };
+    let code = if request.version == 0 { 0 } else { body.election_type };
     let Some(kind) = ElectionKind::from_code(code) else {
         let message = format!("unknown election type {code}: expected 0 (preferred) or 1 (unclean)");
-        return refuse(&request, asked, ErrorCode::INVALID_REQUEST, &message);
+        return refuse(&request, body, ErrorCode::INVALID_REQUEST, &message);
     };
-    let partitions = asked.topic_partitions.map(|topics| {
+    let partitions = body.topic_partitions.map(|topics| {
         let pairs = topics
             .iter()
             .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.detached(), PartitionIndex(*index))));
@@ -42,8 +42,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: ElectLeadersRequ
     })
 }
 
-/// Says the same of the request and of each partition in it.
-fn refuse(request: &Request, asked: ElectLeadersRequest, error_code: ErrorCode, message: &str) -> Step {
+/// Fails the request and each of its partitions with the same error.
+fn refuse(request: &Request, body: ElectLeadersRequest, error_code: ErrorCode, message: &str) -> Step {
     let refused = |partition: &i32| PartitionResult {
         partition_id: *partition,
         error_code,
@@ -55,7 +55,7 @@ fn refuse(request: &Request, asked: ElectLeadersRequest, error_code: ErrorCode, 
         topic: topic.topic,
         ..Default::default()
     };
-    let replica_election_results = asked.topic_partitions.into_iter().flatten().map(topic).collect();
+    let replica_election_results = body.topic_partitions.into_iter().flatten().map(topic).collect();
     request.reply(&ElectLeadersResponse { error_code, replica_election_results, ..Default::default() })
 }
 

@@ -11,8 +11,8 @@ use coordinator::transaction::{Command, Reply};
 use types::ErrorCode;
 use wire::{EndTxnRequest, EndTxnResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: EndTxnRequest) -> Step {
-    let id = asked.transactional_id;
+pub(crate) fn start(shard: &mut Shard, request: Request, body: EndTxnRequest) -> Step {
+    let id = body.transactional_id;
     if let Err(error_code) =
         Caller::of(shard, &request).may(shard, Operation::Write, ResourceType::TransactionalId, &id)
     {
@@ -26,8 +26,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: EndTxnRequest) -
     }
     let end = End {
         id: id.detached(),
-        producer: producer(asked.producer_id, asked.producer_epoch),
-        commit: asked.committed,
+        producer: producer(body.producer_id, body.producer_epoch),
+        commit: body.committed,
         bumps_epoch: request.version >= 5,
         fresh: None,
     };

@@ -6,7 +6,7 @@ use crate::shard::Shard;
 use metadata::{Broker, Endpoint};
 use types::{NodeId, Text};
 
-/// What clients are told where there is no controller for them; they ask again.
+/// The controller id if there is no broker to name. Clients then retry.
 const NO_CONTROLLER: NodeId = NodeId(-1);
 
 /// A broker as one client can reach it.
@@ -19,30 +19,30 @@ pub(crate) struct Reachable {
 }
 
 impl Shard {
-    /// The brokers that are alive, as the client of this connection can reach them.
+    /// The live brokers, with their endpoints for this connection's listener.
     pub(crate) fn reachable_brokers(&self, connection: ConnId) -> Vec<Reachable> {
         self.as_reached(connection, metadata::Broker::is_alive)
     }
 
-    /// As clients are to know them: also those that were alive a moment ago.
+    /// As `reachable_brokers`, including those that were alive a moment ago.
     pub(crate) fn known_brokers(&self, connection: ConnId) -> Vec<Reachable> {
         self.as_reached(connection, |broker| {
             broker.is_alive() || self.replication.left_lately(&self.context, broker.id)
         })
     }
 
-    /// Whom a client who is told of these brokers asks for changes. It looks for that node among them and waits where it
-    /// is missing: the controller may be no broker, be too new or lack the client's listener. Any other will do then, as
-    /// each broker passes on what it is asked.
+    /// The controller id for a response that lists these brokers. A client looks it up among them and waits if it is
+    /// missing, but the real controller may not be a broker, may be too new, or may lack the client's listener. Any
+    /// broker will do then, because all of them forward requests.
     pub(crate) fn controller_among(&self, brokers: &[Reachable]) -> NodeId {
-        let is_told = |node: &NodeId| brokers.iter().any(|broker| broker.id == *node);
-        let best = self.membership.controller().into_iter().chain([self.context.node.id]).find(is_told);
+        let is_listed = |node: &NodeId| brokers.iter().any(|broker| broker.id == *node);
+        let best = self.membership.controller().into_iter().chain([self.context.node.id]).find(is_listed);
         best.or_else(|| brokers.first().map(|any| any.id)).unwrap_or(NO_CONTROLLER)
     }
 
-    /// Those that lack the listener which this client came through: it cannot reach them.
+    /// The brokers that lack this connection's listener, and so are unreachable for its client.
     pub(crate) fn brokers_out_of_reach(&self, connection: ConnId) -> Vec<NodeId> {
-        let through = self.came_through(connection);
+        let through = self.listener_of(connection);
         let others = self.context.image.brokers().filter(|broker| broker.id != self.context.node.id);
         others.filter(|broker| self.endpoint_for(broker, through).is_none()).map(|broker| broker.id).collect()
     }
@@ -52,16 +52,16 @@ impl Shard {
         let controller_listeners = self.context.settings.values.list("controller.listener.names");
         let is_named =
             |listener: &Listener| controller_listeners.iter().any(|it| it.eq_ignore_ascii_case(&listener.name));
-        self.came_through(connection).is_none_or(is_named)
+        self.listener_of(connection).is_none_or(is_named)
     }
 
-    /// The listener that a client came through; none where that is one for other nodes.
-    fn came_through(&self, connection: ConnId) -> Option<&Listener> {
+    /// The listener that accepted a connection. `None` for the separate controller listener.
+    fn listener_of(&self, connection: ConnId) -> Option<&Listener> {
         let local = self.connections.peer(connection)?.local;
         self.context.node.listener_at(local)
     }
 
-    /// Where those reach a broker who came here through this listener.
+    /// A broker's endpoint for clients of this listener.
     pub(crate) fn endpoint_for<'a>(&self, broker: &'a Broker, through: Option<&Listener>) -> Option<&'a Endpoint> {
         match through {
             Some(listener) => broker.endpoint(&listener.name),
@@ -69,15 +69,15 @@ impl Shard {
         }
     }
 
-    /// As a client of this connection can reach it, if it can.
+    /// The broker's endpoint for this connection's client, if it has one.
     pub(crate) fn reached_by(&self, connection: ConnId, broker: &Broker) -> Option<Reachable> {
-        let Endpoint { host, port, .. } = self.endpoint_for(broker, self.came_through(connection))?.clone();
+        let Endpoint { host, port, .. } = self.endpoint_for(broker, self.listener_of(connection))?.clone();
         Some(Reachable { id: broker.id, host, port, rack: broker.rack.clone() })
     }
 
     fn as_reached(&self, connection: ConnId, shown: impl Fn(&Broker) -> bool) -> Vec<Reachable> {
         let local = self.connections.peer(connection).map(|peer| peer.local);
-        let through = self.came_through(connection);
+        let through = self.listener_of(connection);
         let own = |rack| {
             let name = through.map_or(&self.context.node.inter_broker, |listener| &listener.name);
             let (host, port) = match (self.context.node.advertised.get(name), local) {
@@ -101,7 +101,7 @@ impl Shard {
                 brokers.push(Reachable { id: broker.id, host, port, rack: broker.rack.clone() });
             }
         }
-        // Before its own registration is committed a broker knows itself all the same.
+        // A broker lists itself even before its registration is committed.
         if !brokers.iter().any(|broker| broker.id == self.context.node.id) {
             brokers.push(own(self.context.node.rack.clone()));
         }

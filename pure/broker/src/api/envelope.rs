@@ -11,30 +11,31 @@ use types::codec::{DecodeError, Reader, Writer};
 use wire::{EnvelopeRequest, EnvelopeResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result<Step, DecodeError> {
-    let asked: EnvelopeRequest = request.decode(body)?;
-    // A controller that does not know the cluster's rules yet would refuse what they allow.
-    let knows_rules = shard.membership.knows_image() || shard.authorization.authorizer().is_none();
-    if !shard.membership.is_active_controller(&shard.context) || !knows_rules {
+    let forwarded: EnvelopeRequest = request.decode(body)?;
+    // A controller that has not loaded the ACLs would deny requests that they allow.
+    let has_acls = shard.membership.knows_image() || shard.authorization.authorizer().is_none();
+    if !shard.membership.is_active_controller(&shard.context) || !has_acls {
         return Ok(refuse(shard, &request, ErrorCode::NOT_CONTROLLER));
     }
-    let requester =
-        asked.request_principal.and_then(|principal| Requester::from_envelope(principal, &asked.client_host_address));
+    let requester = forwarded
+        .request_principal
+        .and_then(|principal| Requester::from_envelope(principal, &forwarded.client_host_address));
     if requester.is_none() && shard.authorization.authorizer().is_some() {
         return Ok(refuse(shard, &request, ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE));
     }
-    match super::open(request.slot, asked.request_data) {
+    match super::open(request.slot, forwarded.request_data) {
         Ok((inner, body)) if is_for_controller(inner.key) => {
             let requester = Arc::new(requester.unwrap_or_default());
             let envelope = Envelope { requester, correlation_id: request.correlation_id, version: request.version };
             super::start(shard, Request { envelope: Some(envelope), ..inner }, body)
         }
-        Ok(_) | Err(Refused::Answer { .. }) => Ok(refuse(shard, &request, ErrorCode::INVALID_REQUEST)),
+        Ok(_) | Err(Refused::Respond { .. }) => Ok(refuse(shard, &request, ErrorCode::INVALID_REQUEST)),
         // The forwarding broker then closes the client's connection, which makes the client negotiate versions again.
         Err(Refused::Close(_)) => Ok(refuse(shard, &request, ErrorCode::UNSUPPORTED_VERSION)),
     }
 }
 
-/// The controller lost its leadership: whoever sent the envelope asks the next one.
+/// The controller lost its leadership, so the forwarding broker must retry with the next one.
 pub(crate) fn refuse_envelope(request: &Request) -> Step {
     request.reply(&EnvelopeResponse { error_code: ErrorCode::NOT_CONTROLLER, ..Default::default() })
 }
@@ -44,10 +45,10 @@ fn refuse(shard: &mut Shard, request: &Request, error_code: ErrorCode) -> Step {
     request.reply(&EnvelopeResponse { error_code, ..Default::default() })
 }
 
-/// Puts an answer into the envelope that its request came in.
-pub(super) fn seal(envelope: &Envelope, answer: Writer) -> Bytes {
-    assert!(answer.splices.is_empty(), "what the controller answers stands in the answer");
-    let response_data = Some(answer.buffer.freeze().slice(wire::LENGTH_BYTES..));
+/// Wraps a response in an Envelope response.
+pub(super) fn wrap(envelope: &Envelope, inner: Writer) -> Bytes {
+    assert!(inner.splices.is_empty(), "what the controller answers stands in the answer");
+    let response_data = Some(inner.buffer.freeze().slice(wire::LENGTH_BYTES..));
     let response = EnvelopeResponse { response_data, ..Default::default() };
     wire::encode_response(envelope.correlation_id, envelope.version, &response).buffer.freeze()
 }

@@ -31,51 +31,51 @@ use wire::fetch_request::FetchTopic;
 use wire::fetch_response::{AbortedTransaction, FetchableTopicResponse, NodeEndpoint, PartitionData};
 use wire::{FetchRequest, FetchResponse, Records};
 
-/// From so many partitions on, a consumer's session looks only at those that have changed.
+/// From this many partitions on, a consumer's session reads only those that changed.
 const MANY_PARTITIONS: usize = 64;
 
-/// A fetch that may look several times.
+/// A fetch, which may read its partitions several times.
 struct PendingFetch {
     request: Request,
     caller: Caller,
     session: i32,
     incremental: bool,
-    /// Looks only at what has changed in its session.
+    /// It reads only the partitions that changed in its session.
     by_changes: bool,
     parts: Vec<(PartKey, PartitionRequest)>,
     isolation: Isolation,
-    /// The replica that fetches, and the run of its broker; none where a consumer does.
+    /// The fetching replica and its broker epoch. `None` for a consumer.
     follower: Option<(NodeId, BrokerEpoch)>,
-    /// Where the consumer is, where it said so and is to be sent to a replica near it.
+    /// The consumer's rack, if it sent one and rack-aware replica selection is enabled.
     rack: Option<Text>,
     min_bytes: u64,
     max_bytes: u64,
     deadline: Instant,
 }
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: FetchRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> Step {
     let caller = Caller::of(shard, &request);
-    if is_of_metadata(&asked) {
+    if is_of_metadata(&body) {
         if let Err(error_code) = caller.may_on_cluster(shard, Operation::ClusterAction) {
             shard.context.metrics.error(request.key, error_code);
             return request.reply(&FetchResponse { error_code, ..Default::default() });
         }
         return super::authorization::refuse_unless_node(shard, &request)
-            .unwrap_or_else(|| quorum::start(shard, request, asked));
+            .unwrap_or_else(|| quorum::start(shard, request, body));
     }
     if shard.sasl_sessions.is_at_controllers(request.slot.connection) {
         return Step::Close(
             "Fetch request for a topic on the controller listener, which serves only the metadata log".to_owned(),
         );
     }
-    let follower = follower(&request, &asked);
+    let follower = follower(&request, &body);
     if follower.is_some() {
-        // No quota is for replicas.
+        // Replicas are exempt from client quotas.
         shard.quotas.timed = None;
     }
     let uses_ids = request.version >= 13;
-    let parts = asked.topics.iter().flat_map(|topic| parts_of(topic, uses_ids)).collect();
-    let forgotten: Vec<PartKey> = asked
+    let parts = body.topics.iter().flat_map(|topic| parts_of(topic, uses_ids)).collect();
+    let forgotten: Vec<PartKey> = body
         .forgotten_topics_data
         .iter()
         .flat_map(|topic| {
@@ -83,27 +83,27 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: FetchRequest) ->
             topic.partitions.iter().map(move |partition| (key.clone(), PartitionIndex(*partition)))
         })
         .collect();
-    let (id, epoch) = if request.version >= 7 { (asked.session_id, asked.session_epoch) } else { (0, -1) };
+    let (id, epoch) = if request.version >= 7 { (body.session_id, body.session_epoch) } else { (0, -1) };
     let unfollowed: Vec<_> = match follower {
         Some(_) => forgotten.iter().filter_map(|key| resolve(shard, key).ok()).collect(),
         None => Vec::new(),
     };
-    let ask = SessionRequest { id, epoch, is_of_follower: follower.is_some(), uses_ids, parts, forgotten };
+    let session_request = SessionRequest { id, epoch, is_of_follower: follower.is_some(), uses_ids, parts, forgotten };
     let now = shard.context.now.at;
-    let opened = match shard.fetch_sessions.open(now, &mut shard.context.rng, ask) {
+    let opened = match shard.fetch_sessions.open(now, &mut shard.context.rng, session_request) {
         Ok(opened) => opened,
         Err(error_code) => {
             shard.context.metrics.error(request.key, error_code);
             return request.reply(&FetchResponse { error_code, ..Default::default() });
         }
     };
-    let max_bytes = u64::try_from(asked.max_bytes).unwrap_or(0).min(shard.context.settings.unsigned("fetch.max.bytes"));
+    let max_bytes = u64::try_from(body.max_bytes).unwrap_or(0).min(shard.context.settings.unsigned("fetch.max.bytes"));
     let max_bytes = match follower {
         Some(_) => max_bytes,
         None => max_bytes.min(shard.throttler().burst_max(&request, Limit::Fetch)),
     };
-    // A change is told by the topic's id. A few partitions are looked at faster than it is found out which have changed;
-    // a follower wants nearly all that changes.
+    // Changes are tracked by topic id. For a few partitions, reading them all is faster than finding out which changed;
+    // a follower wants nearly every change.
     let many = follower.is_some() || opened.count >= MANY_PARTITIONS;
     let by_changes = opened.incremental && uses_ids && many;
     let fetching = PendingFetch {
@@ -115,43 +115,43 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: FetchRequest) ->
             true => shard.fetch_sessions.all(opened.id),
             false => opened.parts,
         },
-        isolation: match (follower, asked.isolation_level) {
+        isolation: match (follower, body.isolation_level) {
             (Some(_), _) => Isolation::LogEnd,
             (None, 1) => Isolation::Committed,
             (None, _) => Isolation::HighWatermark,
         },
         follower,
-        rack: rack(shard, &request, &asked),
-        min_bytes: u64::try_from(asked.min_bytes).unwrap_or(0).min(max_bytes),
+        rack: rack(shard, &request, &body),
+        min_bytes: u64::try_from(body.min_bytes).unwrap_or(0).min(max_bytes),
         max_bytes,
-        deadline: now.plus_ms(u64::try_from(asked.max_wait_ms).unwrap_or(0)),
+        deadline: now.plus_ms(u64::try_from(body.max_wait_ms).unwrap_or(0)),
         caller,
         request,
     };
     if by_changes && !unfollowed.is_empty() && is_node(shard, &fetching) {
         shard.leave_session(opened.id, unfollowed);
     }
-    look(shard, fetching)
+    attempt(shard, fetching)
 }
 
-fn follower(request: &Request, asked: &FetchRequest) -> Option<(NodeId, BrokerEpoch)> {
+fn follower(request: &Request, body: &FetchRequest) -> Option<(NodeId, BrokerEpoch)> {
     let (id, broker_epoch) = match request.version {
-        ..15 => (asked.replica_id, -1),
-        15.. => (asked.replica_state.replica_id, asked.replica_state.replica_epoch),
+        ..15 => (body.replica_id, -1),
+        15.. => (body.replica_state.replica_id, body.replica_state.replica_epoch),
     };
     (id >= 0).then_some((NodeId(id), BrokerEpoch(broker_epoch)))
 }
 
-/// The consumer's rack, where this broker sends consumers to replicas near them (`replica.selector.class`).
-fn rack(shard: &Shard, request: &Request, asked: &FetchRequest) -> Option<Text> {
+/// The consumer's rack, if `replica.selector.class` is rack-aware.
+fn rack(shard: &Shard, request: &Request, body: &FetchRequest) -> Option<Text> {
     let selector = shard.context.settings.values.text("replica.selector.class")?;
     let aware = selector.ends_with("RackAwareReplicaSelector");
-    (aware && request.version >= 11 && !asked.rack_id.is_empty()).then(|| asked.rack_id.detached())
+    (aware && request.version >= 11 && !body.rack_id.is_empty()).then(|| body.rack_id.detached())
 }
 
-/// The in-sync replica in the consumer's rack that it is sent to: none where this one is there, too, or where none has
-/// what it asks for (KIP-392).
-fn closer(shard: &Shard, rack: &Text, offset: Offset, slice: &Slice) -> Option<NodeId> {
+/// The preferred read replica: an in-sync one in the consumer's rack. `None` if the leader is in that rack too, or if
+/// no replica there has the offset (KIP-392).
+fn preferred_replica(shard: &Shard, rack: &Text, offset: Offset, slice: &Slice) -> Option<NodeId> {
     let is_near = |id: NodeId| {
         shard.context.image.broker(id).is_some_and(|known| known.is_alive() && known.rack.as_ref() == Some(rack))
     };
@@ -184,18 +184,18 @@ fn parts_of(topic: &FetchTopic, uses_ids: bool) -> impl Iterator<Item = (PartKey
     })
 }
 
-/// Reads every partition once, or every one that may have something new.
-fn look(shard: &mut Shard, mut fetching: PendingFetch) -> Step {
+/// Reads every partition once, or only those that may have changed.
+fn attempt(shard: &mut Shard, mut fetching: PendingFetch) -> Step {
     if !fetching.by_changes {
         return read(shard, fetching);
     }
     let follower_session = is_node(shard, &fetching).then_some(fetching.session);
-    let ask = |owner| ShardOp::Changes {
+    let query = |owner| ShardOp::Changes {
         shard: owner,
         since: shard.fetch_sessions.seen(fetching.session, owner),
         follower_session,
     };
-    let shard_ops = shard.context.node.data_shards().map(ask).collect();
+    let shard_ops = shard.context.node.data_shards().map(query).collect();
     Step::all(shard_ops, move |shard, outcomes| {
         let changed = |(shard, outcome)| match outcome {
             Outcome::Changes { next, partitions } => Some(SessionChanges { shard, next, partitions }),
@@ -227,8 +227,8 @@ fn read(shard: &mut Shard, fetching: PendingFetch) -> Step {
         .map(|(key, wanted)| {
             let read = Read {
                 offset: wanted.fetch_offset,
-                // One partition alone may fill the answer; what is too much for all together is cut when they are
-                // gathered, which costs nothing, for a slice is only a reference.
+                // One partition may fill the whole response. The total is trimmed when the slices are gathered, which
+                // is free, because a slice is only a reference.
                 max_bytes: u32::try_from(fetching.max_bytes).unwrap_or(u32::MAX).min(wanted.max_bytes),
                 min_one_batch: true,
                 isolation: fetching.isolation,
@@ -261,7 +261,7 @@ fn resolve(shard: &Shard, (topic, partition): &PartKey) -> Result<types::TopicPa
     }
 }
 
-/// Answers, or waits for more.
+/// Responds, or waits for more data.
 fn consider(shard: &mut Shard, fetching: PendingFetch, outcomes: Vec<Outcome>) -> Step {
     let mut bytes = 0;
     let mut settled = false;
@@ -271,14 +271,15 @@ fn consider(shard: &mut Shard, fetching: PendingFetch, outcomes: Vec<Outcome>) -
                 bytes += slice.ready_length();
                 let rack = fetching.rack.as_ref();
                 settled |= slice.is_final();
-                settled |= rack.is_some_and(|rack| closer(shard, rack, wanted.fetch_offset, slice).is_some());
+                settled |=
+                    rack.is_some_and(|rack| preferred_replica(shard, rack, wanted.fetch_offset, slice).is_some());
             }
             _ => settled = true,
         }
     }
     let enough = settled || bytes >= fetching.min_bytes;
     if enough || shard.context.now.at >= fetching.deadline || shard.context.stopping {
-        return answer(shard, &fetching, outcomes);
+        return respond(shard, &fetching, outcomes);
     }
     let counts = fetching.follower.is_some() && shard.replicas.is_sending_throttled();
     if counts {
@@ -314,17 +315,17 @@ fn consider(shard: &mut Shard, fetching: PendingFetch, outcomes: Vec<Outcome>) -
         false => fetching.parts.iter().zip(&outcomes).map(watch).collect(),
     };
     if shard_ops.is_empty() {
-        // Nothing is asked for, or the session has made room for another: nothing would end the wait.
-        return answer(shard, &fetching, outcomes);
+        // There are no partitions, or the session was evicted, so nothing would end the wait.
+        return respond(shard, &fetching, outcomes);
     }
     Step::Call(Call {
         shard_ops,
         until: Until::First(fetching.deadline),
-        then: Box::new(move |shard, _| look(shard, fetching)),
+        then: Box::new(move |shard, _| attempt(shard, fetching)),
     })
 }
 
-/// Whether a consumer may not have what there is for it yet, as its quota says.
+/// Whether the available records would exceed the consumer's quota.
 fn exceeds_quota(shard: &mut Shard, fetching: &PendingFetch, outcomes: &[Outcome]) -> bool {
     if fetching.follower.is_some() || shard.context.image.quotas().is_empty() {
         return false;
@@ -337,25 +338,26 @@ fn exceeds_quota(shard: &mut Shard, fetching: &PendingFetch, outcomes: &[Outcome
     bytes > 0 && shard.throttler().exceeds_quota(&fetching.request, Limit::Fetch, bytes.min(fetching.max_bytes))
 }
 
-/// Nothing yet: the consumer asks again for the same. Of a session that has just begun it does not hear.
-fn answer_nothing(shard: &mut Shard, fetching: &PendingFetch) -> Step {
+/// An empty, throttled response, after which the consumer repeats its fetch. A session that it just created is
+/// discarded.
+fn respond_throttled(shard: &mut Shard, fetching: &PendingFetch) -> Step {
     let session_id = if fetching.incremental { fetching.session } else { 0 };
     if session_id != fetching.session {
         let (id, parts, forgotten) = (fetching.session, Vec::new(), Vec::new());
         let end = SessionRequest { id, epoch: -1, is_of_follower: false, uses_ids: false, parts, forgotten };
-        // To end one succeeds always.
+        // Closing a session cannot fail.
         let _ = shard.fetch_sessions.open(shard.context.now.at, &mut shard.context.rng, end);
     }
     let throttle_time_ms = shard.throttler().wait_ms(&fetching.request);
     fetching.request.reply(&FetchResponse { throttle_time_ms, session_id, ..Default::default() })
 }
 
-fn answer(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) -> Step {
+fn respond(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) -> Step {
     if exceeds_quota(shard, fetching, &outcomes) {
-        return answer_nothing(shard, fetching);
+        return respond_throttled(shard, fetching);
     }
     let mut files: Vec<Vec<FileRange>> = Vec::new();
-    let mut room = ByteBudget { left: fetching.max_bytes, is_empty: true, has_refused: false };
+    let mut budget = ByteBudget { left: fetching.max_bytes, is_empty: true, has_refused: false };
     let mut responses: Vec<FetchableTopicResponse> = Vec::new();
     let mut last_in_turn = None;
     let mut leaders = Leaders::default();
@@ -366,11 +368,11 @@ fn answer(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) ->
         let mut all = false;
         let mut data = match outcome {
             Outcome::Fetched(slice) => {
-                // A throttle may keep back what is there.
+                // A throttle may hold back available records.
                 let at_end = fetching.follower.is_none() || slice.log_end_offset <= wanted.fetch_offset;
                 all = slice.length() == 0 && slice.diverging.is_none() && !slice.is_pending && at_end;
                 let rack = fetching.rack.as_ref();
-                let near = rack.and_then(|rack| closer(shard, rack, wanted.fetch_offset, &slice));
+                let near = rack.and_then(|rack| preferred_replica(shard, rack, wanted.fetch_offset, &slice));
                 let mut data = slice_data(slice, fetching, &mut pieces);
                 if let Some(near) = near {
                     data.preferred_read_replica = near.0;
@@ -390,7 +392,7 @@ fn answer(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) ->
         }
         shard.context.metrics.error(fetching.request.key, data.error_code);
         let whole: u64 = pieces.iter().map(|piece| u64::from(piece.length)).sum();
-        let length = room.take(&mut pieces, wanted.max_bytes);
+        let length = budget.take(&mut pieces, wanted.max_bytes);
         if let Some(aborted) = data.aborted_transactions.as_mut().filter(|_| length == 0) {
             aborted.clear();
         }
@@ -404,19 +406,19 @@ fn answer(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) ->
             let slot = u32::try_from(files.len()).expect("a request has fewer partitions");
             data.records = Some(Records::External { length, slot });
             files.push(pieces);
-            if !room.has_refused {
+            if !budget.has_refused {
                 last_in_turn = Some(key.clone());
             }
         }
-        let told = told(&data, length, all);
-        let changed = fetching.session == 0 || shard.fetch_sessions.record_sent(fetching.session, key, told);
+        let summary = summary(&data, length, all);
+        let changed = fetching.session == 0 || shard.fetch_sessions.record_sent(fetching.session, key, summary);
         if changed || !fetching.incremental {
             push(&mut responses, &key.0, data);
         }
         let topic = if length > 0 { resolve(shard, key).ok().map(|partition| partition.topic) } else { None };
         shard.context.metrics.fetched(topic, u64::from(length));
     }
-    // Whoever found no room comes first in the next answer, where it always finds some.
+    // Partitions that did not fit come first in the next response, where they always do.
     if let Some(key) = last_in_turn {
         shard.fetch_sessions.turn(fetching.session, key);
     }
@@ -433,8 +435,8 @@ fn answer(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) ->
     fetching.request.reply_with(&response, &files)
 }
 
-/// What the session is to remember of an answer with so many bytes of records.
-fn told(data: &PartitionData, length: u32, all: bool) -> PartitionResponse {
+/// What the session records of a partition's response with `length` bytes of records.
+fn summary(data: &PartitionData, length: u32, all: bool) -> PartitionResponse {
     // A follower ignores the offsets beside a diverging epoch. Unless they are repeated, its high watermark stays behind.
     let error = !data.error_code.is_ok() || data.diverging_epoch != Default::default();
     PartitionResponse {
@@ -486,7 +488,7 @@ fn failure_data(error_code: ErrorCode) -> PartitionData {
     }
 }
 
-/// What an answer still has room for.
+/// The space that is left in a response.
 struct ByteBudget {
     left: u64,
     /// No records are in it yet.
@@ -496,15 +498,15 @@ struct ByteBudget {
 }
 
 impl ByteBudget {
-    /// Cuts a partition's pieces to what fits; returns how many bytes go.
+    /// Trims a partition's pieces to what fits. Returns the number of bytes to send.
     fn take(&mut self, pieces: &mut Vec<FileRange>, partition_max_bytes: u32) -> u32 {
         let mut sum: u32 = 0;
         for piece in pieces.iter_mut() {
-            let room = u32::try_from(self.left).unwrap_or(u32::MAX).min(partition_max_bytes.saturating_sub(sum));
-            piece.length = match room {
-                _ if self.is_empty => piece.length.min(room.max(piece.first_length)),
-                _ if room < piece.first_length => 0,
-                _ => piece.length.min(room),
+            let budget = u32::try_from(self.left).unwrap_or(u32::MAX).min(partition_max_bytes.saturating_sub(sum));
+            piece.length = match budget {
+                _ if self.is_empty => piece.length.min(budget.max(piece.first_length)),
+                _ if budget < piece.first_length => 0,
+                _ => piece.length.min(budget),
             };
             self.has_refused |= piece.length == 0;
             self.is_empty &= piece.length == 0;
@@ -516,7 +518,7 @@ impl ByteBudget {
     }
 }
 
-/// Adds a partition to the answer, under the topic it belongs to where that came last.
+/// Adds a partition to the response, under the last topic if that is its own.
 fn push(responses: &mut Vec<FetchableTopicResponse>, key: &TopicKey, data: PartitionData) {
     let (topic, topic_id) = match key {
         TopicKey::Id(id) => (Text::default(), *id),

@@ -1,7 +1,7 @@
 //! FindCoordinator 0 to 6: the coordinator of a group, a transactional id or a share partition.
 //!
-//! 1 has key types, 3 is flexible, 4 asks for several keys at once (KIP-699), 5 and 6 belong to transactions and share
-//! groups. The topic that holds them is created when it is first asked for.
+//! 1 has key types, 3 is flexible, 4 batches keys (KIP-699), 5 and 6 belong to transactions and share groups. The
+//! coordinator's topic is created on the first request.
 
 use super::authorization::Caller;
 use super::transactions::with_topic;
@@ -20,25 +20,25 @@ const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 const SHARE_VERSION_MIN: i16 = 6;
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: FindCoordinatorRequest) -> Step {
-    let keys = if request.version >= 4 { asked.coordinator_keys } else { vec![asked.key] };
-    let key_type = asked.key_type;
+pub(crate) fn start(shard: &mut Shard, request: Request, body: FindCoordinatorRequest) -> Step {
+    let keys = if request.version >= 4 { body.coordinator_keys } else { vec![body.key] };
+    let key_type = body.key_type;
     let topic = match key_type {
         GROUP => CONSUMER_OFFSETS,
         TRANSACTION => TRANSACTION_STATE,
         SHARE => SHARE_GROUP_STATE,
-        _ => return answer(shard, &request, key_type, keys, ErrorCode::INVALID_REQUEST),
+        _ => return respond(shard, &request, key_type, keys, ErrorCode::INVALID_REQUEST),
     };
     if keys.iter().all(|key| locate(shard, &request, key_type, key).is_err()) {
-        return answer(shard, &request, key_type, keys, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+        return respond(shard, &request, key_type, keys, ErrorCode::COORDINATOR_NOT_AVAILABLE);
     }
     with_topic(shard, topic, move |shard, code| {
         let failure = if code.is_ok() { ErrorCode::COORDINATOR_NOT_AVAILABLE } else { code };
-        answer(shard, &request, key_type, keys, failure)
+        respond(shard, &request, key_type, keys, failure)
     })
 }
 
-fn answer(shard: &mut Shard, request: &Request, key_type: i8, keys: Vec<Text>, failure: ErrorCode) -> Step {
+fn respond(shard: &mut Shard, request: &Request, key_type: i8, keys: Vec<Text>, failure: ErrorCode) -> Step {
     let mut coordinators: Vec<Coordinator> =
         keys.into_iter().map(|key| coordinator(shard, request, key_type, key, failure)).collect();
     for entry in &coordinators {
@@ -48,10 +48,10 @@ fn answer(shard: &mut Shard, request: &Request, key_type: i8, keys: Vec<Text>, f
         return request.reply(&FindCoordinatorResponse { coordinators, ..Default::default() });
     }
     let only = coordinators.pop().unwrap_or_default();
-    let all_is_well = only.error_code.is_ok().then(|| Text::from_static("NONE"));
+    let success_message = only.error_code.is_ok().then(|| Text::from_static("NONE"));
     request.reply(&FindCoordinatorResponse {
         error_code: only.error_code,
-        error_message: all_is_well.or(only.error_message),
+        error_message: success_message.or(only.error_message),
         node_id: only.node_id,
         host: only.host,
         port: only.port,

@@ -10,17 +10,17 @@ use coordinator::group::command::{Command, Generation, Heartbeat, Reply};
 use types::{ErrorCode, Text};
 use wire::{HeartbeatRequest, HeartbeatResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: HeartbeatRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: HeartbeatRequest) -> Step {
     let heartbeat = Heartbeat {
-        group: asked.group_id.detached(),
-        generation: Generation(asked.generation_id),
-        member: asked.member_id.detached(),
-        instance: asked.group_instance_id.as_ref().map(Text::detached),
+        group: body.group_id.detached(),
+        generation: Generation(body.generation_id),
+        member: body.member_id.detached(),
+        instance: body.group_instance_id.as_ref().map(Text::detached),
     };
-    let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &asked.group_id);
+    let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &body.group_id);
     let shard_op =
-        Groups::shard_op(&shard.context, &asked.group_id, Command::Heartbeat(heartbeat)).where_allowed(allowed);
-    let has_group_id = !asked.group_id.is_empty();
+        Groups::shard_op(&shard.context, &body.group_id, Command::Heartbeat(heartbeat)).where_allowed(allowed);
+    let has_group_id = !body.group_id.is_empty();
     Step::one(shard_op, move |shard, outcome| {
         let error_code = match outcome {
             Outcome::Group(Reply::Heartbeat(code)) => code,

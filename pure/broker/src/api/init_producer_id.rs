@@ -13,22 +13,22 @@ use coordinator::transaction::{Command, Reply};
 use types::{ErrorCode, Text};
 use wire::{InitProducerIdRequest, InitProducerIdResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: InitProducerIdRequest) -> Step {
-    if let Err(code) = allowed(shard, &request, asked.transactional_id.as_ref()) {
-        return answer(shard, &request, Err(code));
+pub(crate) fn start(shard: &mut Shard, request: Request, body: InitProducerIdRequest) -> Step {
+    if let Err(code) = allowed(shard, &request, body.transactional_id.as_ref()) {
+        return respond(shard, &request, Err(code));
     }
-    if (asked.producer_id == -1) != (asked.producer_epoch == -1) {
-        // Half a producer: Kafka takes both or neither.
-        return answer(shard, &request, Err(ErrorCode::INVALID_REQUEST));
+    if (body.producer_id == -1) != (body.producer_epoch == -1) {
+        // Kafka requires both the id and the epoch, or neither.
+        return respond(shard, &request, Err(ErrorCode::INVALID_REQUEST));
     }
-    let Some(id) = asked.transactional_id else {
-        return with_producer_id(shard, move |shard, id| answer(shard, &request, id.map(|id| producer(id.0, 0))));
+    let Some(id) = body.transactional_id else {
+        return with_producer_id(shard, move |shard, id| respond(shard, &request, id.map(|id| producer(id.0, 0))));
     };
     let host = shard.connections.client_host(request.slot.connection);
     let init = Init {
         id: id.detached(),
-        timeout_ms: asked.transaction_timeout_ms,
-        expected: (asked.producer_id != -1).then(|| producer(asked.producer_id, asked.producer_epoch)),
+        timeout_ms: body.transaction_timeout_ms,
+        expected: (body.producer_id != -1).then(|| producer(body.producer_id, body.producer_epoch)),
         fresh: None,
         client: Text::from(match request.client_id.as_deref().filter(|name| !name.is_empty()) {
             Some(name) => format!("{name} at {}", host.trim_start_matches('/')),
@@ -41,11 +41,11 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: InitProducerIdRe
             Ok(_) => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
             Err(code) => Err(code),
         };
-        answer(shard, &request, result)
+        respond(shard, &request, result)
     })
 }
 
-/// Who has no transactions needs a topic to write to, whichever (KIP-679).
+/// An idempotent producer needs only Write on any topic (KIP-679).
 fn allowed(shard: &Shard, request: &Request, id: Option<&Text>) -> Result<(), ErrorCode> {
     let caller = Caller::of(shard, request);
     match id {
@@ -56,7 +56,7 @@ fn allowed(shard: &Shard, request: &Request, id: Option<&Text>) -> Result<(), Er
     }
 }
 
-fn answer(shard: &mut Shard, request: &Request, result: Result<Producer, ErrorCode>) -> Step {
+fn respond(shard: &mut Shard, request: &Request, result: Result<Producer, ErrorCode>) -> Step {
     match result {
         Ok(Producer { id, epoch }) => {
             request.reply(&InitProducerIdResponse { producer_id: id.0, producer_epoch: epoch.0, ..Default::default() })

@@ -12,29 +12,29 @@ use types::Text;
 use wire::join_group_response::JoinGroupResponseMember;
 use wire::{JoinGroupRequest, JoinGroupResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: JoinGroupRequest) -> Step {
-    let member = asked.member_id.detached();
-    let rebalance_timeout_ms = if request.version >= 1 { asked.rebalance_timeout_ms } else { asked.session_timeout_ms };
+pub(crate) fn start(shard: &mut Shard, request: Request, body: JoinGroupRequest) -> Step {
+    let member = body.member_id.detached();
+    let rebalance_timeout_ms = if request.version >= 1 { body.rebalance_timeout_ms } else { body.session_timeout_ms };
     let join = Join {
-        group: asked.group_id.detached(),
+        group: body.group_id.detached(),
         member: member.clone(),
-        instance: asked.group_instance_id.as_ref().map(Text::detached),
+        instance: body.group_instance_id.as_ref().map(Text::detached),
         client_id: request.client_id.as_ref().map(Text::detached).unwrap_or_default(),
         client_host: shard.connections.client_host(request.slot.connection),
-        session_timeout_ms: asked.session_timeout_ms,
+        session_timeout_ms: body.session_timeout_ms,
         rebalance_timeout_ms,
-        protocol_type: asked.protocol_type.detached(),
-        protocols: asked
+        protocol_type: body.protocol_type.detached(),
+        protocols: body
             .protocols
             .into_iter()
             .map(|protocol| (protocol.name.detached(), bytes::Bytes::copy_from_slice(&protocol.metadata)))
             .collect(),
-        reason: asked.reason.as_ref().map(Text::detached),
+        reason: body.reason.as_ref().map(Text::detached),
         requires_known_member: request.version >= 4,
         can_skip_assignment: request.version >= 9,
     };
-    let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &asked.group_id);
-    let shard_op = Groups::shard_op(&shard.context, &asked.group_id, Command::Join(join)).where_allowed(allowed);
+    let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &body.group_id);
+    let shard_op = Groups::shard_op(&shard.context, &body.group_id, Command::Join(join)).where_allowed(allowed);
     Step::one(shard_op, move |shard, outcome| {
         let reply = match outcome {
             Outcome::Group(Reply::Join(reply)) => reply,
@@ -56,7 +56,7 @@ fn response(request: &Request, reply: JoinReply) -> JoinGroupResponse {
         error_code: reply.error,
         generation_id: reply.generation.0,
         protocol_type: reply.protocol_type,
-        // Null is known from version 7 on; before that an empty name says the same.
+        // The field is nullable from version 7 on. Older versions use an empty name.
         protocol_name: if request.version >= 7 { reply.protocol } else { Some(reply.protocol.unwrap_or_default()) },
         leader: reply.leader,
         skip_assignment: reply.skip_assignment,

@@ -5,7 +5,7 @@ use crate::api::endpoints::Reachable;
 use std::collections::BTreeMap;
 use types::{ErrorCode, NodeId, TopicPartition};
 
-/// The leaders that an answer points to.
+/// The leaders that a response names.
 #[derive(Default)]
 pub(super) struct Leaders {
     known: BTreeMap<NodeId, Reachable>,
@@ -13,7 +13,7 @@ pub(super) struct Leaders {
 }
 
 impl Leaders {
-    /// The leader and its epoch, where the error says that the client has another in mind.
+    /// The leader and its epoch, if the error means that the client's metadata is stale.
     pub fn hint(
         &mut self,
         shard: &Shard,

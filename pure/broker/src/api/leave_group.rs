@@ -11,20 +11,20 @@ use types::Text;
 use wire::leave_group_response::MemberResponse;
 use wire::{LeaveGroupRequest, LeaveGroupResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: LeaveGroupRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: LeaveGroupRequest) -> Step {
     let members = if request.version >= 3 {
         let leaver = |member: wire::leave_group_request::MemberIdentity| Leaver {
             member: member.member_id.detached(),
             instance: member.group_instance_id.as_ref().map(Text::detached),
             reason: member.reason.as_ref().map(Text::detached),
         };
-        asked.members.into_iter().map(leaver).collect()
+        body.members.into_iter().map(leaver).collect()
     } else {
-        vec![Leaver { member: asked.member_id.detached(), instance: None, reason: None }]
+        vec![Leaver { member: body.member_id.detached(), instance: None, reason: None }]
     };
-    let leave = Leave { group: asked.group_id.detached(), members };
-    let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &asked.group_id);
-    let shard_op = Groups::shard_op(&shard.context, &asked.group_id, Command::Leave(leave)).where_allowed(allowed);
+    let leave = Leave { group: body.group_id.detached(), members };
+    let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &body.group_id);
+    let shard_op = Groups::shard_op(&shard.context, &body.group_id, Command::Leave(leave)).where_allowed(allowed);
     Step::one(shard_op, move |shard, outcome| {
         let reply = match outcome {
             Outcome::Group(Reply::Leave(reply)) => reply,

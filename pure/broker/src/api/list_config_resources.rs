@@ -1,4 +1,4 @@
-//! ListConfigResources 0 and 1: what has configurations (KIP-1142). 0 lists client-metrics subscriptions only.
+//! ListConfigResources 0 and 1: the resources that have configs (KIP-1142). 0 lists client-metrics subscriptions only.
 
 use super::{Request, Shard, Step};
 use ::metadata::config::ResourceKind;
@@ -6,13 +6,13 @@ use types::ErrorCode;
 use wire::list_config_resources_response::ConfigResource;
 use wire::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListConfigResourcesRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ListConfigResourcesRequest) -> Step {
     let kinds = if request.version == 0 {
         Some(vec![ResourceKind::ClientMetrics])
-    } else if asked.resource_types.is_empty() {
+    } else if body.resource_types.is_empty() {
         Some(ResourceKind::ALL.to_vec())
     } else {
-        asked.resource_types.iter().map(|code| ResourceKind::from_code(*code)).collect()
+        body.resource_types.iter().map(|code| ResourceKind::from_code(*code)).collect()
     };
     let Some(kinds) = kinds else {
         let error_code = ErrorCode::UNSUPPORTED_VERSION;

@@ -11,10 +11,10 @@ use types::{ErrorCode, PartitionIndex, Text};
 use wire::list_groups_response::ListedGroup;
 use wire::{ListGroupsRequest, ListGroupsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListGroupsRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ListGroupsRequest) -> Step {
     let filter = ListGroups {
-        states: asked.states_filter.iter().map(Text::detached).collect(),
-        types: asked.types_filter.iter().map(Text::detached).collect(),
+        states: body.states_filter.iter().map(Text::detached).collect(),
+        types: body.types_filter.iter().map(Text::detached).collect(),
     };
     let partitions = shard.context.image.topic_by_name(CONSUMER_OFFSETS).map_or(0, |topic| topic.partition_count());
     let shard_ops = (0..partitions)
@@ -45,7 +45,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListGroupsReques
             groups.retain(is_seen);
         }
         if !error_code.is_ok() {
-            // A part of the list would look like all of it.
+            // A partial list would look complete.
             groups.clear();
         }
         shard.context.metrics.error(request.key, error_code);

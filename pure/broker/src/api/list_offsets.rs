@@ -14,15 +14,15 @@ use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use wire::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use wire::{ListOffsetsRequest, ListOffsetsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListOffsetsRequest) -> Step {
-    // A follower wants to know where the log ends: how much of it is committed may not be known before it follows.
-    let isolation = match (asked.replica_id, asked.isolation_level) {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ListOffsetsRequest) -> Step {
+    // A follower needs the log end offset: the high watermark may not be known until it has fetched.
+    let isolation = match (body.replica_id, body.isolation_level) {
         (0.., _) => Isolation::LogEnd,
         (_, 1) => Isolation::Committed,
         _ => Isolation::HighWatermark,
     };
     let version = request.version;
-    let (topics, repeated) = distinct(asked.topics);
+    let (topics, repeated) = distinct(body.topics);
     let caller = Caller::of(shard, &request);
     let shard_op = |topic: &Text, part: &ListOffsetsPartition| {
         if let Err(code) = caller.may(shard, Operation::Describe, ResourceType::Topic, topic) {
@@ -43,8 +43,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListOffsetsReque
             Err(code) => ShardOp::refused(code, String::new()),
         }
     };
-    let answer = if version < 5 { answer_old } else { answer };
-    of_each(request, topics, shard_op, answer, |topics| {
+    let partition_result = if version < 5 { partition_result_before_v5 } else { partition_result };
+    of_each(request, topics, shard_op, partition_result, |topics| {
         let topic = |(name, partitions)| ListOffsetsTopicResponse { name, partitions, ..Default::default() };
         ListOffsetsResponse { topics: topics.into_iter().map(topic).collect(), ..Default::default() }
     })
@@ -52,7 +52,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListOffsetsReque
 
 type Named = (Text, i32);
 
-/// Each partition once, and those that were named more than once: nobody can tell which of their times was meant.
+/// Deduplicates the partitions. Also returns the repeated ones, whose timestamp is ambiguous.
 fn distinct(topics: Vec<ListOffsetsTopic>) -> (Vec<(Text, Vec<ListOffsetsPartition>)>, BTreeSet<Named>) {
     let (mut seen, mut repeated) = (BTreeSet::new(), BTreeSet::new());
     let mut once = |ListOffsetsTopic { name, mut partitions, .. }| {
@@ -83,9 +83,12 @@ fn query(timestamp: i64, version: i16) -> Result<OffsetSpec, ErrorCode> {
     if version < since { Err(ErrorCode::UNSUPPORTED_VERSION) } else { Ok(spec) }
 }
 
-/// Before version 5 clients know no offset that is not available yet, only a leader that is not.
-fn answer_old(asked: ListOffsetsPartition, outcome: Outcome) -> (ErrorCode, ListOffsetsPartitionResponse) {
-    let (mut code, mut response) = answer(asked, outcome);
+/// Before version 5, clients know LEADER_NOT_AVAILABLE but not OFFSET_NOT_AVAILABLE.
+fn partition_result_before_v5(
+    requested: ListOffsetsPartition,
+    outcome: Outcome,
+) -> (ErrorCode, ListOffsetsPartitionResponse) {
+    let (mut code, mut response) = partition_result(requested, outcome);
     if code == ErrorCode::OFFSET_NOT_AVAILABLE {
         code = ErrorCode::LEADER_NOT_AVAILABLE;
         response.error_code = code;
@@ -93,9 +96,9 @@ fn answer_old(asked: ListOffsetsPartition, outcome: Outcome) -> (ErrorCode, List
     (code, response)
 }
 
-fn answer(asked: ListOffsetsPartition, outcome: Outcome) -> (ErrorCode, ListOffsetsPartitionResponse) {
+fn partition_result(requested: ListOffsetsPartition, outcome: Outcome) -> (ErrorCode, ListOffsetsPartitionResponse) {
     let mut response = ListOffsetsPartitionResponse {
-        partition_index: asked.partition_index,
+        partition_index: requested.partition_index,
         timestamp: -1,
         offset: -1,
         leader_epoch: -1,

@@ -6,8 +6,8 @@ use ::metadata::{Partition, Topic};
 use wire::list_partition_reassignments_response::{OngoingPartitionReassignment, OngoingTopicReassignment};
 use wire::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListPartitionReassignmentsRequest) -> Step {
-    let topics: Vec<OngoingTopicReassignment> = match asked.topics {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ListPartitionReassignmentsRequest) -> Step {
+    let topics: Vec<OngoingTopicReassignment> = match body.topics {
         None => shard.context.image.topics().filter_map(|topic| moving(topic, None)).collect(),
         Some(topics) => topics
             .iter()

@@ -12,19 +12,19 @@ use types::{ErrorCode, PartitionIndex, ProducerId, Text};
 use wire::list_transactions_response::TransactionState;
 use wire::{ListTransactionsRequest, ListTransactionsResponse};
 
-/// States of Kafka's coordinator that no transactional id is ever seen in.
+/// States of Kafka's coordinator that are never reported for a transactional id.
 const UNSEEN: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListTransactionsRequest) -> Step {
-    let pattern = match asked.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty()) {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: ListTransactionsRequest) -> Step {
+    let pattern = match body.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty()) {
         None => None,
         Some(pattern) => match regex_lite::Regex::new(&format!("^(?:{pattern})$")) {
             Ok(pattern) => Some(pattern),
-            Err(_) => return answer(shard, &request, Err(ErrorCode::INVALID_REGULAR_EXPRESSION), Vec::new()),
+            Err(_) => return respond(shard, &request, Err(ErrorCode::INVALID_REGULAR_EXPRESSION), Vec::new()),
         },
     };
-    let has_states = !asked.state_filters.is_empty();
-    let (states, unknown): (Vec<_>, Vec<_>) = asked
+    let has_states = !body.state_filters.is_empty();
+    let (states, unknown): (Vec<_>, Vec<_>) = body
         .state_filters
         .iter()
         .filter(|name| !UNSEEN.contains(&name.as_str()))
@@ -33,12 +33,12 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListTransactions
     let unknown: BTreeSet<Text> = unknown.into_iter().map(|(_, name)| name).collect();
     let unknown: Vec<Text> = unknown.into_iter().collect();
     if has_states && states.is_empty() {
-        return answer(shard, &request, Ok(Vec::new()), unknown);
+        return respond(shard, &request, Ok(Vec::new()), unknown);
     }
     let list = List {
         states: states.into_iter().filter_map(|(state, _)| state).collect(),
-        producers: asked.producer_id_filters.iter().copied().map(ProducerId).collect(),
-        longer_than_ms: (asked.duration_filter >= 0).then_some(asked.duration_filter),
+        producers: body.producer_id_filters.iter().copied().map(ProducerId).collect(),
+        longer_than_ms: (body.duration_filter >= 0).then_some(body.duration_filter),
     };
     let partitions = shard.context.image.topic_by_name(TRANSACTION_STATE).map_or(0, |topic| topic.partition_count());
     let shard_ops = (0..partitions)
@@ -53,19 +53,19 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: ListTransactions
                 other => match other.into_failure().0 {
                     // Some other broker lists those of that partition.
                     ErrorCode::NOT_COORDINATOR => {}
-                    // A part of the list would look like all of it.
-                    code => return answer(shard, &request, Err(code), unknown),
+                    // A partial list would look complete.
+                    code => return respond(shard, &request, Err(code), unknown),
                 },
             }
         }
         let caller = Caller::of(shard, &request);
         found.retain(|it| caller.sees(shard, Operation::Describe, ResourceType::TransactionalId, &it.id));
         found.retain(|listed| pattern.as_ref().is_none_or(|pattern| pattern.is_match(&listed.id)));
-        answer(shard, &request, Ok(found), unknown)
+        respond(shard, &request, Ok(found), unknown)
     })
 }
 
-fn answer(
+fn respond(
     shard: &mut Shard,
     request: &Request,
     listed: Result<Vec<Listed>, ErrorCode>,

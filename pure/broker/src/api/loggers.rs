@@ -6,20 +6,20 @@ use ::metadata::config::{Operation, Source};
 use types::{ErrorCode, NodeId, Text};
 use wire::describe_configs_response::DescribeConfigsResourceResult;
 
-/// The loggers, or those of them that are named.
+/// All loggers, or only the named ones.
 pub(super) fn describe(loggers: &Loggers, names: Option<&[Text]>) -> Vec<DescribeConfigsResourceResult> {
     let levels = loggers.levels().into_iter();
-    let asked = levels.filter(|(name, _)| names.is_none_or(|names| names.iter().any(|asked| asked == name)));
+    let selected = levels.filter(|(name, _)| names.is_none_or(|names| names.iter().any(|it| it == name)));
     let entry = |(name, level): (&'static str, LogLevel)| DescribeConfigsResourceResult {
         name: Text::from_static(name),
         value: Some(Text::from_static(level.name())),
         config_source: Source::BrokerLogger.code(),
         ..Default::default()
     };
-    asked.map(entry).collect()
+    selected.map(entry).collect()
 }
 
-/// Changes all levels that are named, or none.
+/// Changes all the named levels, or none.
 pub(super) fn alter(
     (own, loggers): (NodeId, &Loggers),
     broker: &str,

@@ -1,8 +1,8 @@
 //! Metadata 0 to 13: brokers, topics, partitions and their leaders.
 //!
-//! 1 tells null (all topics) from empty (none), 4 may forbid creating topics, 5 lists offline replicas, 7 has leader
-//! epochs, 8 authorised operations (KIP-430), 9 is flexible, 10 and 12 ask by topic id (KIP-516), 13 may ask the client
-//! to bootstrap again (KIP-1102).
+//! 1 distinguishes null (all topics) from empty (none), 4 may forbid creating topics, 5 lists offline replicas, 7 has
+//! leader epochs, 8 authorised operations (KIP-430), 9 is flexible, 10 and 12 accept topic ids (KIP-516), 13 may ask
+//! the client to bootstrap again (KIP-1102).
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
@@ -16,13 +16,13 @@ use types::{ErrorCode, NodeId, Text, TopicId};
 use wire::metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
 use wire::{MetadataRequest, MetadataResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: MetadataRequest) -> Step {
-    let ids = asked.topics.iter().flatten().map(|topic| topic.topic_id).filter(|id| !id.is_zero());
+pub(crate) fn start(shard: &mut Shard, request: Request, body: MetadataRequest) -> Step {
+    let ids = body.topics.iter().flatten().map(|topic| topic.topic_id).filter(|id| !id.is_zero());
     if let Some(refused) = refuse_repeats(&request, ids) {
         return refused;
     }
     let caller = Caller::of(shard, &request);
-    let mut missing = topics_to_create(shard, &request, &asked);
+    let mut missing = topics_to_create(shard, &request, &body);
     missing.retain(|name| caller.may(shard, Operation::Describe, ResourceType::Topic, name).is_ok());
     let mut refused = Vec::new();
     if !missing.is_empty() && !caller.runs(shard, Operation::Create) {
@@ -35,7 +35,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: MetadataRequest)
         missing.iter().for_each(|name| caller.changes_topic(shard, Operation::Create, name));
     }
     if missing.is_empty() {
-        return answer(shard, &request, &asked, &refused);
+        return respond(shard, &request, &body, &refused);
     }
     let names = missing.iter().map(Text::detached).collect();
     let create = ShardOp::Controller(Box::new(ControllerOp::AutoCreate(names)));
@@ -50,25 +50,25 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: MetadataRequest)
             }
         };
         failed.extend(refused);
-        answer(shard, &request, &asked, &failed)
+        respond(shard, &request, &body, &failed)
     })
 }
 
-/// The names that are not there yet and may be created by being asked for.
-fn topics_to_create(shard: &Shard, request: &Request, asked: &MetadataRequest) -> Vec<Text> {
-    let allowed = request.version < 4 || asked.allow_auto_topic_creation;
+/// The requested topics that do not exist and may be created automatically.
+fn topics_to_create(shard: &Shard, request: &Request, body: &MetadataRequest) -> Vec<Text> {
+    let allowed = request.version < 4 || body.allow_auto_topic_creation;
     if !allowed || !shard.context.settings.values.boolean("auto.create.topics.enable") {
         return Vec::new();
     }
-    let names = asked.topics.iter().flatten().filter_map(|topic| topic.name.clone());
+    let names = body.topics.iter().flatten().filter_map(|topic| topic.name.clone());
     let missing: BTreeSet<Text> = names
         .filter(|name| validate_topic(name).is_ok() && shard.context.image.topic_by_name(name).is_none())
         .collect();
     missing.into_iter().take(types::limits::TOPICS_PER_REQUEST_MAX).collect()
 }
 
-fn answer(shard: &mut Shard, request: &Request, asked: &MetadataRequest, failed: &[(Text, ErrorCode)]) -> Step {
-    let all = match &asked.topics {
+fn respond(shard: &mut Shard, request: &Request, body: &MetadataRequest, failed: &[(Text, ErrorCode)]) -> Step {
+    let all = match &body.topics {
         None => true,
         Some(topics) => request.version == 0 && topics.is_empty(),
     };
@@ -84,7 +84,7 @@ fn answer(shard: &mut Shard, request: &Request, asked: &MetadataRequest, failed:
             6.. => ErrorCode::LISTENER_NOT_FOUND,
             _ => ErrorCode::LEADER_NOT_AVAILABLE,
         },
-        operations: asked.include_topic_authorized_operations,
+        operations: body.include_topic_authorized_operations,
         caller: Caller::of(shard, request),
     };
     if all {
@@ -94,13 +94,13 @@ fn answer(shard: &mut Shard, request: &Request, asked: &MetadataRequest, failed:
         topics.extend(shard.context.image.topics().filter(is_seen).map(|topic| describe(shard, topic, &view)));
     } else {
         let mut seen = BTreeSet::new();
-        for topic in asked.topics.iter().flatten() {
+        for topic in body.topics.iter().flatten() {
             if seen.insert((topic.name.clone(), topic.topic_id)) {
                 topics.push(one(shard, topic.topic_id, topic.name.as_ref(), &view, failed));
             }
         }
     }
-    let operations = match asked.include_cluster_authorized_operations {
+    let operations = match body.include_cluster_authorized_operations {
         true => view.caller.operations_on_cluster(shard),
         false => i32::MIN,
     };
@@ -127,9 +127,9 @@ fn one(
         Some(name) if id.is_zero() => shard.context.image.topic_by_name(name),
         Some(_) | None => shard.context.image.topic(id),
     };
-    // Who asks by an id learns no name, and who asks by a name no id, nor whether there is such a topic.
-    let asked_for = found.map(|topic| &topic.name).or(name);
-    let may = asked_for.map(|name| view.caller.may(shard, Operation::Describe, ResourceType::Topic, name));
+    // An unauthorized caller learns neither the name for an id nor the id for a name, nor whether the topic exists.
+    let resolved_name = found.map(|topic| &topic.name).or(name);
+    let may = resolved_name.map(|name| view.caller.may(shard, Operation::Describe, ResourceType::Topic, name));
     if let Some(Err(error_code)) = may {
         return MetadataResponseTopic {
             error_code,
@@ -150,7 +150,7 @@ fn one(
         },
         Some(_) | None => ErrorCode::UNKNOWN_TOPIC_ID,
     };
-    // What may be done to a topic is told by its name, which an unknown id does not give.
+    // Authorized operations are looked up by name, which an unknown id does not have.
     let silent = [ErrorCode::UNKNOWN_TOPIC_ID, ErrorCode::TOPIC_AUTHORIZATION_FAILED].contains(&error_code);
     let operations = name.filter(|_| view.operations && !silent);
     MetadataResponseTopic {
@@ -165,9 +165,9 @@ fn one(
 
 /// What one client sees of topics.
 struct View {
-    /// Brokers without the listener that it came through.
+    /// Brokers that lack the client's listener.
     unreachable: Vec<NodeId>,
-    /// What it is told where one of them leads.
+    /// The error for a partition that one of them leads.
     unreachable_code: ErrorCode,
     operations: bool,
     caller: Caller,
@@ -205,7 +205,7 @@ fn describe(shard: &Shard, topic: &::metadata::Topic, view: &View) -> MetadataRe
     }
 }
 
-/// Those that this client cannot reach now, whatever the reason.
+/// The replicas that are offline or unreachable for this client.
 pub(crate) fn offline_replicas(
     image: &::metadata::Image,
     partition: &::metadata::Partition,

@@ -93,7 +93,7 @@ use types::codec::{DecodeError, Reader, Writer};
 use types::{ErrorCode, Text};
 use wire::{ApiKey, Body};
 
-/// Makes tables of what is served, each key with its versions, and `start`, which takes a request to its key's file.
+/// Defines the tables of served APIs with their versions, and `dispatch`.
 macro_rules! serve {
     ($(
         $(#[$why:meta])* $visible:vis const $table:ident = [
@@ -102,7 +102,7 @@ macro_rules! serve {
     )*) => {
         $($(#[$why])* $visible const $table: &[(ApiKey, i16, i16)] = &[$((ApiKey::$key, $min, $max)),*];)*
 
-        /// Takes a request to its file.
+        /// Passes a request to its handler.
         fn dispatch(
             shard: &mut Shard,
             request: Request,
@@ -118,7 +118,7 @@ macro_rules! serve {
 serve! {
     /// The keys and versions that this broker serves, as it advertises them.
     pub(crate) const SERVED = [
-        // librdkafka reads its feature table off an advertised minimum of 0; versions 0 to 2 are answered with
+        // librdkafka reads its feature table off an advertised minimum of 0; versions 0 to 2 fail with
         // UNSUPPORTED_VERSION, as Kafka does.
         (Produce, 0, 13) => produce::start,
         (Fetch, 4, 18) => decoded(fetch::start),
@@ -216,7 +216,7 @@ serve! {
     ];
 }
 
-/// Starts a request: its first step, or what is wrong with its bytes.
+/// Starts a request. Returns its first step, or its decoding error.
 fn start(shard: &mut Shard, request: Request, body: Reader) -> Result<Step, DecodeError> {
     if let Some(refused) = request_limits::refuse_size(shard, &request) {
         return Ok(refused);
@@ -241,7 +241,7 @@ fn authorize_and_dispatch(shard: &mut Shard, request: Request, body: Reader) -> 
     }
 }
 
-/// All of this folder that a shard needs, which knows no request's meaning.
+/// This module's entry points for the shard, which does not interpret requests.
 pub(crate) fn api() -> Api {
     Api {
         open,
@@ -253,27 +253,27 @@ pub(crate) fn api() -> Api {
     }
 }
 
-/// What nearly every key begins with: reading the body.
+/// Wraps a handler so that it receives the decoded body.
 fn decoded<M: wire::Call>(
     start: fn(&mut Shard, Request, M) -> Step,
 ) -> impl FnOnce(&mut Shard, Request, Reader) -> Result<Step, DecodeError> {
     move |shard, request, body| {
-        let asked = request.decode(body)?;
-        Ok(start(shard, request, asked))
+        let message = request.decode(body)?;
+        Ok(start(shard, request, message))
     }
 }
 
-/// Whether a request is answered before this node has seen the cluster's metadata: who this is, logins, and what nodes
-/// ask each other. Anything else would be answered from an empty cluster, so it waits; also what a client asks that only
-/// nodes may, for the rules that would tell it so are not known either.
+/// Whether a request is served before this node has the cluster's metadata: ApiVersions, SASL, and requests between
+/// nodes. Anything else would see an empty cluster, so it waits. So does a node-only request from a client, because the
+/// ACLs that decide it are not loaded either.
 fn is_served_early(key: i16, is_node: bool) -> bool {
-    let to_anybody = [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
+    let to_all = [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
     let to_nodes = BETWEEN_NODES.iter().map(|(between, ..)| *between).chain([ApiKey::Fetch, ApiKey::DescribeCluster]);
     let is = |early: ApiKey| early as i16 == key;
-    // What is not served at all is refused at once.
+    // An unsupported API is rejected at once.
     let is_served =
         SERVED.iter().any(|(served, ..)| is(*served)) || BETWEEN_NODES.iter().any(|(between, ..)| is(*between));
-    !is_served || to_anybody.into_iter().any(is) || is_node && to_nodes.into_iter().any(is)
+    !is_served || to_all.into_iter().any(is) || is_node && to_nodes.into_iter().any(is)
 }
 
 /// Reads a request's header; the reader is left at its body.
@@ -286,14 +286,14 @@ fn open(slot: SlotId, frame: Bytes) -> Result<(Request, Reader), Refused> {
     let served = SERVED.iter().chain(BETWEEN_NODES).find(|(key, ..)| *key as i16 == code);
     let Some((key, min, max)) = served.copied() else {
         let name = ApiKey::from_number(code).map_or("(unknown)".to_owned(), |key| format!("({key})"));
-        // Every header has the client's id at this place.
+        // Every header version has the client id at this position.
         let client = start.i32().and_then(|_| start.nullable_text(false)).ok().flatten().unwrap_or_default();
         return Err(Refused::Close(format!("unsupported API key {code} {name} from client {client:?}")));
     };
     if version < min || version > max {
         if key == ApiKey::ApiVersions {
             let correlation_id = start.i32().map_err(malformed)?;
-            return Err(Refused::Answer { key, frame: api_versions::unsupported(correlation_id) });
+            return Err(Refused::Respond { key, frame: api_versions::unsupported(correlation_id) });
         }
         return Err(Refused::Close(format!(
             "unsupported {key:?} version {version}; supported versions are {min} to {max}"
@@ -312,28 +312,28 @@ fn open(slot: SlotId, frame: Bytes) -> Result<(Request, Reader), Refused> {
     Ok((request, reader))
 }
 
-/// A request about partitions: one operation and one answer for each, by topic and in the order of the request.
+/// Handles a per-partition request: one operation and one result for each partition, grouped by topic in request order.
 fn of_each<P: Send + 'static, R: 'static, M: Body + 'static>(
     request: Request,
     topics: Vec<(Text, Vec<P>)>,
     shard_op: impl Fn(&Text, &P) -> ShardOp,
-    answer: fn(P, Outcome) -> (ErrorCode, R),
+    result: fn(P, Outcome) -> (ErrorCode, R),
     reply: fn(Vec<(Text, Vec<R>)>) -> M,
 ) -> Step {
     let shard_ops = topics.iter().flat_map(|(name, parts)| parts.iter().map(|part| shard_op(name, part))).collect();
     Step::all(shard_ops, move |shard, outcomes| {
         let mut outcomes = outcomes.into_iter();
         let mut one = |part| {
-            let (code, answer) = answer(part, outcomes.next().unwrap_or(Outcome::Pending));
+            let (code, result) = result(part, outcomes.next().unwrap_or(Outcome::Pending));
             shard.context.metrics.error(request.key, code);
-            answer
+            result
         };
-        let answered = topics.into_iter().map(|(name, parts)| (name, parts.into_iter().map(&mut one).collect()));
-        request.reply(&reply(answered.collect()))
+        let results = topics.into_iter().map(|(name, parts)| (name, parts.into_iter().map(&mut one).collect()));
+        request.reply(&reply(results.collect()))
     })
 }
 
-/// A broker as an answer names it, whatever the answer calls its id.
+/// Builds a response's broker entry, whatever its id field is called.
 macro_rules! reached {
     ($broker:expr, $kind:ident { $id:ident }) => {{
         let Reachable { id, host, port, rack } = $broker;
@@ -342,13 +342,13 @@ macro_rules! reached {
 }
 use reached;
 
-/// What became of a thing, as answers say it.
+/// The error code and message of a result.
 fn error_fields(result: Result<(), ::metadata::Refused>) -> (ErrorCode, Option<Text>) {
     result.map_or_else(|refused| (refused.code, Some(Text::from(refused.message))), |()| (ErrorCode::NONE, None))
 }
 
 impl Request {
-    /// Decodes the body. Bytes left over are passed by, as Kafka does: librdkafka leaves three behind Metadata 13.
+    /// Decodes the body. Trailing bytes are ignored, as in Kafka: librdkafka sends three after Metadata 13.
     pub fn decode<M: wire::Call>(&self, mut body: Reader) -> Result<M, DecodeError> {
         M::decode(&mut body, self.version)
     }
@@ -357,17 +357,17 @@ impl Request {
         self.reply_with(response, &[])
     }
 
-    /// Encodes the answer; its spliced records are the ranges of `files` that their slots name.
+    /// Encodes the response. Its spliced records are the ranges of `files` that their slots index.
     pub fn reply_with(&self, response: &dyn Body, files: &[Vec<FileRange>]) -> Step {
         let writer = wire::encode_response(self.correlation_id, self.version, response);
         match &self.envelope {
-            Some(envelope) => Step::Reply(Frame::of(envelope::seal(envelope, writer))),
+            Some(envelope) => Step::Reply(Frame::of(envelope::wrap(envelope, writer))),
             None => Step::Reply(splice(writer, files)),
         }
     }
 }
 
-/// Puts the ranges of files where the writer left room for them.
+/// Inserts the file ranges at the writer's splice points.
 fn splice(writer: Writer, files: &[Vec<FileRange>]) -> Frame {
     let mut buffer = writer.buffer.freeze();
     if writer.splices.is_empty() {

@@ -15,12 +15,12 @@ use wire::offset_commit_request::OffsetCommitRequestTopic;
 use wire::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use wire::{OffsetCommitRequest, OffsetCommitResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: OffsetCommitRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetCommitRequest) -> Step {
     let caller = Caller::of(shard, &request);
-    let allowed = caller.may(shard, Operation::Read, ResourceType::Group, &asked.group_id);
-    let mut known = Vec::with_capacity(asked.topics.len());
+    let allowed = caller.may(shard, Operation::Read, ResourceType::Group, &body.group_id);
+    let mut known = Vec::with_capacity(body.topics.len());
     let mut refused: Vec<TopicErrors> = Vec::new();
-    for mut topic in asked.topics {
+    for mut topic in body.topics {
         let mut unknown = Vec::new();
         match allowed.and_then(|()| find(shard, &request, &caller, &topic)) {
             Ok((name, id)) => {
@@ -47,17 +47,17 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: OffsetCommitRequ
     }
     let shape: Vec<_> = known.iter().map(|topic| (topic.name.clone(), topic.id, indexes(topic))).collect();
     let commit = OffsetCommit {
-        group: asked.group_id.detached(),
-        generation: Generation(asked.generation_id_or_member_epoch),
-        member: asked.member_id.detached(),
-        instance: asked.group_instance_id.as_ref().map(Text::detached),
-        retention_ms: (request.version <= 4 && asked.retention_time_ms >= 0).then_some(asked.retention_time_ms),
+        group: body.group_id.detached(),
+        generation: Generation(body.generation_id_or_member_epoch),
+        member: body.member_id.detached(),
+        instance: body.group_instance_id.as_ref().map(Text::detached),
+        retention_ms: (request.version <= 4 && body.retention_time_ms >= 0).then_some(body.retention_time_ms),
         knows_group_id_not_found: request.version >= 9,
         transaction: None,
         topics: known,
     };
     let shard_op =
-        Groups::shard_op(&shard.context, &asked.group_id, Command::OffsetCommit(commit)).where_allowed(allowed);
+        Groups::shard_op(&shard.context, &body.group_id, Command::OffsetCommit(commit)).where_allowed(allowed);
     Step::one(shard_op, move |shard, outcome| {
         let mut topics = match outcome {
             Outcome::Group(Reply::OffsetCommit(reply)) => reply.topics,
@@ -96,7 +96,7 @@ fn find(
     Ok((found.name.clone(), found.id))
 }
 
-/// Puts what is refused beside what else is said of the same topic.
+/// Adds the rejected partitions to their topics' results.
 fn merge(topics: &mut Vec<TopicErrors>, refused: Vec<TopicErrors>) {
     for topic in refused {
         match topics.iter_mut().find(|known| known.name == topic.name && known.id == topic.id) {

@@ -11,12 +11,12 @@ use wire::{OffsetDeleteRequest, OffsetDeleteResponse};
 
 type TopicResults = (Text, Vec<(PartitionIndex, ErrorCode)>);
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: OffsetDeleteRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetDeleteRequest) -> Step {
     let caller = Caller::of(shard, &request);
-    let allowed = caller.may(shard, Operation::Delete, ResourceType::Group, &asked.group_id);
-    let mut known = Vec::with_capacity(asked.topics.len());
+    let allowed = caller.may(shard, Operation::Delete, ResourceType::Group, &body.group_id);
+    let mut known = Vec::with_capacity(body.topics.len());
     let mut unknown: Vec<TopicResults> = Vec::new();
-    for topic in asked.topics {
+    for topic in body.topics {
         let partitions = topic.partitions.iter().map(|part| PartitionIndex(part.partition_index));
         let may = allowed.and_then(|()| caller.may(shard, Operation::Read, ResourceType::Topic, &topic.name));
         if let Err(code) = may {
@@ -24,19 +24,19 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: OffsetDeleteRequ
             unknown.push((topic.name, refused));
             continue;
         }
-        let (there, absent): (Vec<_>, Vec<_>) =
+        let (existing, absent): (Vec<_>, Vec<_>) =
             partitions.partition(|partition| shard.resolve(Uuid::ZERO, &topic.name, *partition).is_ok());
-        if !there.is_empty() {
-            known.push((topic.name.detached(), there));
+        if !existing.is_empty() {
+            known.push((topic.name.detached(), existing));
         }
         if !absent.is_empty() {
             let refused = absent.into_iter().map(|part| (part, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)).collect();
             unknown.push((topic.name, refused));
         }
     }
-    let delete = OffsetDelete { group: asked.group_id.detached(), topics: known };
+    let delete = OffsetDelete { group: body.group_id.detached(), topics: known };
     let shard_op =
-        Groups::shard_op(&shard.context, &asked.group_id, Command::OffsetDelete(delete)).where_allowed(allowed);
+        Groups::shard_op(&shard.context, &body.group_id, Command::OffsetDelete(delete)).where_allowed(allowed);
     Step::one(shard_op, move |shard, outcome| {
         let mut reply = match outcome {
             Outcome::Group(Reply::OffsetDelete(reply)) => reply,

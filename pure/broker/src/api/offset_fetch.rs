@@ -18,12 +18,12 @@ use wire::offset_fetch_response::{
 };
 use wire::{OffsetFetchRequest, OffsetFetchResponse};
 
-/// A group, the answers for topics whose id nobody knows, and what it was asked for.
+/// A group, the results of its rejected topics, and its requested topics.
 type Shape = (Text, Vec<OffsetFetchResponseTopics>, Vec<OffsetFetchRequestTopics>);
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: OffsetFetchRequest) -> Step {
-    let requires_stable = asked.require_stable;
-    let groups = if request.version >= 8 { asked.groups } else { vec![only_group(asked)] };
+pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetFetchRequest) -> Step {
+    let requires_stable = body.require_stable;
+    let groups = if request.version >= 8 { body.groups } else { vec![only_group(body)] };
     if let Some(refused) = refuse_repeats(&request, groups.iter().flat_map(entries)) {
         return refused;
     }
@@ -37,28 +37,28 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: OffsetFetchReque
         shard_ops.push(
             Groups::shard_op(&shard.context, &group.group_id, Command::OffsetFetch(fetch)).where_allowed(allowed),
         );
-        // Version 1 has no place for an error but beside each partition; without one it would read as "no offset yet".
-        let asked = if request.version < 2 { group.topics.unwrap_or_default() } else { Vec::new() };
-        shape.push((group.group_id, refused, asked));
+        // Version 1 has only per-partition errors. Without them, a failure would read as "no committed offset".
+        let requested = if request.version < 2 { group.topics.unwrap_or_default() } else { Vec::new() };
+        shape.push((group.group_id, refused, requested));
     }
     Step::all(shard_ops, move |shard, outcomes| {
-        let answer = |((group_id, refused, asked), outcome): (Shape, Outcome)| {
+        let group_response = |((group_id, refused, requested), outcome): (Shape, Outcome)| {
             let reply = match outcome {
                 Outcome::Group(Reply::OffsetFetch(reply)) => reply,
                 other => OffsetFetchReply { error: other.into_failure().0, topics: Vec::new() },
             };
-            // Who asks for all topics is told of those that they may see.
+            // A request for all topics returns only those that the caller may describe.
             let seen = reply.topics.into_iter();
             let seen = seen.filter(|it| caller.sees(shard, Operation::Describe, ResourceType::Topic, &it.name));
             let identified = seen.map(|topic| identify(&shard.context.image, topic));
             let mut topics: Vec<_> = identified.map(response_topic).collect();
             topics.extend(refused);
             if !reply.error.is_ok() {
-                topics.extend(asked.iter().map(|topic| refused_topic(topic, reply.error)));
+                topics.extend(requested.iter().map(|topic| refused_topic(topic, reply.error)));
             }
             OffsetFetchResponseGroup { group_id, error_code: reply.error, topics, ..Default::default() }
         };
-        let groups: Vec<_> = shape.into_iter().zip(outcomes).map(answer).collect();
+        let groups: Vec<_> = shape.into_iter().zip(outcomes).map(group_response).collect();
         for group in &groups {
             shard.context.metrics.error(request.key, group.error_code);
         }
@@ -77,20 +77,20 @@ fn entries(group: &OffsetFetchRequestGroup) -> impl Iterator<Item = Entry<'_>> {
 }
 
 /// A request below version 8 as its one group.
-fn only_group(asked: OffsetFetchRequest) -> OffsetFetchRequestGroup {
+fn only_group(body: OffsetFetchRequest) -> OffsetFetchRequestGroup {
     let topic = |topic: wire::offset_fetch_request::OffsetFetchRequestTopic| OffsetFetchRequestTopics {
         name: topic.name,
         partition_indexes: topic.partition_indexes,
         ..Default::default()
     };
     OffsetFetchRequestGroup {
-        group_id: asked.group_id,
-        topics: asked.topics.map(|topics| topics.into_iter().map(topic).collect()),
+        group_id: body.group_id,
+        topics: body.topics.map(|topics| topics.into_iter().map(topic).collect()),
         ..Default::default()
     }
 }
 
-/// The coordinator's question, and the answers for topics whose id nobody knows or that the client may not see.
+/// The coordinator's command, and the results for topics that have an unknown id or that the client may not describe.
 fn translate(
     shard: &Shard,
     (request, caller): (&Request, &Caller),
@@ -140,7 +140,7 @@ fn refused_topic(topic: &OffsetFetchRequestTopics, error_code: ErrorCode) -> Off
     }
 }
 
-/// What Kafka before 4.2 has committed does not say the topic's id, which is all that newer clients are told.
+/// Commits from Kafka before 4.2 lack the topic id, which is all that newer clients receive.
 fn identify(image: &Image, topic: FetchedTopic) -> FetchedTopic {
     match image.topic_by_name(&topic.name) {
         Some(known) if topic.id.is_zero() => FetchedTopic { id: known.id, ..topic },
@@ -196,7 +196,7 @@ mod tests {
     use ::metadata::{Record, TopicRecord};
 
     #[test]
-    fn a_topic_is_named_by_its_id_also_where_the_commit_did_not_say_it() {
+    fn a_topic_id_is_filled_in_if_the_commit_lacks_it() {
         let own = types::Uuid([7; 16]);
         let record = TopicRecord { name: Text::from("rivers"), topic_id: own, ..Default::default() };
         let mut image = Image::default();

@@ -10,9 +10,9 @@ use wire::offset_for_leader_epoch_request::OffsetForLeaderPartition;
 use wire::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use wire::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: OffsetForLeaderEpochRequest) -> Step {
-    let topics = asked.topics.into_iter().map(|topic| (topic.topic, topic.partitions)).collect();
-    // Replicas ask as well, and consumers.
+pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetForLeaderEpochRequest) -> Step {
+    let topics = body.topics.into_iter().map(|topic| (topic.topic, topic.partitions)).collect();
+    // Both replicas and consumers send this request.
     let caller = Caller::of(shard, &request);
     let is_node = caller.runs(shard, Operation::ClusterAction);
     let shard_op = |topic: &Text, part: &OffsetForLeaderPartition| {
@@ -25,17 +25,17 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: OffsetForLeaderE
         let resolved = may.and_then(|()| shard.resolve(Uuid::ZERO, topic, PartitionIndex(part.partition)));
         ShardOp::of_partition(resolved, PartitionOp::EpochEnd { epoch, current_leader_epoch })
     };
-    of_each(request, topics, shard_op, answer, |topics| {
+    of_each(request, topics, shard_op, partition_result, |topics| {
         let topic = |(topic, partitions)| OffsetForLeaderTopicResult { topic, partitions, ..Default::default() };
         OffsetForLeaderEpochResponse { topics: topics.into_iter().map(topic).collect(), ..Default::default() }
     })
 }
 
-fn answer(asked: OffsetForLeaderPartition, outcome: Outcome) -> (ErrorCode, EpochEndOffset) {
+fn partition_result(requested: OffsetForLeaderPartition, outcome: Outcome) -> (ErrorCode, EpochEndOffset) {
     let (error_code, leader_epoch, end_offset) = match outcome {
         Outcome::EpochEnd { epoch, end_offset } => (ErrorCode::NONE, epoch.0, end_offset.0),
         other => (other.into_failure().0, -1, -1),
     };
-    let partition = asked.partition;
+    let partition = requested.partition;
     (error_code, EpochEndOffset { partition, leader_epoch, end_offset, error_code, ..Default::default() })
 }

@@ -1,4 +1,4 @@
-//! Produce 3 to 13 (0 to 2 are advertised for librdkafka's sake and answered with UNSUPPORTED_VERSION).
+//! Produce 3 to 13 (0 to 2 are advertised for librdkafka's sake and fail with UNSUPPORTED_VERSION).
 //!
 //! 5 returns the log start offset, 8 errors of single records (KIP-467), 9 is flexible, 10 hints at a new leader
 //! (KIP-951), 11 and 12 belong to transactions (KIP-890), 13 names topics by id (KIP-516).
@@ -24,8 +24,8 @@ use wire::{ProduceRequest, ProduceResponse, Records};
 /// The client id by which Kafka's own tools may write to internal topics.
 const ADMIN_CLIENT: &str = "__admin_client";
 
-/// The partitions of one topic as they were asked for, so that the answer has the same shape.
-struct Asked {
+/// One topic's requested partitions, so that the response has the same shape.
+struct RequestedTopic {
     name: Text,
     id: TopicId,
     partitions: Vec<i32>,
@@ -33,38 +33,38 @@ struct Asked {
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result<Step, DecodeError> {
     if request.version < 3 {
-        return answer_old(&request, body);
+        return reject_old_version(&request, body);
     }
-    let asked: ProduceRequest = request.decode(body)?;
-    let claim = produce_in_transaction::claim(shard, &request, asked.transactional_id.as_ref());
+    let produce: ProduceRequest = request.decode(body)?;
+    let claim = produce_in_transaction::claim(shard, &request, produce.transactional_id.as_ref());
     shard.throttler().charge(&request, Limit::Produce, request.bytes as u64);
     shard.replicas.check_min_free_bytes(&mut shard.context);
     let caller = Caller::of(shard, &request);
-    let refusal = refuse(shard, &caller, &asked);
-    let deadline = shard.context.now.at.plus_ms(u64::try_from(asked.timeout_ms).unwrap_or(0));
-    let acknowledge = (asked.acks != 0).then_some(Acknowledge {
-        all: asked.acks == -1,
+    let refusal = refuse(shard, &caller, &produce);
+    let deadline = shard.context.now.at.plus_ms(u64::try_from(produce.timeout_ms).unwrap_or(0));
+    let acknowledge = (produce.acks != 0).then_some(Acknowledge {
+        all: produce.acks == -1,
         by: deadline,
         request_bytes: Some(request.bytes),
     });
-    let acks = asked.acks;
+    let acks = produce.acks;
     let mut shard_ops = Vec::new();
-    let mut shape = Vec::with_capacity(asked.topic_data.len());
-    for topic in asked.topic_data {
+    let mut shape = Vec::with_capacity(produce.topic_data.len());
+    for topic in produce.topic_data {
         let partitions = topic.partition_data.iter().map(|data| data.index).collect();
         let TopicProduceData { name, topic_id, partition_data, .. } = topic;
         for data in partition_data {
             shard_ops.push(match &refusal {
                 Some((code, message)) => ShardOp::refused(*code, message.clone()),
                 None => {
-                    let asked = (&request, &caller);
-                    produce_op(shard, asked, topic_id, &name, data.index, data.records, (acks, acknowledge, claim))
+                    let origin = (&request, &caller);
+                    produce_op(shard, origin, topic_id, &name, data.index, data.records, (acks, acknowledge, claim))
                 }
             });
         }
-        shape.push(Asked { name, id: topic_id, partitions });
+        shape.push(RequestedTopic { name, id: topic_id, partitions });
     }
-    let Some(id) = asked.transactional_id.filter(|_| claim != Claim::None) else {
+    let Some(id) = produce.transactional_id.filter(|_| claim != Claim::None) else {
         return Ok(Step::all(shard_ops, move |shard, outcomes| finish(shard, &request, acks, shape, outcomes)));
     };
     let partition = |shard_op: &ShardOp| match shard_op {
@@ -73,7 +73,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result
     };
     let partitions: Vec<_> = shard_ops.iter().map(partition).collect();
     Ok(Step::all(shard_ops, move |shard, outcomes| {
-        let asked = request.clone();
+        let original = request.clone();
         produce_in_transaction::verify(
             shard,
             &request,
@@ -81,20 +81,20 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result
             acknowledge,
             &partitions,
             outcomes,
-            move |shard, outcomes| finish(shard, &asked, acks, shape, outcomes),
+            move |shard, outcomes| finish(shard, &original, acks, shape, outcomes),
         )
     }))
 }
 
-/// What is wrong with the request as a whole.
-fn refuse(shard: &Shard, caller: &Caller, asked: &ProduceRequest) -> Option<(ErrorCode, String)> {
+/// The error of the request as a whole, if any.
+fn refuse(shard: &Shard, caller: &Caller, body: &ProduceRequest) -> Option<(ErrorCode, String)> {
     let batches =
-        asked.topic_data.iter().flat_map(|topic| &topic.partition_data).filter_map(|data| match &data.records {
+        body.topic_data.iter().flat_map(|topic| &topic.partition_data).filter_map(|data| match &data.records {
             Some(Records::Bytes(records)) => Some(records),
             Some(Records::External { .. }) | None => None,
         });
-    // A transaction that no coordinator ends would hold back readers of committed records for ever.
-    let (code, message) = match &asked.transactional_id {
+    // A transaction that no coordinator ends would block `read_committed` consumers forever.
+    let (code, message) = match &body.transactional_id {
         Some(id) => match caller.may(shard, Operation::Write, ResourceType::TransactionalId, id) {
             Ok(()) => return shard.context.image.require(TRANSACTIONS).err().map(|gated| (gated.code, gated.message)),
             Err(code) => (code, "not authorized to write with this transactional id"),
@@ -138,7 +138,7 @@ fn produce_op(
     if let Err(refused) = inspect(request.version, &records) {
         return ShardOp::refused(refused.code, refused.message);
     }
-    // The records are looked at before the acks, as Kafka does.
+    // The records are validated before `acks`, as in Kafka.
     if !(-1..=1).contains(&acks) {
         let message = format!("acks must be -1 (all), 0 or 1, not {acks}");
         return ShardOp::refused(ErrorCode::INVALID_REQUIRED_ACKS, message);
@@ -149,9 +149,9 @@ fn produce_op(
     ShardOp::Partition { partition, op: PartitionOp::Produce { records, acknowledge, claim } }
 }
 
-/// What can be said of records before their partition sees them: a producer sends exactly one batch.
+/// The checks that need no partition state: a producer sends exactly one batch.
 fn inspect(version: i16, records: &[u8]) -> Result<(), Rejected> {
-    // Wrong offsets are for the partition to refuse, which tells where its log starts.
+    // Invalid offsets are left to the partition, whose error includes its log start offset.
     let header = Header::glance(records)?;
     // Clients of version 6 and older cannot read zstd (KIP-110).
     if version < 7 && header.size_bytes() <= records.len() && header.attributes.codec() == Ok(Codec::Zstd) {
@@ -169,7 +169,7 @@ fn is_transactional(records: &[u8]) -> bool {
     Header::parse(records).is_ok_and(|header| header.attributes.is_transactional())
 }
 
-fn finish(shard: &mut Shard, request: &Request, acks: i16, shape: Vec<Asked>, outcomes: Vec<Outcome>) -> Step {
+fn finish(shard: &mut Shard, request: &Request, acks: i16, shape: Vec<RequestedTopic>, outcomes: Vec<Outcome>) -> Step {
     let mut outcomes = outcomes.into_iter();
     let mut failed = None;
     let mut leaders = Leaders::default();
@@ -241,8 +241,8 @@ fn partition_response(index: i32, outcome: Outcome) -> PartitionProduceResponse 
     response
 }
 
-/// Versions 0 to 2, which Kafka no longer defines: every partition is answered UNSUPPORTED_VERSION in their format.
-fn answer_old(request: &Request, mut body: Reader) -> Result<Step, DecodeError> {
+/// Versions 0 to 2, which Kafka no longer defines: every partition gets UNSUPPORTED_VERSION, in their response format.
+fn reject_old_version(request: &Request, mut body: Reader) -> Result<Step, DecodeError> {
     let (_acks, _timeout_ms) = (body.i16()?, body.i32()?);
     let mut writer = Writer::default();
     writer.i32(0);

@@ -11,10 +11,10 @@ use types::{ErrorCode, Text, TopicPartition};
 
 /// From this version on the write itself adds a partition to the transaction.
 const ADDS: i16 = 12;
-/// From this version on a client knows an error that an abort mends.
+/// From this version on, clients know TRANSACTION_ABORTABLE.
 const KNOWS_ABORTABLE: i16 = 11;
 
-/// Whether records of a transaction need its coordinator's word.
+/// Whether the request's records need verification with the transaction coordinator.
 pub(super) fn claim(shard: &Shard, request: &Request, id: Option<&Text>) -> Claim {
     let verifies = || {
         request.version >= ADDS || shard.context.settings.values.boolean("transaction.partition.verification.enable")
@@ -24,7 +24,7 @@ pub(super) fn claim(shard: &Shard, request: &Request, id: Option<&Text>) -> Clai
 
 /// Records that wait for the coordinator.
 struct Waiting {
-    /// Their place among the outcomes.
+    /// Their index in the outcomes.
     at: usize,
     partition: TopicPartition,
     place: Place,
@@ -32,7 +32,7 @@ struct Waiting {
     records: Bytes,
 }
 
-/// Has what was not verified verified, and then stored. `partitions` are those of the outcomes.
+/// Verifies the unverified batches, and then appends them. `partitions` corresponds to `outcomes`.
 pub(super) fn verify(
     shard: &mut Shard,
     request: &Request,
@@ -43,7 +43,7 @@ pub(super) fn verify(
     then: impl FnOnce(&mut Shard, Vec<Outcome>) -> Step + Send + 'static,
 ) -> Step {
     let mut waiting = Vec::new();
-    let mut asks: Option<Producer> = None;
+    let mut common_producer: Option<Producer> = None;
     for (at, outcome) in outcomes.iter_mut().enumerate() {
         let Outcome::Unverified { question, producer, records } = outcome else {
             continue;
@@ -54,7 +54,7 @@ pub(super) fn verify(
             *outcome = Outcome::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "");
             continue;
         };
-        if *asks.get_or_insert(*producer) != *producer {
+        if *common_producer.get_or_insert(*producer) != *producer {
             *outcome = Outcome::refused(
                 ErrorCode::INVALID_RECORD,
                 "all transactional batches in a request must have the same producer id and epoch",
@@ -64,7 +64,7 @@ pub(super) fn verify(
         let place = (name, partition.partition);
         waiting.push(Waiting { at, partition, place, question: *question, records: std::mem::take(records) });
     }
-    let Some(producer) = asks else {
+    let Some(producer) = common_producer else {
         return then(shard, outcomes);
     };
     let (version, how) = (request.version, if request.version >= ADDS { Joining::Add } else { Joining::Verify });
@@ -91,9 +91,9 @@ pub(super) fn verify(
     })
 }
 
-/// What a producer is told for an error of the coordinator. Older ones do not try again at all that passes.
+/// The producer's error for a coordinator error. Older producers do not retry all transient errors.
 fn refused(version: i16, code: ErrorCode) -> (ErrorCode, String) {
-    let passes = "failed to verify that the partition was added to the transaction";
+    let transient = "failed to verify that the partition was added to the transaction";
     match code {
         ErrorCode::PRODUCER_FENCED => (ErrorCode::INVALID_PRODUCER_EPOCH, String::new()),
         ErrorCode::TRANSACTION_ABORTABLE if version < KNOWS_ABORTABLE => {
@@ -105,7 +105,7 @@ fn refused(version: i16, code: ErrorCode) -> (ErrorCode, String) {
         | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
         | ErrorCode::COORDINATOR_NOT_AVAILABLE
         | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
-        | ErrorCode::NOT_COORDINATOR => (ErrorCode::NOT_ENOUGH_REPLICAS, format!("{passes}: {code}")),
+        | ErrorCode::NOT_COORDINATOR => (ErrorCode::NOT_ENOUGH_REPLICAS, format!("{transient}: {code}")),
         code => (code, String::new()),
     }
 }

@@ -1,19 +1,19 @@
-//! The quorum's own keys: Vote 0 to 2, BeginQuorumEpoch and EndQuorumEpoch 0 and 1, Fetch of the metadata log,
-//! FetchSnapshot 0 and 1, AddRaftVoter 0 and 1, RemoveRaftVoter 0, UpdateRaftVoter 0. Shard 0 answers them all.
+//! The quorum's APIs: Vote 0 to 2, BeginQuorumEpoch and EndQuorumEpoch 0 and 1, Fetch of the metadata log,
+//! FetchSnapshot 0 and 1, AddRaftVoter 0 and 1, RemoveRaftVoter 0, UpdateRaftVoter 0. Shard 0 handles them all.
 
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::raft::Rpc;
 
-pub(crate) fn start<Q>(_: &mut Shard, request: Request, asked: Q) -> Step
+pub(crate) fn start<Q>(_: &mut Shard, request: Request, body: Q) -> Step
 where
     Q: Rpc + Send + 'static,
 {
-    let Some(call) = asked.call() else {
+    let Some(call) = body.call() else {
         return Step::Close(format!("a {} request that does not name the metadata log", request.key));
     };
-    let shard_op = ShardOp::Quorum(Box::new(quorum::Request { cluster_id: asked.cluster_id(), call }));
+    let shard_op = ShardOp::Quorum(Box::new(quorum::Request { cluster_id: body.cluster_id(), call }));
     Step::one(shard_op, move |_, outcome| match outcome {
-        Outcome::Quorum(response) => request.reply(&asked.answer(*response)),
+        Outcome::Quorum(response) => request.reply(&body.to_wire(*response)),
         // Only while the node stops.
         other => Step::Close(format!("the metadata quorum is unavailable: {}", other.into_failure().0)),
     })

@@ -16,9 +16,9 @@ use wire::{
     SaslHandshakeResponse,
 };
 
-/// Why a connection is closed on which something else was asked while a login lasted.
+/// The reason for closing a connection that sent another request during authentication.
 const IN_BETWEEN: &str = "unexpected request during SASL authentication";
-/// How soon a login is looked at again that came before this node knows any user.
+/// The retry interval of an authentication that arrived before this node has loaded its users.
 const RETRY_MS: u64 = 50;
 /// How often the validation of a Kerberos ticket is polled.
 const POLL_MS: u64 = 5;
@@ -28,7 +28,7 @@ const MECHANISM_CHARS_MAX: usize = 20;
 /// The response to a SASL message and the session lifetime; none while the message is being validated.
 type Response = Option<(Vec<u8>, i64)>;
 
-pub(crate) fn start_handshake(shard: &mut Shard, request: Request, asked: SaslHandshakeRequest) -> Step {
+pub(crate) fn start_handshake(shard: &mut Shard, request: Request, body: SaslHandshakeRequest) -> Step {
     let now = shard.context.now.at;
     let session = shard.sasl_sessions.session(request.slot.connection).filter(|session| session.may_begin(now));
     let Some(session) = session else {
@@ -39,8 +39,8 @@ pub(crate) fn start_handshake(shard: &mut Shard, request: Request, asked: SaslHa
         return if is_authenticating { refuse(shard, step, IN_BETWEEN.to_owned()) } else { step };
     };
     let mechanisms = session.security.names();
-    let wanted = SaslMechanism::named(&asked.mechanism).filter(|_| mechanisms.contains(&asked.mechanism));
-    // Who logs in again does so in the same way.
+    let wanted = SaslMechanism::named(&body.mechanism).filter(|_| mechanisms.contains(&body.mechanism));
+    // Re-authentication must use the same mechanism.
     let is_kept = |wanted: &SaslMechanism| session.known.as_ref().is_none_or(|known| known.mechanism == *wanted);
     let Some(mechanism) = wanted.filter(is_kept) else {
         session.stage = Stage::Refused;
@@ -48,7 +48,7 @@ pub(crate) fn start_handshake(shard: &mut Shard, request: Request, asked: SaslHa
         let error_code = ErrorCode::UNSUPPORTED_SASL_MECHANISM;
         shard.context.metrics.error(request.key, error_code);
         let step = request.reply(&SaslHandshakeResponse { error_code, mechanisms });
-        let requested: String = asked.mechanism.chars().take(MECHANISM_CHARS_MAX).collect();
+        let requested: String = body.mechanism.chars().take(MECHANISM_CHARS_MAX).collect();
         return refuse(
             shard,
             step,
@@ -59,7 +59,7 @@ pub(crate) fn start_handshake(shard: &mut Shard, request: Request, asked: SaslHa
     request.reply(&SaslHandshakeResponse { mechanisms, ..Default::default() })
 }
 
-pub(crate) fn start_authenticate(shard: &mut Shard, request: Request, asked: SaslAuthenticateRequest) -> Step {
+pub(crate) fn start_authenticate(shard: &mut Shard, request: Request, body: SaslAuthenticateRequest) -> Step {
     let connection = request.slot.connection;
     if !is_authenticating(shard, connection) {
         let error_code = ErrorCode::ILLEGAL_SASL_STATE;
@@ -68,11 +68,11 @@ pub(crate) fn start_authenticate(shard: &mut Shard, request: Request, asked: Sas
             Some(Text::from_static("SaslAuthenticate request received after successful authentication"));
         return request.reply(&SaslAuthenticateResponse { error_code, error_message, ..Default::default() });
     }
-    if must_wait(shard, &asked.auth_bytes) {
-        return after(shard, RETRY_MS, move |shard| start_authenticate(shard, request, asked));
+    if must_wait(shard, &body.auth_bytes) {
+        return after(shard, RETRY_MS, move |shard| start_authenticate(shard, request, body));
     }
-    match hear(shard, connection, &asked.auth_bytes) {
-        Ok(None) => after(shard, POLL_MS, move |shard| start_authenticate(shard, request, asked)),
+    match authenticate(shard, connection, &body.auth_bytes) {
+        Ok(None) => after(shard, POLL_MS, move |shard| start_authenticate(shard, request, body)),
         Ok(Some((message, session_lifetime_ms))) => request.reply(&SaslAuthenticateResponse {
             auth_bytes: message.into(),
             session_lifetime_ms,
@@ -88,7 +88,7 @@ pub(crate) fn start_authenticate(shard: &mut Shard, request: Request, asked: Sas
     }
 }
 
-/// The answer to who asks for versions in the midst of a login.
+/// Rejects ApiVersions during authentication.
 pub(super) fn refuse_versions(shard: &mut Shard, request: &Request) -> Option<Step> {
     if request.key != ApiKey::ApiVersions || !is_authenticating(shard, request.slot.connection) {
         return None;
@@ -99,21 +99,21 @@ pub(super) fn refuse_versions(shard: &mut Shard, request: &Request) -> Option<St
     Some(refuse(shard, step, IN_BETWEEN.to_owned()))
 }
 
-/// A message that is no request.
+/// Handles a raw SASL token.
 pub(crate) fn on_raw_sasl(shard: &mut Shard, connection: ConnId, message: Bytes) -> Step {
     if must_wait(shard, &message) {
         return after(shard, RETRY_MS, move |shard| on_raw_sasl(shard, connection, message));
     }
-    match hear(shard, connection, &message) {
+    match authenticate(shard, connection, &message) {
         Ok(None) => after(shard, POLL_MS, move |shard| on_raw_sasl(shard, connection, message)),
-        // Also where it says nothing: it is waited for.
-        Ok(Some((answer, _))) => {
-            let mut frame = BytesMut::with_capacity(wire::LENGTH_BYTES + answer.len());
-            frame.put_u32(u32::try_from(answer.len()).expect("answers are short"));
-            frame.put_slice(&answer);
+        // Even an empty token is sent, because the client waits for it.
+        Ok(Some((token, _))) => {
+            let mut frame = BytesMut::with_capacity(wire::LENGTH_BYTES + token.len());
+            frame.put_u32(u32::try_from(token.len()).expect("answers are short"));
+            frame.put_slice(&token);
             Step::Reply(Frame::of(frame.freeze()))
         }
-        // Who speaks so is not told why.
+        // Raw SASL has no way to return an error message.
         Err(Refusal { why, .. }) => refuse(shard, Step::Silent, why),
     }
 }
@@ -122,19 +122,19 @@ fn is_authenticating(shard: &mut Shard, connection: ConnId) -> bool {
     shard.sasl_sessions.session(connection).is_some_and(|session| matches!(session.stage, Stage::Authenticating { .. }))
 }
 
-/// Whether a user may be somebody of whom this node only has not heard yet. Nodes know each other without that.
+/// Whether the SCRAM user may be in metadata that this node has not loaded yet. The nodes' own users need no metadata.
 fn must_wait(shard: &Shard, message: &[u8]) -> bool {
     let user = sasl::user_of_scram(message).filter(|_| !shard.membership.knows_image());
     user.is_some_and(|user| !shard.context.node.node_credentials.iter().any(|(_, name, _)| *name == user))
 }
 
-/// Takes a message of a login: the answer to it, and how long the login is good where it is done.
-fn hear(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Response, Refusal> {
+/// Evaluates a SASL message, and audits the result if it ends the authentication.
+fn authenticate(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Response, Refusal> {
     let mechanism = shard.sasl_sessions.session(connection).and_then(|session| match &session.stage {
         Stage::Authenticating { login, .. } => Some(login.mechanism().name()),
         _ => None,
     });
-    let heard = listen(shard, connection, message);
+    let result = evaluate(shard, connection, message);
     let is_over = shard
         .sasl_sessions
         .session(connection)
@@ -142,16 +142,16 @@ fn hear(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Respons
     if let Some(mechanism) =
         mechanism.filter(|_| is_over && shard.authorization.wanted.is_some_and(|wanted| wanted.logins))
     {
-        let refused = heard.as_ref().err().map(|refusal| refusal.why.clone());
+        let refused = result.as_ref().err().map(|refusal| refusal.why.clone());
         let requester = shard.connections.peer(connection).map(|peer| peer.requester.clone()).unwrap_or_default();
         let principal = if refused.is_none() { requester.principal.clone() } else { Text::default() };
         let deed = AuditAction::Login { mechanism, refused };
         shard.authorization.note_event(AuditEvent { principal, host: requester.host.clone(), client: None, deed });
     }
-    heard
+    result
 }
 
-fn listen(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Response, Refusal> {
+fn evaluate(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Response, Refusal> {
     let refused = |why: &str| Refusal { told: why.to_owned(), why: why.to_owned() };
     let session =
         shard.sasl_sessions.session(connection).ok_or_else(|| refused("no SASL authentication is in progress"))?;
@@ -164,32 +164,32 @@ fn listen(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Respo
     }
     let mut nonces = std::mem::take(&mut shard.context.nonces);
     let users = KnownUsers { context: &shard.context, security: &security, sasl_sessions: &shard.sasl_sessions };
-    let said = login.hear(message, &users, &mut nonces);
+    let step = login.hear(message, &users, &mut nonces);
     shard.context.nonces = nonces;
     let now = shard.context.now;
     let session =
         shard.sasl_sessions.session(connection).ok_or_else(|| refused("no SASL authentication is in progress"))?;
-    match said {
+    match step {
         ServerStep::Pending => {
             session.stage = Stage::Authenticating { login, is_raw };
             Ok(None)
         }
-        ServerStep::More(answer) => {
+        ServerStep::More(token) => {
             session.stage = Stage::Authenticating { login, is_raw };
-            Ok(Some((answer, 0)))
+            Ok(Some((token, 0)))
         }
-        ServerStep::Welcome(answer, Authenticated { name, by_delegation_token, expires_at_ms }) => {
+        ServerStep::Welcome(token, Authenticated { name, by_delegation_token, expires_at_ms }) => {
             let principal = Text::from(format!("User:{name}"));
             check_unchanged(session, &principal)?;
             let lifetime_ms = session.complete(now, principal.clone(), login.mechanism(), expires_at_ms);
             shard.connections.name_principal(connection, principal, by_delegation_token);
-            Ok(Some((answer, lifetime_ms)))
+            Ok(Some((token, lifetime_ms)))
         }
         ServerStep::Refused(refusal) => Err(refusal),
     }
 }
 
-/// Who logs in again is who it was.
+/// Re-authentication must not change the principal.
 fn check_unchanged(session: &SaslSession, principal: &Text) -> Result<(), Refusal> {
     match session.known.as_ref().filter(|known| known.principal != *principal) {
         None => Ok(()),
@@ -201,7 +201,7 @@ fn check_unchanged(session: &SaslSession, principal: &Text) -> Result<(), Refusa
     }
 }
 
-/// Sends the answer a little later and closes then, so that passwords cannot be tried out in a hurry.
+/// Responds after a delay and then closes the connection, to slow down password guessing.
 fn refuse(shard: &Shard, step: Step, why: String) -> Step {
     let delay_ms = shard.context.settings.unsigned("connection.failed.authentication.delay.ms");
     let Step::Reply(frame) = step else { return after(shard, delay_ms, |_| Step::Close(why)) };

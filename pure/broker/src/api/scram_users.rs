@@ -22,11 +22,11 @@ use wire::{
 const NODE_USER: &str = "The nodes authenticate as this user, with the password in their configuration. Give them another \
                          credential first: see `vltava secure rotate node-credential --help`";
 
-pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: DescribeUserScramCredentialsRequest) -> Step {
+pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: DescribeUserScramCredentialsRequest) -> Step {
     let users = shard.context.image.users();
-    // How often each is asked for; all there are where nobody is.
+    // How often each user is requested. An empty request means all users.
     let mut named: BTreeMap<Text, usize> = BTreeMap::new();
-    for user in asked.users.into_iter().flatten() {
+    for user in body.users.into_iter().flatten() {
         *named.entry(user.name).or_default() += 1;
     }
     if named.is_empty() {
@@ -38,7 +38,7 @@ pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: Describ
             Some(CredentialInfo { mechanism, iterations: credential.iterations, ..Default::default() })
         };
         let infos: Vec<CredentialInfo> = [SCRAM_SHA_256, SCRAM_SHA_512].into_iter().filter_map(info).collect();
-        let refused = |code, why: &str| (code, Some(Text::from(format!("{why}: {user}"))), Vec::new());
+        let refused = |code, message: &str| (code, Some(Text::from(format!("{message}: {user}"))), Vec::new());
         let (error_code, error_message, credential_infos) = match (times, infos.is_empty()) {
             (1, false) => (ErrorCode::NONE, None, infos),
             (1, true) => {
@@ -55,12 +55,12 @@ pub(crate) fn start_describe(shard: &mut Shard, request: Request, asked: Describ
     request.reply(&DescribeUserScramCredentialsResponse { error_message: None, results, ..Default::default() })
 }
 
-pub(crate) fn start_alter(shard: &mut Shard, request: Request, asked: AlterUserScramCredentialsRequest) -> Step {
-    let remove = asked
+pub(crate) fn start_alter(shard: &mut Shard, request: Request, body: AlterUserScramCredentialsRequest) -> Step {
+    let remove = body
         .deletions
         .iter()
         .map(|gone| PasswordChange::Remove { user: gone.name.detached(), mechanism: gone.mechanism });
-    let mut changes: Vec<PasswordChange> = remove.chain(asked.upsertions.iter().map(change)).collect();
+    let mut changes: Vec<PasswordChange> = remove.chain(body.upsertions.iter().map(change)).collect();
     if let Err(code) = Caller::of(shard, &request).may_on_cluster(shard, Operation::Alter) {
         let users = changes.iter().map(user).cloned();
         let refused = Refused::new(code, "Altering SCRAM credentials requires the ALTER permission on the cluster");
@@ -79,8 +79,8 @@ pub(crate) fn start_alter(shard: &mut Shard, request: Request, asked: AlterUserS
             }
             other => {
                 let (code, message) = other.into_failure();
-                let named = asked.deletions.into_iter().map(|gone| gone.name);
-                let named = named.chain(asked.upsertions.into_iter().map(|new| new.name));
+                let named = body.deletions.into_iter().map(|gone| gone.name);
+                let named = named.chain(body.upsertions.into_iter().map(|new| new.name));
                 named.map(|user| (user, Err(Refused::new(code, message.clone())))).collect()
             }
         };
@@ -115,11 +115,11 @@ fn is_protected(shard: &Shard, change: &PasswordChange) -> bool {
         Credential::of_password(digest, password, record.salt.to_vec(), iterations).stored_key == record.stored_key
     };
     configured.any(|used| shard.context.image.users().credential(user, used).is_none())
-        && !node.security.badges.values().any(|badge| *badge.username == **user && is_same(&badge.password))
+        && !node.security.badges.values().any(|own| *own.username == **user && is_same(&own.password))
 }
 
 fn change(new: &ScramCredentialUpsertion) -> PasswordChange {
-    // What has an unknown mechanism is refused, whatever it would be.
+    // An unknown mechanism is rejected later, so its digest does not matter.
     let digest = if new.mechanism == SCRAM_SHA_512 { Digest::Sha512 } else { Digest::Sha256 };
     let Credential { stored_key, server_key, .. } = Credential::of_salted(digest, &new.salted_password, Vec::new(), 0);
     PasswordChange::Set(Box::new(UserScramCredentialRecord {

@@ -10,26 +10,26 @@ use coordinator::group::command::{Command, Generation, Reply, Sync, SyncReply};
 use types::{ErrorCode, Text};
 use wire::{SyncGroupRequest, SyncGroupResponse};
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: SyncGroupRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: SyncGroupRequest) -> Step {
     // From version 5 on both are mandatory (KIP-559).
-    if request.version >= 5 && (asked.protocol_type.is_none() || asked.protocol_name.is_none()) {
+    if request.version >= 5 && (body.protocol_type.is_none() || body.protocol_name.is_none()) {
         let error_code = ErrorCode::INCONSISTENT_GROUP_PROTOCOL;
         return request.reply(&SyncGroupResponse { error_code, ..Default::default() });
     }
-    let assignments = asked.assignments.into_iter();
+    let assignments = body.assignments.into_iter();
     let sync = Sync {
-        group: asked.group_id.detached(),
-        generation: Generation(asked.generation_id),
-        member: asked.member_id.detached(),
-        instance: asked.group_instance_id.as_ref().map(Text::detached),
-        protocol_type: asked.protocol_type.as_ref().map(Text::detached),
-        protocol: asked.protocol_name.as_ref().map(Text::detached),
+        group: body.group_id.detached(),
+        generation: Generation(body.generation_id),
+        member: body.member_id.detached(),
+        instance: body.group_instance_id.as_ref().map(Text::detached),
+        protocol_type: body.protocol_type.as_ref().map(Text::detached),
+        protocol: body.protocol_name.as_ref().map(Text::detached),
         assignments: assignments
             .map(|entry| (entry.member_id.detached(), bytes::Bytes::copy_from_slice(&entry.assignment)))
             .collect(),
     };
-    let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &asked.group_id);
-    let shard_op = Groups::shard_op(&shard.context, &asked.group_id, Command::Sync(sync)).where_allowed(allowed);
+    let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &body.group_id);
+    let shard_op = Groups::shard_op(&shard.context, &body.group_id, Command::Sync(sync)).where_allowed(allowed);
     Step::one(shard_op, move |shard, outcome| {
         let mut reply = match outcome {
             Outcome::Group(Reply::Sync(reply)) => reply,

@@ -9,19 +9,12 @@ use wire::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse, PushTelemetryRequest, PushTelemetryResponse,
 };
 
-/// zstd, lz4, gzip, snappy, in the order that we prefer, by the numbers that batches use.
+/// zstd, lz4, gzip and snappy, in order of preference, by their codes in record batches.
 const COMPRESSION_TYPES: [i8; 4] = [4, 3, 1, 2];
 
-pub(crate) fn start_subscriptions(
-    shard: &mut Shard,
-    request: Request,
-    asked: GetTelemetrySubscriptionsRequest,
-) -> Step {
-    let instance = if asked.client_instance_id.is_zero() {
-        Uuid::random(&mut shard.context.rng)
-    } else {
-        asked.client_instance_id
-    };
+pub(crate) fn start_subscriptions(shard: &mut Shard, request: Request, body: GetTelemetrySubscriptionsRequest) -> Step {
+    let instance =
+        if body.client_instance_id.is_zero() { Uuid::random(&mut shard.context.rng) } else { body.client_instance_id };
     let subscription = subscription(shard, &request, instance);
     request.reply(&GetTelemetrySubscriptionsResponse {
         client_instance_id: instance,
@@ -35,18 +28,18 @@ pub(crate) fn start_subscriptions(
     })
 }
 
-pub(crate) fn start_push(shard: &mut Shard, request: Request, asked: PushTelemetryRequest) -> Step {
+pub(crate) fn start_push(shard: &mut Shard, request: Request, body: PushTelemetryRequest) -> Step {
     let max_bytes = usize::try_from(shard.context.settings.telemetry_max_bytes()).unwrap_or(0);
-    let error_code = if asked.client_instance_id.is_zero() {
+    let error_code = if body.client_instance_id.is_zero() {
         ErrorCode::INVALID_REQUEST
-    } else if subscription(shard, &request, asked.client_instance_id).id != asked.subscription_id {
+    } else if subscription(shard, &request, body.client_instance_id).id != body.subscription_id {
         ErrorCode::UNKNOWN_SUBSCRIPTION_ID
-    } else if asked.compression_type != 0 && !COMPRESSION_TYPES.contains(&asked.compression_type) {
+    } else if body.compression_type != 0 && !COMPRESSION_TYPES.contains(&body.compression_type) {
         ErrorCode::UNSUPPORTED_COMPRESSION_TYPE
-    } else if asked.metrics.len() > max_bytes {
+    } else if body.metrics.len() > max_bytes {
         ErrorCode::TELEMETRY_TOO_LARGE
     } else {
-        shard.context.metrics.telemetry_bytes += asked.metrics.len() as u64;
+        shard.context.metrics.telemetry_bytes += body.metrics.len() as u64;
         ErrorCode::NONE
     };
     shard.context.metrics.error(request.key, error_code);
@@ -62,6 +55,6 @@ fn subscription(shard: &Shard, request: &Request, instance_id: Uuid) -> Subscrip
         client.source_address = peer.address.ip().to_canonical().to_string();
         client.source_port = peer.address.port();
     }
-    // Few clients ask, and rarely: compiling the patterns anew is cheaper than keeping them in step.
+    // Few clients send these requests, and rarely, so recompiling the patterns is cheaper than keeping a cache current.
     Subscriptions::new(&shard.context.image).of(&client)
 }

@@ -4,7 +4,7 @@ use super::Shard;
 use types::{ErrorCode, PartitionIndex, Text, TopicId, TopicPartition};
 
 impl Shard {
-    /// The partition that a request names, by id where it has one.
+    /// Resolves a request's partition, by topic id if it has one.
     pub(crate) fn resolve(
         &self,
         id: TopicId,
@@ -18,7 +18,7 @@ impl Shard {
         self.partition_of(topic, partition)
     }
 
-    /// The partition that a request names in a version that knows ids only.
+    /// Resolves a partition in a version that has only topic ids.
     pub(crate) fn resolve_id(&self, id: TopicId, partition: PartitionIndex) -> Result<TopicPartition, ErrorCode> {
         let topic = self.context.image.topic(id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.id;
         self.partition_of(topic, partition)

@@ -15,7 +15,7 @@ pub(super) fn producer(id: i64, epoch: i16) -> Producer {
     Producer { id: ProducerId(id), epoch: ProducerEpoch(epoch) }
 }
 
-/// Gets a producer id that nobody else has.
+/// Allocates an unused producer id.
 pub(super) fn with_producer_id(
     shard: &mut Shard,
     then: impl FnOnce(&mut Shard, Result<ProducerId, ErrorCode>) -> Step + Send + 'static,
@@ -35,7 +35,7 @@ pub(super) fn with_producer_id(
     })
 }
 
-/// What becomes of the controller while a new one is elected is no fault of the producer: it tries again.
+/// Maps the errors of a controller election to one that producers retry.
 fn retriable(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::NOT_CONTROLLER | ErrorCode::STALE_BROKER_EPOCH | ErrorCode::REQUEST_TIMED_OUT => {
@@ -45,7 +45,8 @@ fn retriable(code: ErrorCode) -> ErrorCode {
     }
 }
 
-/// Asks the coordinator of a transactional id. Where it wants a producer id for that, it is asked again with one.
+/// Runs a command on a transactional id's coordinator. If that needs a new producer id, the command is repeated with
+/// one.
 pub(super) fn coordinate(
     shard: &mut Shard,
     id: &Text,
@@ -76,7 +77,7 @@ fn reply(outcome: Outcome) -> Result<Reply, ErrorCode> {
     }
 }
 
-/// Before a version of its own key a client knows a fenced producer by another name.
+/// Before version `knows_fenced` of its API, a client knows PRODUCER_FENCED as INVALID_PRODUCER_EPOCH.
 pub(super) fn as_known(request: &Request, knows_fenced: i16, code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::PRODUCER_FENCED if request.version < knows_fenced => ErrorCode::INVALID_PRODUCER_EPOCH,
@@ -84,7 +85,7 @@ pub(super) fn as_known(request: &Request, knows_fenced: i16, code: ErrorCode) ->
     }
 }
 
-/// Makes an internal topic where it is not there yet; then what it was needed for is tried again by the client.
+/// Creates an internal topic if it is missing. The client then retries its request.
 pub(super) fn with_topic(
     shard: &mut Shard,
     name: &'static str,
@@ -103,7 +104,7 @@ pub(super) fn with_topic(
     })
 }
 
-/// Has partitions taken into a transaction for a client that adds them itself.
+/// Adds partitions to a transaction, for a client that adds them explicitly.
 pub(super) fn add(
     shard: &mut Shard,
     (id, producer): (&Text, Producer),
@@ -120,22 +121,22 @@ pub(super) fn add(
     })
 }
 
-/// What a coordinator has said of one of the partitions that it was asked about.
-pub(super) fn said_of(results: &[(Place, ErrorCode)], place: &Place) -> ErrorCode {
+/// The coordinator's result for one partition.
+pub(super) fn error_for(results: &[(Place, ErrorCode)], place: &Place) -> ErrorCode {
     let found = results.iter().find(|(known, _)| known == place);
     found.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |(_, code)| *code)
 }
 
-/// How a producer writes into a partition that its transaction does not have yet.
+/// How a producer's first write to a partition joins its transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Joining {
-    /// It has added the partition before, which the coordinator is to confirm.
+    /// The producer has added the partition, which the coordinator must confirm.
     Verify,
     /// The write itself adds the partition (KIP-890).
     Add,
 }
 
-/// Asks whether these partitions are in a producer's transaction, or has them taken in: an error for each that is not.
+/// Verifies that partitions are in a producer's transaction, or adds them. `then` gets each partition's error code.
 pub(super) fn join(
     shard: &mut Shard,
     (id, producer): (&Text, Producer),
@@ -148,7 +149,7 @@ pub(super) fn join(
     let command = if bumps_epoch { Command::AddPartitions(add) } else { Command::Verify(add) };
     coordinate(shard, id, command, |shard, reply| match reply {
         Ok(Reply::AddPartitions(code)) => then(shard, &|_| code),
-        Ok(Reply::Verify(Ok(results))) => then(shard, &|place| said_of(&results, place)),
+        Ok(Reply::Verify(Ok(results))) => then(shard, &|place| error_for(&results, place)),
         Ok(Reply::Verify(Err(code))) | Err(code) => then(shard, &|_| code),
         Ok(_) => then(shard, &|_| ErrorCode::UNKNOWN_SERVER_ERROR),
     })

@@ -18,42 +18,42 @@ use wire::txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffset
 use wire::txn_offset_commit_response::{TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic};
 use wire::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 
-/// The partitions that were asked for, by topic, with what is wrong with them.
+/// The requested partitions by topic, each with its error so far.
 type Shape = Vec<(Text, Vec<(i32, ErrorCode)>)>;
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: TxnOffsetCommitRequest) -> Step {
-    let mut shape: Shape = Vec::with_capacity(asked.topics.len());
+pub(crate) fn start(shard: &mut Shard, request: Request, body: TxnOffsetCommitRequest) -> Step {
+    let mut shape: Shape = Vec::with_capacity(body.topics.len());
     let mut topics = Vec::new();
     let caller = Caller::of(shard, &request);
     let allowed = caller
-        .may(shard, Operation::Write, ResourceType::TransactionalId, &asked.transactional_id)
-        .and_then(|()| caller.may(shard, Operation::Read, ResourceType::Group, &asked.group_id))
+        .may(shard, Operation::Write, ResourceType::TransactionalId, &body.transactional_id)
+        .and_then(|()| caller.may(shard, Operation::Read, ResourceType::Group, &body.group_id))
         .and_then(|()| shard.context.image.require(TRANSACTIONS).map_err(|gated| gated.code));
-    for topic in asked.topics {
+    for topic in body.topics {
         let may = allowed.and_then(|()| caller.may(shard, Operation::Read, ResourceType::Topic, &topic.name));
         let (known, errors) = known(shard, may, &topic);
         shape.push((topic.name, errors));
         topics.extend((!known.partitions.is_empty()).then_some(known));
     }
     if topics.is_empty() {
-        // Nothing joins a transaction for partitions that are not there.
-        return answer(shard, &request, shape, Ok(OffsetCommitReply { topics: Vec::new() }));
+        // Without a valid partition, the group is not added to the transaction.
+        return respond(shard, &request, shape, Ok(OffsetCommitReply { topics: Vec::new() }));
     }
-    if asked.group_id.is_empty() {
-        return answer(shard, &request, shape, Err(ErrorCode::INVALID_GROUP_ID));
+    if body.group_id.is_empty() {
+        return respond(shard, &request, shape, Err(ErrorCode::INVALID_GROUP_ID));
     }
-    let producer = producer(asked.producer_id, asked.producer_epoch);
+    let producer = producer(body.producer_id, body.producer_epoch);
     let commit = OffsetCommit {
-        group: asked.group_id.detached(),
-        generation: Generation(asked.generation_id),
-        member: asked.member_id.detached(),
-        instance: asked.group_instance_id.as_ref().map(Text::detached),
+        group: body.group_id.detached(),
+        generation: Generation(body.generation_id),
+        member: body.member_id.detached(),
+        instance: body.group_instance_id.as_ref().map(Text::detached),
         transaction: Some(producer),
         topics,
         ..OffsetCommit::default()
     };
-    let Some(partition) = Groups::partition(&shard.context, &asked.group_id) else {
-        return answer(shard, &request, shape, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
+    let Some(partition) = Groups::partition(&shard.context, &body.group_id) else {
+        return respond(shard, &request, shape, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
     };
     let index = partition.partition;
     let shard_op = move |verified, command: OffsetCommit| ShardOp::Group {
@@ -61,26 +61,26 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: TxnOffsetCommitR
         command: Box::new(Command::OffsetCommit(command)),
         verified,
     };
-    let id = asked.transactional_id;
+    let id = body.transactional_id;
     Step::one(shard_op(None, commit.clone()), move |shard, outcome| {
         let Outcome::Unverified { question, .. } = outcome else {
-            return answer(shard, &request, shape, reply(outcome));
+            return respond(shard, &request, shape, reply(outcome));
         };
         let how = if request.version >= 5 { Joining::Add } else { Joining::Verify };
         let place = (Text::from_static(CONSUMER_OFFSETS), index);
         join(shard, (&id, producer), [place.clone()].into(), how, move |shard, code| match code(&place) {
             ErrorCode::NONE => Step::one(shard_op(Some(question), commit), move |shard, outcome| {
-                answer(shard, &request, shape, reply(outcome))
+                respond(shard, &request, shape, reply(outcome))
             }),
             code => {
                 let code = as_known(&request, code);
-                answer(shard, &request, shape, Err(code))
+                respond(shard, &request, shape, Err(code))
             }
         })
     })
 }
 
-/// What a client is told for an error of the transaction's coordinator. Older ones do not try again at all that passes.
+/// The client's error for a transaction coordinator error. Older clients do not retry all transient errors.
 fn as_known(request: &Request, code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::PRODUCER_FENCED => ErrorCode::INVALID_PRODUCER_EPOCH,
@@ -100,7 +100,7 @@ fn reply(outcome: Outcome) -> Result<OffsetCommitReply, ErrorCode> {
     }
 }
 
-/// The partitions that are there, and for all what is wrong with them so far.
+/// The partitions that exist, and the error so far of every requested one.
 fn known(
     shard: &Shard,
     may: Result<(), ErrorCode>,
@@ -114,18 +114,18 @@ fn known(
         leader_epoch: LeaderEpoch(part.committed_leader_epoch),
         metadata: part.committed_metadata.as_ref().map(Text::detached).unwrap_or_default(),
     };
-    let is_there = |part: &&TxnOffsetCommitRequestPartition| may.is_ok() && (0..count).contains(&part.partition_index);
-    let partitions = topic.partitions.iter().filter(is_there).map(commit).collect();
+    let exists = |part: &&TxnOffsetCommitRequestPartition| may.is_ok() && (0..count).contains(&part.partition_index);
+    let partitions = topic.partitions.iter().filter(exists).map(commit).collect();
     let errors = topic.partitions.iter().map(|part| {
         let code =
-            if is_there(&part) { ErrorCode::NONE } else { may.err().unwrap_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) };
+            if exists(&part) { ErrorCode::NONE } else { may.err().unwrap_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) };
         (part.partition_index, code)
     });
     let id = found.map_or(TopicId::ZERO, |found| found.id);
     (CommitTopic { name: topic.name.detached(), id, partitions }, errors.collect())
 }
 
-fn answer(shard: &mut Shard, request: &Request, shape: Shape, reply: Result<OffsetCommitReply, ErrorCode>) -> Step {
+fn respond(shard: &mut Shard, request: &Request, shape: Shape, reply: Result<OffsetCommitReply, ErrorCode>) -> Step {
     let code = |topic: &Text, index: i32| match &reply {
         Err(code) => *code,
         Ok(reply) => {

@@ -5,8 +5,8 @@ use ::metadata::controller::{Command, Reply};
 use types::NodeId;
 use wire::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
-pub(crate) fn start(_: &mut Shard, request: Request, asked: UnregisterBrokerRequest) -> Step {
-    let command = Command::UnregisterBroker { broker: NodeId(asked.broker_id) };
+pub(crate) fn start(_: &mut Shard, request: Request, body: UnregisterBrokerRequest) -> Step {
+    let command = Command::UnregisterBroker { broker: NodeId(body.broker_id) };
     Step::one(ShardOp::controller(command), move |shard, outcome| {
         let mut response = UnregisterBrokerResponse::default();
         match outcome {

@@ -1,6 +1,6 @@
 //! UpdateFeatures 0 to 2 (KIP-584): finalises levels of features.
 //!
-//! 1 can be tried without being done and names the kind of change, 2 answers for all updates at once (KIP-1022).
+//! 1 adds `validate_only` and the upgrade type, 2 has one result for all updates (KIP-1022).
 
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::controller::{Command, FeatureUpdate, Reply, UpgradeType};
@@ -8,9 +8,9 @@ use types::{ErrorCode, Text};
 use wire::update_features_response::UpdatableFeatureResult;
 use wire::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-pub(crate) fn start(_: &mut Shard, request: Request, asked: UpdateFeaturesRequest) -> Step {
-    let mut updates = Vec::with_capacity(asked.feature_updates.len());
-    for update in &asked.feature_updates {
+pub(crate) fn start(_: &mut Shard, request: Request, body: UpdateFeaturesRequest) -> Step {
+    let mut updates = Vec::with_capacity(body.feature_updates.len());
+    for update in &body.feature_updates {
         let upgrade_type = match request.version {
             0 if update.allow_downgrade => Some(UpgradeType::SafeDowngrade),
             0 => Some(UpgradeType::Upgrade),
@@ -30,12 +30,12 @@ pub(crate) fn start(_: &mut Shard, request: Request, asked: UpdateFeaturesReques
         updates.push(FeatureUpdate { name, level, upgrade_type });
     }
     let names: Vec<Text> = updates.iter().map(|update| update.name.clone()).collect();
-    let command = Command::UpdateFeatures { updates, validate_only: asked.validate_only };
+    let command = Command::UpdateFeatures { updates, validate_only: body.validate_only };
     Step::one(ShardOp::controller(command), move |shard, outcome| {
         let mut response = UpdateFeaturesResponse { error_message: None, ..Default::default() };
         match outcome {
             Outcome::Controller(Reply::UpdateFeatures(Ok(()))) => {
-                // From 2 on there is one answer for all.
+                // From version 2 on there is one result for all updates.
                 if request.version < 2 {
                     let result = |feature| UpdatableFeatureResult { feature, ..Default::default() };
                     response.results = names.into_iter().map(result).collect();

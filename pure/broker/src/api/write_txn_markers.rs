@@ -19,7 +19,7 @@ use wire::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 /// How long a marker may wait for its followers. The coordinator sends it again.
 const COMMIT_MS: u64 = 9_000;
 
-pub(crate) fn start(shard: &mut Shard, request: Request, asked: WriteTxnMarkersRequest) -> Step {
+pub(crate) fn start(shard: &mut Shard, request: Request, body: WriteTxnMarkersRequest) -> Step {
     let by = shard.context.now.at.plus_ms(COMMIT_MS);
     let caller = Caller::of(shard, &request);
     let allowed = match caller.runs(shard, Operation::Alter) {
@@ -28,7 +28,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: WriteTxnMarkersR
     };
     let allowed = allowed.and_then(|()| shard.context.image.require(TRANSACTIONS).map_err(|gated| gated.code));
     let mut shard_ops = Vec::new();
-    for entry in &asked.markers {
+    for entry in &body.markers {
         let marker = Marker {
             producer: producer(entry.producer_id, entry.producer_epoch),
             commit: entry.transaction_result,
@@ -65,7 +65,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, asked: WriteTxnMarkersR
             topics: marker.topics.into_iter().map(&mut topic).collect(),
             ..Default::default()
         };
-        let markers = asked.markers.into_iter().map(marker).collect();
+        let markers = body.markers.into_iter().map(marker).collect();
         request.reply(&WriteTxnMarkersResponse { markers, ..Default::default() })
     })
 }

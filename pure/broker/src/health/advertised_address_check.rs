@@ -7,7 +7,7 @@ use crate::requests::connections::Peer;
 use std::net::IpAddr;
 use types::Instant;
 
-/// For how long one that was seen is told of.
+/// How long the warning lasts after the last such client.
 const REPORT_MS: u64 = 10 * 60 * 1000;
 
 #[derive(Default)]
@@ -29,11 +29,11 @@ impl AdvertisedAddressCheck {
         }
     }
 
-    /// The line for the log, where it is the first for a while.
-    fn note(&mut self, now: Instant, client: IpAddr, told: &str) -> Option<String> {
+    /// Records a client. Returns the line to log if no warning was active.
+    fn note(&mut self, now: Instant, client: IpAddr, advertised: &str) -> Option<String> {
         let is_first = self.health_issue(now).is_none();
         let text = format!(
-            "remote clients are told to connect to the loopback address {told} (most recently \
+            "remote clients are told to connect to the loopback address {advertised} (most recently \
              {client}). Set advertised.listeners to an address that they can reach. Ignore this if they \
              run on this host and connect through a forwarded port, such as a container's"
         );

@@ -68,7 +68,7 @@ impl Health {
     }
 }
 
-/// An operator who changed it in a node's file alone should know why nothing changes.
+/// Explains why setting it only in one node's configuration has no effect.
 pub(crate) fn warn_of_ignored_min_isr(context: &mut Context) {
     let name = "min.insync.replicas";
     if let Some((given, counts)) = context.settings.values.overruled(name) {

@@ -9,15 +9,15 @@ use crate::requests::connections::Connections;
 use std::collections::{BTreeMap, BTreeSet};
 use types::Instant;
 
-/// For how long one that was seen is told of: clients ask for metadata twice as often.
+/// How long a client's warning lasts: twice the clients' default metadata refresh interval.
 const REPORT_MS: u64 = 10 * 60 * 1000;
-/// Most that are told of at a time.
+/// The most clients that are reported at a time.
 const REPORTED_MAX: usize = 100;
 
 #[derive(Default)]
 pub(crate) struct UnauthenticatedClients {
     connections: BTreeSet<ConnId>,
-    /// What is told of each, and when it last asked for something.
+    /// Each client's warning, and the time of its last Metadata request.
     seen: BTreeMap<String, Instant>,
 }
 
@@ -46,7 +46,7 @@ impl UnauthenticatedClients {
         self.connections.contains(&connection)
     }
 
-    /// Remembers a client by what it calls itself, and where it is. The line for the log, where it was not seen for a while.
+    /// Records a client by its id and host. Returns the line to log if it was not seen recently.
     fn note(&mut self, now: Instant, client: &str, host: &str) -> Option<String> {
         self.seen.retain(|_, at| now.ms_since(*at) < REPORT_MS);
         let text = format!(
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strangers_are_told_of_until_they_stay_away() {
+    fn unauthenticated_clients_are_reported_until_they_stop_connecting() {
         let mut unauthenticated = UnauthenticatedClients::default();
         let at = |minutes: u64| Instant(minutes * 60_000_000);
         unauthenticated.opened(ConnId(1));

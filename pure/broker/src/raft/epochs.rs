@@ -61,13 +61,13 @@ pub(crate) fn end_request(cluster_id: Option<Text>, end: &EndQuorumEpoch, listen
     }
 }
 
-/// The two answers are the same but for their names.
-macro_rules! epoch_answer {
-    ($kind:ident, $answer:ident, $module:ident) => {
-        fn answer(&self, response: Response) -> $answer {
+/// The two responses differ only in their type names.
+macro_rules! epoch_response {
+    ($kind:ident, $wire_response:ident, $module:ident) => {
+        fn to_wire(&self, response: Response) -> $to_wire {
             use $module::{NodeEndpoint, PartitionData, TopicData};
             let Response::$kind(EpochResponse { error, leader }) = response else {
-                return $answer { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..Default::default() };
+                return $wire_response { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..Default::default() };
             };
             let partition = PartitionData {
                 partition_index: 0,
@@ -76,7 +76,7 @@ macro_rules! epoch_answer {
                 leader_epoch: leader.epoch.0,
                 ..Default::default()
             };
-            $answer {
+            $wire_response {
                 topics: vec![TopicData {
                     topic_name: METADATA_NAME,
                     partitions: vec![partition],
@@ -87,10 +87,10 @@ macro_rules! epoch_answer {
             }
         }
 
-        fn read(answer: $answer) -> Option<Response> {
-            let endpoint = answer.node_endpoints.first().map(|node| (node.host.clone(), node.port));
-            let part = answer.topics.first().and_then(|topic| topic.partitions.first());
-            let error = part.map_or(answer.error_code, |part| part.error_code);
+        fn read(wire_response: $wire_response) -> Option<Response> {
+            let endpoint = wire_response.node_endpoints.first().map(|node| (node.host.clone(), node.port));
+            let part = wire_response.topics.first().and_then(|topic| topic.partitions.first());
+            let error = part.map_or(wire_response.error_code, |part| part.error_code);
             let (id, epoch) = part.map_or((-1, -1), |part| (part.leader_id, part.leader_epoch));
             Some(Response::$kind(EpochResponse { error, leader: leader_view(id, epoch, endpoint) }))
         }
@@ -111,7 +111,7 @@ impl Rpc for BeginQuorumEpochRequest {
         }))
     }
 
-    epoch_answer!(BeginQuorumEpoch, BeginQuorumEpochResponse, begin_quorum_epoch_response);
+    epoch_response!(BeginQuorumEpoch, BeginQuorumEpochResponse, begin_quorum_epoch_response);
 }
 
 impl Rpc for EndQuorumEpochRequest {
@@ -132,5 +132,5 @@ impl Rpc for EndQuorumEpochRequest {
         }))
     }
 
-    epoch_answer!(EndQuorumEpoch, EndQuorumEpochResponse, end_quorum_epoch_response);
+    epoch_response!(EndQuorumEpoch, EndQuorumEpochResponse, end_quorum_epoch_response);
 }

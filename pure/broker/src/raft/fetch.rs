@@ -6,7 +6,7 @@ use quorum::{Call, EpochEnd, Fetch, FetchResponse, ReplicaKey, Response, Snapsho
 use types::{ErrorCode, LeaderEpoch, NodeId, Offset, Text};
 use wire::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use wire::fetch_response::{FetchableTopicResponse, NodeEndpoint, PartitionData};
-use wire::{FetchRequest, FetchResponse as Answer, Records};
+use wire::{FetchRequest, FetchResponse as WireResponse, Records};
 
 pub(crate) fn fetch_request(cluster_id: Option<Text>, fetch: &Fetch) -> FetchRequest {
     let partition = FetchPartition {
@@ -30,9 +30,9 @@ pub(crate) fn fetch_request(cluster_id: Option<Text>, fetch: &Fetch) -> FetchReq
     }
 }
 
-/// Whether a fetch is one of the metadata log.
-pub(crate) fn is_of_metadata(asked: &FetchRequest) -> bool {
-    matches!(&asked.topics[..], [only] if only.topic_id == METADATA_TOPIC || *only.topic == *METADATA_NAME)
+/// Whether a Fetch request is for the metadata log.
+pub(crate) fn is_of_metadata(request: &FetchRequest) -> bool {
+    matches!(&request.topics[..], [only] if only.topic_id == METADATA_TOPIC || *only.topic == *METADATA_NAME)
 }
 
 impl Rpc for FetchRequest {
@@ -53,9 +53,9 @@ impl Rpc for FetchRequest {
         }))
     }
 
-    fn answer(&self, response: Response) -> Answer {
+    fn to_wire(&self, response: Response) -> WireResponse {
         let Response::Fetch(fetched) = response else {
-            return Answer { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..Default::default() };
+            return WireResponse { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..Default::default() };
         };
         let node_endpoints = node_endpoints!(fetched.leader, NodeEndpoint);
         let error_code = match fetched.error {
@@ -68,15 +68,15 @@ impl Rpc for FetchRequest {
             partitions: vec![partition_data(fetched)],
             ..Default::default()
         };
-        Answer { error_code, responses: vec![topic], node_endpoints, ..Default::default() }
+        WireResponse { error_code, responses: vec![topic], node_endpoints, ..Default::default() }
     }
 
-    fn read(answer: Answer) -> Option<Response> {
+    fn read(response: WireResponse) -> Option<Response> {
         let endpoint =
-            answer.node_endpoints.first().and_then(|node| Some((node.host.clone(), u16::try_from(node.port).ok()?)));
-        let Some(part) = answer.responses.into_iter().flat_map(|topic| topic.partitions).next() else {
+            response.node_endpoints.first().and_then(|node| Some((node.host.clone(), u16::try_from(node.port).ok()?)));
+        let Some(part) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() else {
             return Some(Response::Fetch(FetchResponse {
-                error: answer.error_code,
+                error: response.error_code,
                 leader: leader_view(-1, -1, endpoint),
                 high_watermark: Offset::NONE,
                 log_start_offset: Offset::NONE,
@@ -87,7 +87,7 @@ impl Rpc for FetchRequest {
         };
         let (diverging, snapshot) = (&part.diverging_epoch, &part.snapshot_id);
         Some(Response::Fetch(FetchResponse {
-            error: if answer.error_code.is_ok() { part.error_code } else { answer.error_code },
+            error: if response.error_code.is_ok() { part.error_code } else { response.error_code },
             leader: leader_view(part.current_leader.leader_id, part.current_leader.leader_epoch, endpoint),
             high_watermark: Offset(part.high_watermark),
             log_start_offset: Offset(part.log_start_offset),

@@ -14,7 +14,7 @@ use types::{LeaderEpoch, NodeId, Text, Uuid};
 pub(crate) const METADATA_TOPIC: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 pub(crate) const METADATA_NAME: Text = Text::from_static(metadata::names::CLUSTER_METADATA);
 
-/// A request that names the cluster which it is for.
+/// A request that carries a cluster id.
 pub(crate) trait InCluster {
     fn cluster_id(&self) -> Option<Text>;
 }
@@ -32,7 +32,7 @@ macro_rules! in_cluster {
 in_cluster!(VoteRequest BeginQuorumEpochRequest EndQuorumEpochRequest FetchRequest FetchSnapshotRequest);
 in_cluster!(AddRaftVoterRequest RemoveRaftVoterRequest UpdateRaftVoterRequest);
 
-/// A request of the wire that is a call to the quorum.
+/// A wire request that is a call to the quorum.
 pub(crate) trait Rpc: wire::Call + InCluster {
     /// The preferred version.
     const VERSION: i16;
@@ -40,12 +40,12 @@ pub(crate) trait Rpc: wire::Call + InCluster {
     fn is_pre_vote(&self) -> bool {
         false
     }
-    /// The call; none where the request does not name the metadata log.
+    /// `None` if the request does not name the metadata log.
     fn call(&self) -> Option<Call>;
-    /// The wire's form of the quorum's answer.
-    fn answer(&self, response: Response) -> Self::Response;
-    /// The quorum's form of another node's answer.
-    fn read(answer: Self::Response) -> Option<Response>;
+    /// Converts the quorum's response to the wire message.
+    fn to_wire(&self, response: Response) -> Self::Response;
+    /// Converts another node's wire response for the quorum.
+    fn read(response: Self::Response) -> Option<Response>;
 }
 
 fn leader_view(id: i32, epoch: i32, endpoint: Option<(Text, u16)>) -> LeaderView {
@@ -56,7 +56,7 @@ fn leader_view(id: i32, epoch: i32, endpoint: Option<(Text, u16)>) -> LeaderView
     }
 }
 
-/// Where the leader is reached, as an answer of the wire says it.
+/// The leader's endpoint in a wire response.
 macro_rules! node_endpoints {
     ($leader:expr, $node:ident) => {{
         let (leader, endpoint) = (&$leader, $leader.endpoint.as_ref());

@@ -3,7 +3,7 @@
 use super::{METADATA_NAME, Rpc, leader_id, leader_view, node_endpoints};
 use quorum::{Call, FetchSnapshot, FetchSnapshotResponse, ReplicaKey, Response, SnapshotId};
 use types::{ErrorCode, LeaderEpoch, NodeId, Offset, Text};
-use wire::{FetchSnapshotRequest, FetchSnapshotResponse as Answer, Records};
+use wire::{FetchSnapshotRequest, FetchSnapshotResponse as WireResponse, Records};
 use wire::{fetch_snapshot_request, fetch_snapshot_response};
 
 pub(crate) fn snapshot_request(cluster_id: Option<Text>, fetch: &FetchSnapshot) -> FetchSnapshotRequest {
@@ -46,10 +46,10 @@ impl Rpc for FetchSnapshotRequest {
         }))
     }
 
-    fn answer(&self, response: Response) -> Answer {
+    fn to_wire(&self, response: Response) -> WireResponse {
         use fetch_snapshot_response::{LeaderIdAndEpoch, NodeEndpoint, PartitionSnapshot, TopicSnapshot};
         let Response::FetchSnapshot(given) = response else {
-            return Answer { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..Default::default() };
+            return WireResponse { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..Default::default() };
         };
         let node_endpoints = node_endpoints!(given.leader, NodeEndpoint);
         let partition = PartitionSnapshot {
@@ -71,14 +71,14 @@ impl Rpc for FetchSnapshotRequest {
             ..Default::default()
         };
         let topic = TopicSnapshot { name: METADATA_NAME, partitions: vec![partition], ..Default::default() };
-        Answer { topics: vec![topic], node_endpoints, ..Default::default() }
+        WireResponse { topics: vec![topic], node_endpoints, ..Default::default() }
     }
 
-    fn read(answer: Answer) -> Option<Response> {
-        let endpoint = answer.node_endpoints.first().map(|node| (node.host.clone(), node.port));
-        let part = answer.topics.into_iter().flat_map(|topic| topic.partitions).next()?;
+    fn read(response: WireResponse) -> Option<Response> {
+        let endpoint = response.node_endpoints.first().map(|node| (node.host.clone(), node.port));
+        let part = response.topics.into_iter().flat_map(|topic| topic.partitions).next()?;
         Some(Response::FetchSnapshot(FetchSnapshotResponse {
-            error: if answer.error_code.is_ok() { part.error_code } else { answer.error_code },
+            error: if response.error_code.is_ok() { part.error_code } else { response.error_code },
             leader: leader_view(part.current_leader.leader_id, part.current_leader.leader_epoch, endpoint),
             snapshot: SnapshotId {
                 end_offset: Offset(part.snapshot_id.end_offset),

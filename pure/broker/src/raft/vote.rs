@@ -5,7 +5,7 @@ use quorum::{Call, ReplicaKey, Response, Vote, VoteResponse};
 use types::{ErrorCode, LeaderEpoch, NodeId, Offset, Text};
 use wire::vote_request::{PartitionData, TopicData};
 use wire::vote_response::{self, NodeEndpoint};
-use wire::{VoteRequest, VoteResponse as Answer};
+use wire::{VoteRequest, VoteResponse as WireResponse};
 
 pub(crate) fn vote_request(cluster_id: Option<Text>, vote: &Vote) -> VoteRequest {
     let partition = PartitionData {
@@ -46,9 +46,9 @@ impl Rpc for VoteRequest {
         }))
     }
 
-    fn answer(&self, response: Response) -> Answer {
+    fn to_wire(&self, response: Response) -> WireResponse {
         let Response::Vote(VoteResponse { error, leader, granted }) = response else {
-            return Answer { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..Default::default() };
+            return WireResponse { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..Default::default() };
         };
         let partition = vote_response::PartitionData {
             partition_index: 0,
@@ -62,16 +62,16 @@ impl Rpc for VoteRequest {
             vote_response::TopicData { topic_name: METADATA_NAME, partitions: vec![partition], ..Default::default() };
         let node_endpoints = node_endpoints!(leader, NodeEndpoint);
         let error_code = if error == ErrorCode::INCONSISTENT_CLUSTER_ID { error } else { ErrorCode::NONE };
-        Answer { error_code, topics: vec![topic], node_endpoints, ..Default::default() }
+        WireResponse { error_code, topics: vec![topic], node_endpoints, ..Default::default() }
     }
 
-    fn read(answer: Answer) -> Option<Response> {
-        if !answer.error_code.is_ok() {
+    fn read(response: WireResponse) -> Option<Response> {
+        if !response.error_code.is_ok() {
             let leader = leader_view(-1, -1, None);
-            return Some(Response::Vote(VoteResponse { error: answer.error_code, leader, granted: false }));
+            return Some(Response::Vote(VoteResponse { error: response.error_code, leader, granted: false }));
         }
-        let part = answer.topics.first()?.partitions.first()?;
-        let endpoint = answer.node_endpoints.first().map(|node| (node.host.clone(), node.port));
+        let part = response.topics.first()?.partitions.first()?;
+        let endpoint = response.node_endpoints.first().map(|node| (node.host.clone(), node.port));
         Some(Response::Vote(VoteResponse {
             error: part.error_code,
             leader: leader_view(part.leader_id, part.leader_epoch, endpoint),

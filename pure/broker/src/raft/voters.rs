@@ -1,4 +1,4 @@
-//! AddRaftVoter 0 and 1, RemoveRaftVoter 0, UpdateRaftVoter 0 (KIP-853): who is a voter of the metadata quorum.
+//! AddRaftVoter 0 and 1, RemoveRaftVoter 0, UpdateRaftVoter 0 (KIP-853): changes to the metadata quorum's voter set.
 
 use super::{Rpc, leader_id, leader_view};
 use quorum::{AddVoter, Call, ChangeResponse, Endpoint, RemoveVoter, ReplicaKey, Response, UpdateVoter};
@@ -33,7 +33,7 @@ pub(crate) fn update_request(
     }
 }
 
-/// Where a voter listens. One that names no place gets an empty one, which the quorum refuses in words.
+/// A voter's endpoint. Without a listener it is empty, which the quorum rejects with an error message.
 fn endpoint(listener: Option<(&Text, u16)>) -> Endpoint {
     let (host, port) = listener.map(|(host, port)| (host.detached(), port)).unwrap_or_default();
     Endpoint { host, port }
@@ -70,13 +70,13 @@ impl Rpc for AddRaftVoterRequest {
         }))
     }
 
-    fn answer(&self, response: Response) -> AddRaftVoterResponse {
+    fn to_wire(&self, response: Response) -> AddRaftVoterResponse {
         let (error_code, error_message) = change(response);
         AddRaftVoterResponse { error_code, error_message, ..Default::default() }
     }
 
-    fn read(answer: AddRaftVoterResponse) -> Option<Response> {
-        Some(Response::AddVoter(changed(answer.error_code, answer.error_message)))
+    fn read(response: AddRaftVoterResponse) -> Option<Response> {
+        Some(Response::AddVoter(changed(response.error_code, response.error_message)))
     }
 }
 
@@ -88,13 +88,13 @@ impl Rpc for RemoveRaftVoterRequest {
         Some(Call::RemoveVoter(RemoveVoter { voter }))
     }
 
-    fn answer(&self, response: Response) -> RemoveRaftVoterResponse {
+    fn to_wire(&self, response: Response) -> RemoveRaftVoterResponse {
         let (error_code, error_message) = change(response);
         RemoveRaftVoterResponse { error_code, error_message, ..Default::default() }
     }
 
-    fn read(answer: RemoveRaftVoterResponse) -> Option<Response> {
-        Some(Response::RemoveVoter(changed(answer.error_code, answer.error_message)))
+    fn read(response: RemoveRaftVoterResponse) -> Option<Response> {
+        Some(Response::RemoveVoter(changed(response.error_code, response.error_message)))
     }
 }
 
@@ -109,7 +109,7 @@ impl Rpc for UpdateRaftVoterRequest {
         }))
     }
 
-    fn answer(&self, response: Response) -> UpdateRaftVoterResponse {
+    fn to_wire(&self, response: Response) -> UpdateRaftVoterResponse {
         let Response::UpdateVoter(ChangeResponse { error, leader, .. }) = response else {
             return UpdateRaftVoterResponse { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..Default::default() };
         };
@@ -127,11 +127,11 @@ impl Rpc for UpdateRaftVoterRequest {
         }
     }
 
-    fn read(answer: UpdateRaftVoterResponse) -> Option<Response> {
-        let leader = &answer.current_leader;
+    fn read(response: UpdateRaftVoterResponse) -> Option<Response> {
+        let leader = &response.current_leader;
         let endpoint = u16::try_from(leader.port).ok().map(|port| (leader.host.clone(), port));
         Some(Response::UpdateVoter(ChangeResponse {
-            error: answer.error_code,
+            error: response.error_code,
             message: String::new(),
             leader: leader_view(leader.leader_id, leader.leader_epoch, endpoint),
         }))

@@ -247,7 +247,7 @@ impl Connections {
     }
 
     /// Completes a request. Its response is sent as soon as all earlier ones have been.
-    pub fn answer(&mut self, context: &mut Context, slot: SlotId, frame: Option<Frame>) {
+    pub fn respond(&mut self, context: &mut Context, slot: SlotId, frame: Option<Frame>) {
         let connection = slot.connection;
         let Some(session) = self.sessions.get_mut(&connection) else {
             return;

@@ -59,7 +59,7 @@ pub(crate) struct Envelope {
 pub(crate) enum Refused {
     Close(String),
     /// The response is sent without decoding the request.
-    Answer {
+    Respond {
         key: ApiKey,
         frame: Bytes,
     },

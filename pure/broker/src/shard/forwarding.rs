@@ -75,7 +75,7 @@ impl Shard {
                     None => Ok(with_length(&data)),
                 };
                 match frame {
-                    Ok(frame) => self.answer(forwarding.slot, Some(Frame::of(frame))),
+                    Ok(frame) => self.respond(forwarding.slot, Some(Frame::of(frame))),
                     Err(error) => self.drop_client(
                         forwarding.slot,
                         format!("malformed response from the active controller: {error}"),

@@ -98,9 +98,9 @@ impl Shard {
         let (request, reader) = match (self.api.open)(slot, frame.clone()) {
             Ok(opened) => opened,
             Err(Refused::Close(reason)) => return self.drop_connection(slot.connection, Some(reason)),
-            Err(Refused::Answer { key, frame }) => {
+            Err(Refused::Respond { key, frame }) => {
                 self.connections.start(slot, key, times, None);
-                return self.answer(slot, Some(Frame::of(frame)));
+                return self.respond(slot, Some(Frame::of(frame)));
             }
         };
         let (key, version) = (request.key, request.version);
@@ -130,9 +130,9 @@ impl Shard {
         }
     }
 
-    pub(crate) fn answer(&mut self, slot: SlotId, frame: Option<Frame>) {
+    pub(crate) fn respond(&mut self, slot: SlotId, frame: Option<Frame>) {
         self.throttler().mute_for_response(slot, frame.as_ref());
-        self.connections.answer(&mut self.context, slot, frame);
+        self.connections.respond(&mut self.context, slot, frame);
     }
 
     pub(crate) fn drop_if_outdated(&mut self, connection: ConnId) {
@@ -168,10 +168,10 @@ impl Shard {
     pub(crate) fn run(&mut self, slot: SlotId, mut step: Step) {
         loop {
             match step {
-                Step::Reply(frame) => return self.answer(slot, Some(frame)),
-                Step::Silent => return self.answer(slot, None),
+                Step::Reply(frame) => return self.respond(slot, Some(frame)),
+                Step::Silent => return self.respond(slot, None),
                 Step::Last(frame, reason) => {
-                    self.answer(slot, Some(frame));
+                    self.respond(slot, Some(frame));
                     return self.drop_connection(slot.connection, Some(reason));
                 }
                 Step::Close(reason) => return self.drop_connection(slot.connection, Some(reason)),
