@@ -3,9 +3,9 @@
 use crate::table::printable;
 use std::collections::BTreeMap;
 use std::path::Path;
-use vltava_client::{Offset, PartitionIndex, Spot, Text};
+use vltava_client::{Offset, PartitionIndex, Text, TopicPartition};
 
-pub type Offsets = Vec<(Spot, Offset)>;
+pub type Offsets = Vec<(TopicPartition, Offset)>;
 
 /// A group id as a CSV field.
 pub fn quoted(group: &str) -> String {
@@ -47,7 +47,7 @@ fn fields(line: &str) -> impl Iterator<Item = String> {
     })
 }
 
-fn parse_line(line: &str, only_group: Option<&str>) -> Result<(String, (Spot, Offset)), &'static str> {
+fn parse_line(line: &str, only_group: Option<&str>) -> Result<(String, (TopicPartition, Offset)), &'static str> {
     let mut fields = fields(line);
     let (Some(offset), Some(partition), Some(topic)) = (fields.next(), fields.next(), fields.next()) else {
         return Err("too few fields");

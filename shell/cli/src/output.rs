@@ -6,7 +6,8 @@ use indicatif::HumanCount;
 pub use operations::text::{name, some};
 use std::io::Write;
 
-/// Writes text to standard output, with control characters escaped. The reader may stop early, as `head` does: that is an end, not a failure.
+/// Writes text to standard output, with control characters escaped. A reader that exits early, as `head` does, is not a
+/// failure.
 pub fn write_out(text: impl AsRef<[u8]>) -> Result<(), CliError> {
     match write_through(printable_lines(&String::from_utf8_lossy(text.as_ref())).as_bytes()) {
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => std::process::exit(0),
@@ -42,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shell_reads_the_same_words() {
+    fn arguments_are_quoted_for_the_shell() {
         let words = ["/usr/bin/vltava", "produce", "my rivers", "-K", "it's"].map(ToOwned::to_owned);
         assert_eq!(
             shell_words(&words, &["--from-line", "5"]),

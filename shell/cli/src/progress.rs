@@ -30,12 +30,12 @@ impl Progress for Bar {
     }
 }
 
-/// A rate that people can read at a glance: `633 k/s`.
+/// Formats a rate, such as `633 k/s`.
 fn rate(per_second: f64) -> String {
     let units = [(1e9, " G"), (1e6, " M"), (1e3, " k"), (1.0, "")];
     let (unit, name) = units.into_iter().find(|(unit, _)| per_second >= *unit).unwrap_or((1.0, ""));
     let shown = per_second / unit;
-    // Three digits say enough.
+    // Three digits are enough.
     if shown < 10.0 && !name.is_empty() { format!("{shown:.1}{name}/s") } else { format!("{shown:.0}{name}/s") }
 }
 
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rates_are_for_people() {
+    fn rates_are_formatted_with_units() {
         let rates = [(633_123.4, "633 k/s"), (9_500.0, "9.5 k/s"), (12.4, "12/s"), (0.0, "0/s"), (2.5e6, "2.5 M/s")];
         for (per_second, text) in rates {
             assert_eq!(rate(per_second), text);

@@ -4,13 +4,13 @@ use crate::error::CliError;
 use crate::session::Session;
 use jiff::{SignedDuration, Span, Timestamp as Moment, civil::DateTime, tz::TimeZone};
 use std::str::FromStr;
-use vltava_client::{PartitionIndex, Spot, Timestamp, Topic};
+use vltava_client::{PartitionIndex, Timestamp, Topic, TopicPartition};
 
 /// A topic, or some of its partitions: `rivers`, `rivers:0,4-6`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionSelector {
     pub topic: String,
-    /// All where there are none.
+    /// Inclusive ranges. Empty selects all partitions.
     pub partitions: Vec<(i32, i32)>,
 }
 
@@ -37,29 +37,29 @@ impl FromStr for PartitionSelector {
 }
 
 impl PartitionSelector {
-    /// The partitions, all of which are there.
-    pub async fn spots(&self, session: &Session) -> Result<Vec<Spot>, CliError> {
+    /// The selected partitions. Fails if one does not exist.
+    pub async fn spots(&self, session: &Session) -> Result<Vec<TopicPartition>, CliError> {
         self.within(&session.topic(&self.topic).await?)
     }
 
-    pub fn within(&self, topic: &Topic) -> Result<Vec<Spot>, CliError> {
+    pub fn within(&self, topic: &Topic) -> Result<Vec<TopicPartition>, CliError> {
         let (name, last) = (&topic.name, topic.partitions.len().saturating_sub(1));
-        let is_there = |number: i32| topic.partition(PartitionIndex(number)).is_some();
-        if let Some(none) = self.partitions.iter().flat_map(|(from, to)| [*from, *to]).find(|number| !is_there(*number))
+        let exists = |number: i32| topic.partition(PartitionIndex(number)).is_some();
+        if let Some(absent) = self.partitions.iter().flat_map(|(from, to)| [*from, *to]).find(|number| !exists(*number))
         {
             return Err(CliError::missing(format!(
-                "topic `{name}` has no partition {none}: valid partitions are 0 to {last}"
+                "topic `{name}` has no partition {absent}: valid partitions are 0 to {last}"
             )));
         }
-        let is_asked = |number| self.partitions.iter().any(|(first, last)| (*first..=*last).contains(&number));
+        let is_selected = |number| self.partitions.iter().any(|(first, last)| (*first..=*last).contains(&number));
         let known = topic.partitions.iter().map(|known| known.index);
-        let asked = known.filter(|index| self.partitions.is_empty() || is_asked(index.0));
-        Ok(asked.map(|index| (name.clone(), index)).collect())
+        let selected = known.filter(|index| self.partitions.is_empty() || is_selected(index.0));
+        Ok(selected.map(|index| (name.clone(), index)).collect())
     }
 }
 
-/// The partitions of several scopes.
-pub async fn spots(session: &Session, scopes: &[PartitionSelector]) -> Result<Vec<Spot>, CliError> {
+/// The partitions of several selectors.
+pub async fn spots(session: &Session, scopes: &[PartitionSelector]) -> Result<Vec<TopicPartition>, CliError> {
     let mut all = Vec::new();
     for scope in scopes {
         all.extend(scope.spots(session).await?);
@@ -67,8 +67,8 @@ pub async fn spots(session: &Session, scopes: &[PartitionSelector]) -> Result<Ve
     Ok(all)
 }
 
-/// Reads a moment: milliseconds since 1970, `2026-11-26`, `2026-11-26T10:00:00.000`, with a zone or in UTC, or how long
-/// ago, `-90m`.
+/// Parses a timestamp: epoch milliseconds, `2026-11-26`, `2026-11-26T10:00:00.000` (UTC unless it has a zone), or a
+/// time ago such as `-90m`.
 pub fn moment(text: &str) -> Result<Timestamp, String> {
     let ms = text.parse().ok().filter(|ms: &i64| *ms >= 0);
     let ago = || Some(Moment::now().as_millisecond() - span(text.strip_prefix('-')?).ok()?);
@@ -81,7 +81,7 @@ pub fn moment(text: &str) -> Result<Timestamp, String> {
     })
 }
 
-/// Reads a span of time in milliseconds: `90m`, `1h 30m`, `P1DT2H`.
+/// Parses a duration such as `90m`, `1h 30m` or `P1DT2H`, to milliseconds.
 pub fn span(text: &str) -> Result<i64, String> {
     let span: Span = text.parse().map_err(|_| "expected a duration such as 90m, 1h30m, 7d or PT90M")?;
     let relative = jiff::SpanRelativeTo::days_are_24_hours();
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn partitions_are_read() {
+    fn parses_partition_selectors() {
         let scope = |topic: &str, partitions: &[(i32, i32)]| {
             Ok(PartitionSelector { topic: topic.to_owned(), partitions: partitions.to_vec() })
         };
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_and_spans_are_read() {
+    fn parses_timestamps_and_durations() {
         for (text, ms) in [
             ("1500", 1500),
             ("1970-01-02", 86_400_000),

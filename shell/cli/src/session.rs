@@ -81,7 +81,7 @@ impl Connection {
         self.run_as(ADMIN, command)
     }
 
-    /// As `run`, for a command that is this kind of client as well and takes its options.
+    /// As `run`, for a command that also acts as these client types and accepts their properties.
     pub fn run_as(
         self,
         clients: u8,
@@ -139,7 +139,7 @@ impl Connection {
         self.config("vltava-cli", self.timeout.unwrap_or(REQUEST_TIMEOUT_SECONDS) * 1000, options)
     }
 
-    /// How to connect as these options say, with a client's name and patience where they are silent.
+    /// The admin configuration for these options, with `client_id` and `timeout_ms` as defaults.
     pub fn config(
         &self,
         client_id: &str,
@@ -147,11 +147,11 @@ impl Connection {
         options: Vec<(String, String)>,
     ) -> Result<AdminConfig, Error> {
         let bootstrap = vltava_client::addresses(&self.bootstrap)?;
-        let (patience, setup) = (timeout_ms.to_string(), timeout_ms.min(10_000).to_string());
+        let (timeout, setup) = (timeout_ms.to_string(), timeout_ms.min(10_000).to_string());
         let defaults = [
             ("client.id", client_id),
-            ("request.timeout.ms", &patience),
-            ("default.api.timeout.ms", &patience),
+            ("request.timeout.ms", &timeout),
+            ("default.api.timeout.ms", &timeout),
             ("socket.connection.setup.timeout.ms", &setup),
         ];
         let defaults = defaults.map(|(name, value)| (name.to_owned(), value.to_owned()));
@@ -165,7 +165,7 @@ impl Connection {
         self.options.iter().any(|(known, _)| known == name)
     }
 
-    /// Those of the given options that one kind of client takes.
+    /// The given properties that apply to these client types.
     pub fn of(&self, clients: u8) -> Vec<(&str, &str)> {
         let names: Vec<&str> = definitions(clients).map(|known| known.name).collect();
         let options = self.options.iter().map(|(name, value)| (name.as_str(), value.as_str()));
@@ -213,7 +213,7 @@ impl std::ops::Deref for Session {
 }
 
 impl Session {
-    /// Why no answer came: brokers that cannot be reached, or no controller.
+    /// Adds the likely cause to a timeout: unreachable brokers, or no active controller.
     async fn diagnosed(&self, problem: CliError) -> CliError {
         let Ok(overview) = self.with_short_timeout(self.client.overview()).await else { return problem };
         let dialed = overview.brokers.iter().map(|broker| async {
@@ -221,7 +221,7 @@ impl Session {
             tokio::time::timeout(SHORT_TIMEOUT, TcpStream::connect(address)).await.is_ok_and(|dialed| dialed.is_ok())
         });
         let dialed = all(dialed).await;
-        let unresponsive = overview.brokers.iter().zip(dialed).filter(|(_, answers)| !answers);
+        let unresponsive = overview.brokers.iter().zip(dialed).filter(|(_, is_reachable)| !is_reachable);
         let unresponsive: Vec<String> =
             unresponsive.map(|(known, _)| format!("broker {} at {}:{}", known.node, known.host, known.port)).collect();
         let mut causes = Vec::new();
@@ -233,20 +233,20 @@ impl Session {
             ));
         }
         let quorum = self.with_short_timeout(self.client.quorum()).await;
-        let is_without = match quorum {
+        let lacks_controller = match quorum {
             Ok(quorum) => quorum.leader.is_none(),
             Err(error) => matches!(error, Error::TimedOut { .. }),
         };
-        if is_without {
+        if lacks_controller {
             let text = "the cluster has no active controller: a majority of the voters (or ZooKeeper, if used) must be \
              running";
             causes.push(text.to_owned());
         }
-        let told = [problem.message].into_iter().chain(causes).collect::<Vec<_>>().join("; ");
-        CliError { message: told, ..problem }
+        let combined = [problem.message].into_iter().chain(causes).collect::<Vec<_>>().join("; ");
+        CliError { message: combined, ..problem }
     }
 
-    /// A topic that is there, or the one that may have been meant.
+    /// Describes a topic. The error for a missing one suggests a similar name.
     pub async fn topic(&self, name: &str) -> Result<Topic, CliError> {
         let failed = match self.client.topic(name).await {
             Ok(topic) => return Ok(topic),
@@ -257,7 +257,7 @@ impl Session {
         }
         let overview = self.client.overview().await.map_err(self.context("listing topics"))?;
         let hint = match nearest(name, overview.topics.iter().map(|topic| topic.name.as_str())) {
-            Some(meant) => format!("did you mean `{meant}`?"),
+            Some(suggestion) => format!("did you mean `{suggestion}`?"),
             None if operations::names::is_internal(name) => {
                 "it is created on first use; see `vltava topic list --internal`".to_owned()
             }
@@ -266,13 +266,13 @@ impl Session {
         Err(CliError::missing(format!("topic `{name}` does not exist: {hint}")))
     }
 
-    /// Prints one JSON value, or what people read.
+    /// Prints the JSON value with `--json`, and otherwise the text.
     pub fn print(&self, json: impl FnOnce() -> Value, text: impl FnOnce() -> String) -> Result<(), CliError> {
         let text = if self.connection.json { format!("{}\n", json()) } else { text() };
         write_out(text)
     }
 
-    /// Prints a table, or what stands for one without rows.
+    /// Prints a table, or the message `empty` if it has no rows.
     pub fn show(&self, table: &Table, empty: &str) -> Result<(), CliError> {
         self.print(|| table.json(), || if table.is_empty() { format!("{empty}\n") } else { table.to_string() })
     }
@@ -300,7 +300,7 @@ impl Session {
     }
 }
 
-/// Reads `KEY=VALUE`.
+/// Parses `KEY=VALUE`.
 pub fn pair(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
     if name.is_empty() { Err("expected KEY=VALUE".to_owned()) } else { Ok((name.to_owned(), value.to_owned())) }

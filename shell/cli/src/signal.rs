@@ -2,7 +2,7 @@
 
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Waits for SIGINT or SIGTERM, which from this call on do not end the process by themselves.
+/// Waits for SIGINT or SIGTERM. From this call on, those signals no longer terminate the process.
 pub fn stopped() -> impl Future<Output = ()> {
     let signals = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
     async {
@@ -10,7 +10,7 @@ pub fn stopped() -> impl Future<Output = ()> {
             (Ok(mut interrupt), Ok(mut terminate)) => {
                 tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
             }
-            // Without handlers the signals end the process by themselves.
+            // If the handlers cannot be installed, the signals still terminate the process.
             _ => std::future::pending().await,
         }
     }

@@ -5,16 +5,16 @@ use serde_json::{Map, Value};
 use std::fmt;
 use std::ops::Range;
 
-/// How far the columns stand in that did not fit into the first line of a row.
+/// The indentation of columns that wrap onto another line of their row.
 const FOLD: usize = 4;
-/// No terminal is taken to be narrower.
+/// The minimum terminal width that is assumed.
 const LINE_MIN: usize = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Text,
     Number,
-    /// A number that people read as a size.
+    /// A number that text output formats as a size.
     Bytes,
     OnlyJson,
     OnlyText,
@@ -27,9 +27,8 @@ pub struct Table {
 }
 
 impl Table {
-    /// Columns, with `, ` between them. A column is the name in JSON, and `=TITLE` where people read another. It begins
-    /// with `>` where it is one of numbers, `#` where those are bytes, `-` where it is only for programs, and `+` where it
-    /// is only for people.
+    /// `columns` is separated by `, `. Each column is its JSON name, followed by `=TITLE` if its heading differs. The
+    /// prefix `>` marks a number, `#` a size in bytes, `-` a JSON-only column and `+` a text-only column.
     pub fn new(columns: &str) -> Table {
         let column = |column: &str| {
             let kinds = [('>', Kind::Number), ('#', Kind::Bytes), ('-', Kind::OnlyJson), ('+', Kind::OnlyText)];
@@ -61,8 +60,8 @@ impl Table {
         self.rows.iter().map(object).map(Value::Object).collect()
     }
 
-    /// Lines of no more than so many letters. Nothing is cut: columns that do not fit stand in a further line of their row,
-    /// and a text that is longer than a line goes on in the next.
+    /// Renders lines of at most `line_max` characters without truncating: columns that do not fit move to another line
+    /// of their row, and a cell that is longer than a line wraps.
     fn fit(&self, line_max: Option<usize>) -> String {
         let seen = || self.columns.iter().enumerate().filter(|(_, (kind, ..))| *kind != Kind::OnlyJson);
         let line = |row: &Vec<Value>| seen().map(|(place, (kind, ..))| plain(*kind, &row[place])).collect();
@@ -94,7 +93,7 @@ impl Table {
     }
 }
 
-/// Which columns stand in each line of a row.
+/// The range of columns on each line of a row.
 fn folds(widths: &[usize], room: usize) -> Vec<Range<usize>> {
     let (mut folds, mut first, mut filled) = (Vec::new(), 0, 0);
     for (place, width) in widths.iter().enumerate() {
@@ -109,13 +108,13 @@ fn folds(widths: &[usize], room: usize) -> Vec<Range<usize>> {
     folds
 }
 
-/// A text in pieces that fit into a column.
+/// Splits a text into pieces of the column's width.
 fn pieces(text: &str, width: usize) -> Vec<String> {
     let letters: Vec<char> = text.chars().collect();
     letters.chunks(width.max(1)).map(|piece| piece.iter().collect()).collect()
 }
 
-/// A cell for people: what is not there is a dash.
+/// Formats a cell as text, with a dash for a missing value.
 fn plain(kind: Kind, cell: &Value) -> String {
     match cell {
         Value::Number(bytes) if kind == Kind::Bytes => size(bytes.as_u64().unwrap_or(0)),
@@ -154,7 +153,7 @@ mod tests {
         assert_eq!([size(1023), size(1024), size(1 << 30)], ["1023 B", "1.0 KiB", "1.0 GiB"]);
     }
     #[test]
-    fn nothing_is_cut_where_a_terminal_is_narrow() {
+    fn narrow_terminal_wraps_instead_of_truncating() {
         let mut table = Table::new("topic, >partitions, address, host");
         for name in ["orders.of.the.northern.warehouse.v1", "orders.of.the.northern.warehouse.v2"] {
             table.row(json!([name, 12, "kafka-1.example.com:9092", "a"]));

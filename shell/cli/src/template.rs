@@ -1,9 +1,9 @@
 //! Parses and applies the output templates of `consume --format`.
 
 use std::io::Write;
-use vltava_client::{Bytes, ConsumedRecord, Spot};
+use vltava_client::{Bytes, ConsumedRecord, TopicPartition};
 
-/// What a template may hold.
+/// The valid placeholders, for error messages.
 const HELP: &str = "%k %v %K %S %h %H %t %p %o %T %% or \\n \\r \\t \\0 \\xHH \\\\; see `vltava consume --help`";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,7 +13,7 @@ enum Part {
     Value,
     KeySize,
     ValueSize,
-    /// Four bytes, the most significant first, as kcat prints them.
+    /// A big-endian 32-bit integer, as kcat prints it.
     ValueSizeBinary,
     Headers,
     /// As kafka-console-consumer prints them.
@@ -83,7 +83,7 @@ impl Template {
         Ok(Template { parts, null: Vec::new() })
     }
 
-    /// Ends each record with this, unless the template does so itself.
+    /// Ends each record with `end`, unless the template already does.
     pub fn ended(mut self, end: &[u8]) -> Template {
         if !matches!(self.parts.last(), Some(Part::Text(text)) if text.ends_with(end)) {
             self.parts.push(Part::Text(end.to_vec()));
@@ -100,14 +100,14 @@ impl Template {
         self.parts.contains(&Part::DeliveryCount)
     }
 
-    pub fn print(&self, partition: &Spot, record: &ConsumedRecord, out: &mut Vec<u8>) {
+    pub fn print(&self, partition: &TopicPartition, record: &ConsumedRecord, out: &mut Vec<u8>) {
         self.print_delivery(partition, record, 1, out);
     }
 
     /// Prints a record of a share group.
     pub fn print_delivery(
         &self,
-        (topic, partition): &Spot,
+        (topic, partition): &TopicPartition,
         record: &ConsumedRecord,
         delivery_count: u16,
         out: &mut Vec<u8>,
@@ -163,7 +163,7 @@ pub mod tests {
     }
 
     #[test]
-    fn templates_are_filled_in() {
+    fn placeholders_are_expanded() {
         assert_eq!(print("%t/%p@%o %T [%k]\\t%v %h 100%%"), Ok("t/1@7 9 []\tLabe a=b,c 100%\n".to_owned()));
         assert_eq!(print("%K %S %s\\x21\\n"), Ok("-1 4 Labe!\n".to_owned()));
         assert_eq!(print(""), Ok("\n".to_owned()));

@@ -30,7 +30,7 @@ enum Names {
     Groups,
 }
 
-/// Completes names where one is wanted, and else what the generated function does.
+/// Adds topic and group names to what the generated function completes.
 const BASH: &str = r#"
 _vltava_or_names() {
     local kind word="${COMP_WORDS[COMP_CWORD]}" before=" ${COMP_WORDS[*]:1:COMP_CWORD-1} "
@@ -58,7 +58,7 @@ complete -c vltava -n "__fish_seen_subcommand_from group" -f -a "(vltava complet
 impl Completion {
     pub fn run(self, command: &mut clap::Command) -> Result<(), CliError> {
         if let Some(kind) = self.names {
-            // Who completes a word wants no words about why there are none.
+            // Completion must not print errors.
             let bootstrap = std::env::var("VLTAVA_BOOTSTRAP").unwrap_or_default();
             let quick = Connection { bootstrap, timeout: Some(1), ..Connection::default() };
             return quick.run(async |session| names(session, kind).await).or(Ok(()));
@@ -83,7 +83,7 @@ fn with_names(shell: Shell, script: String) -> String {
             let topics = ("topic|topics|TOPIC|scopes", "_vltava_topics");
             let groups = ("group|groups|GROUP", "_vltava_groups");
             let script = [topics, groups].into_iter().fold(script, wanted);
-            // The first line tells zsh what the script is for.
+            // The first line, `#compdef`, must stay first.
             script.replacen('\n', &format!("\n{ZSH}"), 1)
         }
         _ => script,
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn zsh_asks_for_names() {
+    fn zsh_script_completes_topic_and_group_names() {
         let script = with_names(Shell::Zsh, "#compdef vltava\n'*::topics:_default' \\\n':group:_default'\n".to_owned());
         assert!(script.starts_with("#compdef vltava\n\n_vltava_topics()"), "{script}");
         assert!(script.ends_with("'*::topics:_vltava_topics' \\\n':group:_vltava_groups'\n"), "{script}");

@@ -97,7 +97,7 @@ struct Delete {
 }
 
 impl Entity {
-    /// What is meant, where that is there.
+    /// The selected resource. Fails if the topic or broker does not exist.
     async fn resource(&self, session: &Session) -> Result<Resource, CliError> {
         let text = |name: &String| Text::from(name.as_str());
         if let Some(name) = &self.topic {
@@ -127,7 +127,7 @@ impl Entity {
     }
 }
 
-/// What kind of thing has settings, and its name.
+/// The type and the name of a resource.
 pub fn words(resource: &Resource) -> (&'static str, &str) {
     match resource {
         Resource::Topic(name) => ("topic", name),
@@ -139,7 +139,7 @@ pub fn words(resource: &Resource) -> (&'static str, &str) {
     }
 }
 
-/// Where a value comes from: in words for people, and in Kafka's own.
+/// The source of a value: a label for display, and Kafka's name.
 pub fn sources(source: ConfigSource) -> (&'static str, &'static str) {
     match source {
         ConfigSource::Topic => ("topic", "DYNAMIC_TOPIC_CONFIG"),
@@ -158,7 +158,7 @@ pub fn source(source: ConfigSource) -> &'static str {
     sources(source).0
 }
 
-/// A value for people.
+/// A value for display, hidden if it is sensitive.
 pub fn shown(config: &Setting) -> &str {
     if config.sensitive { "(hidden)" } else { config.value.as_deref().unwrap_or("") }
 }
@@ -193,8 +193,8 @@ impl Describe {
         let (kind, name) = words(&resource);
         let known =
             session.request(format!("describing {kind} `{name}`"), session.client.configs(resource.clone())).await?;
-        if let Some(none) = self.names.iter().find(|name| !known.iter().any(|config| config.name == **name)) {
-            return Err(no_setting(kind, none, &known));
+        if let Some(unknown) = self.names.iter().find(|name| !known.iter().any(|config| config.name == **name)) {
+            return Err(no_setting(kind, unknown, &known));
         }
         let is_wanted = |config: &&Setting| match self.names.is_empty() {
             true => self.all || config.source != ConfigSource::Default,
@@ -246,7 +246,7 @@ async fn alter(
     session.report_change(mode, ["alter", "altered"], &format!("{kind} {name}"), json!({ "kind": kind, "name": name }))
 }
 
-/// Alters settings. One that is not there is no success, and one that does nothing is said to do so.
+/// Alters settings. Deleting an unknown setting is an error, and a setting without effect prints a note.
 pub async fn alter_settings(
     session: &Session,
     resource: &Resource,
@@ -256,7 +256,7 @@ pub async fn alter_settings(
     let (kind, name) = words(resource);
     let known =
         session.request(format!("describing {kind} `{name}`"), session.client.configs(resource.clone())).await?;
-    // What an older version had stored may be deleted though nobody knows it any more.
+    // A setting that an older version stored can be deleted as long as it is still described.
     for (deleted, _) in changes.iter().filter(|(_, change)| *change == ConfigChange::Delete) {
         if !known.is_empty() && !known.iter().any(|config| config.name == **deleted) {
             return Err(no_setting(kind, deleted, &known));
@@ -277,8 +277,8 @@ pub async fn alter_settings(
 }
 
 fn no_setting(kind: &str, name: &str, known: &[Setting]) -> CliError {
-    let meant = nearest(name, known.iter().map(|config| config.name.as_str()));
-    let hint =
-        meant.map_or("see `vltava config describe --all`".to_owned(), |meant| format!("did you mean `{meant}`?"));
+    let suggestion = nearest(name, known.iter().map(|config| config.name.as_str()));
+    let hint = suggestion
+        .map_or("see `vltava config describe --all`".to_owned(), |suggestion| format!("did you mean `{suggestion}`?"));
     CliError::missing(format!("unknown {kind} setting `{name}`: {hint}"))
 }

@@ -2,7 +2,7 @@
 
 /// Defines a command with subcommands, and dispatches to them. Offline subcommands do not connect to a broker.
 macro_rules! actions {
-    ($(#[$about:meta])* $command:ident { $($action:ident($asked:ty),)* } $(offline { $($offline:ident($local:ty),)* })?) => {
+    ($(#[$about:meta])* $command:ident { $($action:ident($arguments:ty),)* } $(offline { $($offline:ident($local:ty),)* })?) => {
         $(#[$about])*
         #[derive(Debug, Args)]
         pub struct $command {
@@ -14,17 +14,17 @@ macro_rules! actions {
 
         #[derive(Debug, clap::Subcommand)]
         enum Action {
-            $($action($asked),)*
+            $($action($arguments),)*
             $($($offline($local),)*)?
         }
 
         impl $command {
             pub fn run(self) -> Result<(), CliError> {
-                $($(if let Action::$offline(asked) = &self.action {
-                    return asked.run(self.connection.json);
+                $($(if let Action::$offline(arguments) = &self.action {
+                    return arguments.run(self.connection.json);
                 })*)?
                 self.connection.run(async |session| match &self.action {
-                    $(Action::$action(asked) => asked.run(session).await,)*
+                    $(Action::$action(arguments) => arguments.run(session).await,)*
                     $($(Action::$offline(_) => unreachable!("it ran without a connection"),)*)?
                 })
             }

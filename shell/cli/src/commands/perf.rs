@@ -9,13 +9,15 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
-use vltava_client::{Bytes, CONSUMER, Codec, Error, OffsetAt, PRODUCER, ProducerRecord, Sending, Spot, Text};
+use vltava_client::{
+    Bytes, CONSUMER, Codec, DeliveryFuture, Error, OffsetAt, PRODUCER, ProducerRecord, Text, TopicPartition,
+};
 
-/// Records whose delivery is open before sending waits.
-const OPEN_MAX: usize = 100_000;
-/// Records are cut from random letters of this length.
+/// The most unacknowledged records before sending waits.
+const IN_FLIGHT_MAX: usize = 100_000;
+/// The size of the random buffer that record values are sliced from.
 const LETTERS: usize = 1 << 20;
-const SAY_EVERY: Duration = Duration::from_secs(5);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Measure throughput and latency.
 #[derive(Debug, Args)]
@@ -76,7 +78,7 @@ struct Consume {
     hide_header: bool,
 }
 
-/// As kafka-consumer-perf-test has it.
+/// The CSV header of kafka-consumer-perf-test.
 const CSV_HEAD: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, \
     rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec\n";
 
@@ -87,8 +89,8 @@ impl Perf {
             Action::Consume(_) => CONSUMER,
         };
         self.connection.run_as(clients, async |session| match &self.action {
-            Action::Produce(asked) => asked.run(session).await,
-            Action::Consume(asked) => asked.run(session).await,
+            Action::Produce(action) => action.run(session).await,
+            Action::Consume(action) => action.run(session).await,
         })
     }
 }
@@ -98,7 +100,7 @@ impl Produce {
         session.topic(&self.topic).await?;
         let options = options(session, &self.topic, self.acks, self.compression).await?;
         let producer = session.client.producer(options);
-        let (sender, sent) = mpsc::channel(OPEN_MAX);
+        let (sender, sent) = mpsc::channel(IN_FLIGHT_MAX);
         let measuring = tokio::spawn(measure(sent, session.connection.json));
         let (letters, size) = (letters(), self.record_size as usize);
         let started = Instant::now();
@@ -119,7 +121,7 @@ impl Produce {
                     break;
                 }
             };
-            // Who measures has met a failure, and says so.
+            // The measuring task has failed, and returns the error below.
             if sender.send((sending, begun)).await.is_err() {
                 break;
             }
@@ -150,28 +152,28 @@ impl Produce {
     }
 }
 
-/// Waits for each delivery, in the order of sending, and says every few seconds how it goes.
-async fn measure(mut sent: mpsc::Receiver<(Sending, Instant)>, is_quiet: bool) -> Result<Latencies, Error> {
-    let (mut all, mut lately, mut since) = (Latencies::default(), Latencies::default(), Instant::now());
+/// Awaits each delivery in send order, and prints progress every few seconds.
+async fn measure(mut sent: mpsc::Receiver<(DeliveryFuture, Instant)>, is_quiet: bool) -> Result<Latencies, Error> {
+    let (mut all, mut window, mut since) = (Latencies::default(), Latencies::default(), Instant::now());
     while let Some((sending, begun)) = sent.recv().await {
         sending.await?;
         let taken = begun.elapsed();
         all.record(taken);
-        lately.record(taken);
-        if !is_quiet && since.elapsed() >= SAY_EVERY {
-            let rate = lately.count as f64 / since.elapsed().as_secs_f64();
-            let (average, max) = (lately.average_ms(), lately.max.as_millis());
+        window.record(taken);
+        if !is_quiet && since.elapsed() >= REPORT_INTERVAL {
+            let rate = window.count as f64 / since.elapsed().as_secs_f64();
+            let (average, max) = (window.average_ms(), window.max.as_millis());
             eprintln!(
                 "{} records sent, {rate:.1} records/sec, {average:.1} ms avg latency, {max} ms max latency.",
-                lately.count
+                window.count
             );
-            (lately, since) = (Latencies::default(), Instant::now());
+            (window, since) = (Latencies::default(), Instant::now());
         }
     }
     Ok(all)
 }
 
-/// Random, and the same every time.
+/// Pseudo-random letters from a fixed seed.
 fn letters() -> Bytes {
     let mut state = 1_u64;
     let mut next = || {
@@ -196,7 +198,7 @@ impl Rate {
         self.bytes as f64 / f64::from(1 << 20)
     }
 
-    /// With the time until the first record in the place of a rebalance.
+    /// The time to the first record stands in for the rebalance time.
     fn csv(&self, first_ms: f64) -> String {
         let end = jiff::Timestamp::now();
         let start = end - Duration::from_secs_f64(self.seconds);
@@ -229,17 +231,18 @@ impl std::fmt::Display for Rate {
 impl Consume {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         let topic = session.topic(&self.topic).await?;
-        let spots: Vec<Spot> = topic.partitions.iter().map(|known| (topic.name.clone(), known.index)).collect();
+        let partitions: Vec<TopicPartition> =
+            topic.partitions.iter().map(|known| (topic.name.clone(), known.index)).collect();
         let doing = || session.context(format!("reading topic `{}`", self.topic));
-        let starts = session.client.list_offsets(spots.clone(), OffsetAt::Earliest).await.map_err(doing())?;
-        let mut ends = session.client.list_offsets(spots, OffsetAt::Latest).await.map_err(doing())?;
-        ends.retain(|spot, end| *end > starts.get(spot).copied().flatten());
+        let starts = session.client.list_offsets(partitions.clone(), OffsetAt::Earliest).await.map_err(doing())?;
+        let mut ends = session.client.list_offsets(partitions, OffsetAt::Latest).await.map_err(doing())?;
+        ends.retain(|partition, end| *end > starts.get(partition).copied().flatten());
         let consumer = session.client.consumer(super::consume::given(session, None)?);
         let bar = session.bar(self.num_records, Unit::Items);
         let (started, mut first, mut records, mut bytes) = (Instant::now(), None, 0, 0);
         consumer.assign(starts).await.map_err(doing())?;
         while !ends.is_empty() && self.num_records.is_none_or(|wanted| records < wanted) {
-            let polled = consumer.poll(SAY_EVERY).await.map_err(doing())?;
+            let polled = consumer.poll(REPORT_INTERVAL).await.map_err(doing())?;
             if polled.partitions().is_empty() {
                 let why = consumer.last_trouble().map_or(String::new(), |why| format!(": {why}"));
                 return Err(CliError::failed(format!("timed out waiting for data after {records} records{why}")));

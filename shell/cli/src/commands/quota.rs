@@ -18,7 +18,7 @@ actions! {
     }
 }
 
-/// What stands for whoever has no quota of their own.
+/// The name of the default entity.
 const ALL: &str = "*";
 
 /// The quota entity.
@@ -102,7 +102,7 @@ struct Remove {
     mode: DryRun,
 }
 
-/// Reads `10MB`: units are of thousands, and those with an `i` of 1024.
+/// Parses a size such as `10MB`. Units are powers of 1000, or of 1024 with an `i`.
 fn bytes(text: &str) -> Result<f64, String> {
     let end = text.find(|letter: char| !letter.is_ascii_digit() && letter != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(end);
@@ -121,7 +121,7 @@ fn bytes(text: &str) -> Result<f64, String> {
     Ok((number * factor).round())
 }
 
-/// Bytes as people read them, in the units of `bytes`.
+/// Formats a size in the units that `bytes` parses.
 fn shown(value: f64) -> String {
     let units = [(1e9, "GB"), (1e6, "MB"), (1e3, "KB")];
     match units.into_iter().find(|(unit, _)| value >= *unit && value % (unit / 100.0) == 0.0) {
@@ -130,7 +130,7 @@ fn shown(value: f64) -> String {
     }
 }
 
-/// A limit as people read it.
+/// Formats a limit for display.
 fn limit(name: &str, value: f64) -> String {
     match name {
         "producer_byte_rate" => format!("produce {}/s", shown(value)),
@@ -144,7 +144,7 @@ fn limit(name: &str, value: f64) -> String {
 
 type Entity = BTreeMap<Text, Option<Text>>;
 
-/// Whom a quota is for, as people say it.
+/// Formats a quota entity for display.
 fn entity_label(entity: &Entity) -> String {
     let kinds = [
         ("user", "user", "default user"),
@@ -211,10 +211,10 @@ impl Set {
             return Err(CliError::usage("--connect requires --ip, and the other quotas require --user or --client"));
         }
         let wanted = limits.iter().map(|(name, value)| (name.clone(), Some(*value))).collect();
-        let asked = session.client.alter_quotas(entity.clone(), wanted, self.mode.dry_run);
-        session.request("setting a quota", asked).await?;
-        let said: Vec<String> = limits.iter().map(|(name, value)| limit(name, *value)).collect();
-        let what = format!("a quota for {}: {}", entity_label(&entity), said.join(", "));
+        let request = session.client.alter_quotas(entity.clone(), wanted, self.mode.dry_run);
+        session.request("setting a quota", request).await?;
+        let labels: Vec<String> = limits.iter().map(|(name, value)| limit(name, *value)).collect();
+        let what = format!("a quota for {}: {}", entity_label(&entity), labels.join(", "));
         session.report_change(self.mode, ["set", "set"], &what, json_of(&entity, &limits))
     }
 }
@@ -230,14 +230,14 @@ impl Remove {
             known.into_iter().find(|(known, _)| *known == entity).map(|(_, limits)| limits).unwrap_or_default();
         limits.retain(|name, _| named.is_empty() || named.contains(&name.as_str()));
         if limits.is_empty() {
-            let whom = entity_label(&entity);
-            return Err(CliError::missing(format!("no matching quota found for {whom}: see `vltava quota list`")));
+            let label = entity_label(&entity);
+            return Err(CliError::missing(format!("no matching quota found for {label}: see `vltava quota list`")));
         }
-        let gone = limits.keys().map(|name| (name.clone(), None)).collect();
-        let asked = session.client.alter_quotas(entity.clone(), gone, self.mode.dry_run);
-        session.request("removing a quota", asked).await?;
-        let said: Vec<String> = limits.iter().map(|(name, value)| limit(name, *value)).collect();
-        let what = format!("the quota for {}: {}", entity_label(&entity), said.join(", "));
+        let removals = limits.keys().map(|name| (name.clone(), None)).collect();
+        let request = session.client.alter_quotas(entity.clone(), removals, self.mode.dry_run);
+        session.request("removing a quota", request).await?;
+        let labels: Vec<String> = limits.iter().map(|(name, value)| limit(name, *value)).collect();
+        let what = format!("the quota for {}: {}", entity_label(&entity), labels.join(", "));
         session.report_change(self.mode, ["remove", "removed"], &what, json_of(&entity, &limits))
     }
 }
@@ -247,7 +247,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_are_read_and_shown() {
+    fn sizes_are_parsed_and_formatted() {
         let read = ["10MB", "500 kb", "1.5g", "2MiB", "7", "3MB/s"].map(|text| bytes(text).ok());
         assert_eq!(read, [Some(1e7), Some(5e5), Some(1.5e9), Some(2_097_152.0), Some(7.0), Some(3e6)]);
         assert!(["", "MB", "10 apples", "1.2.3MB"].iter().all(|text| bytes(text).is_err()));
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn whom_a_quota_is_for_is_said_in_words() {
+    fn entity_labels_name_default_entities() {
         let target = |user: Option<&str>, client: Option<&str>| EntityOptions {
             user: user.map(ToOwned::to_owned),
             client: client.map(ToOwned::to_owned),

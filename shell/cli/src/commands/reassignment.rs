@@ -12,7 +12,7 @@ use clap::Args;
 use operations::reassignment_plan::{Plan, USUAL_RATE};
 use serde_json::{Value, json};
 
-/// Moves that are shown before they are made; a dry run shows all.
+/// The most moves that are printed before they start. A dry run prints all.
 const SHOWN_MAX: usize = 20;
 
 /// The options of commands that reassign partitions.

@@ -79,7 +79,7 @@ impl Serve {
         }
         let (extension, banner) = embedded::prepare(&config).unzip();
         let server = Server::start_with(config, extension).map_err(CliError::failed)?;
-        server.run(|server| say_ready(server, banner)).map_err(CliError::failed)
+        server.run(|server| print_ready(server, banner)).map_err(CliError::failed)
     }
 }
 
@@ -106,11 +106,11 @@ fn wait_for_zookeeper(servers: &str) {
 }
 
 /// A program that started the broker may wait for the first line on standard output.
-fn say_ready(server: &Server, console: Option<Banner>) {
+fn print_ready(server: &Server, console: Option<Banner>) {
     let addresses: Vec<String> = server.addresses().iter().map(ToString::to_string).collect();
-    let folders: Vec<String> = server.data_dirs().iter().map(|folder| folder.display().to_string()).collect();
-    let (addresses, data_dir) = (addresses.join(", "), folders.join(", "));
-    // Nobody may be reading.
+    let directories: Vec<String> = server.data_dirs().iter().map(|directory| directory.display().to_string()).collect();
+    let (addresses, data_dir) = (addresses.join(", "), directories.join(", "));
+    // Standard output may be closed.
     let _ = writeln!(std::io::stdout(), "vltava is ready: clients at {addresses}, data in {data_dir}");
     if let Some((console, address)) = console.zip(server.http()) {
         let _ = writeln!(std::io::stdout(), "{}", console.line(address));

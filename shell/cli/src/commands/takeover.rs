@@ -54,13 +54,13 @@ pub struct Takeover {
 /// The findings for one node.
 #[derive(Default)]
 struct Report {
-    /// The metadata is still to be brought from there.
+    /// The metadata has yet to be imported from ZooKeeper.
     in_zookeeper: bool,
     /// The node belongs to a KRaft cluster that can keep running without it.
     is_rolling: bool,
-    /// What stays as it is, or is good to know.
+    /// Findings that need no action.
     notes: Vec<String>,
-    /// What has to be changed first.
+    /// Problems that must be fixed first.
     blockers: Vec<String>,
 }
 
@@ -150,7 +150,7 @@ impl Takeover {
     }
 
     fn text(&self, report: &Report, found: &Found) -> String {
-        // What comes from ZooKeeper has none yet.
+        // Metadata from ZooKeeper has no metadata.version yet.
         let version = match found.metadata_version {
             0 => String::new(),
             level => format!(", metadata.version {}", metadata_version(level)),
@@ -240,8 +240,8 @@ impl Report {
                 found.encrypted_passwords.join(", ")
             ));
         }
-        let asks = config.listeners.iter().any(|listener| listener.door.gate.is_some());
-        if found.passwords + found.tokens > 0 && !asks {
+        let has_sasl = config.listeners.iter().any(|listener| listener.door.gate.is_some());
+        if found.passwords + found.tokens > 0 && !has_sasl {
             self.notes.push(format!(
                 "SCRAM credentials ({}) and delegation tokens ({}) have NO EFFECT until a listener uses SASL: \
                  unauthenticated clients connect as User:ANONYMOUS",
@@ -273,15 +273,16 @@ impl Report {
         }
         if self.in_zookeeper {
             self.notes.extend(found.unmirrored.iter().map(|what| format!("Kafka will NOT find {what} in ZooKeeper")));
-            let mut late = Vec::new();
+            let mut outdated = Vec::new();
             if found.behind > 0 {
-                late.push(format!("{} znodes are older than Vltava's metadata: RECORDS WOULD BE LOST", found.behind));
+                outdated
+                    .push(format!("{} znodes are older than Vltava's metadata: RECORDS WOULD BE LOST", found.behind));
             }
-            late.extend(
+            outdated.extend(
                 found.begun_here.iter().map(|path| format!("Kafka in ZooKeeper mode requires version=0 in {path}")),
             );
             let fix = format!("Run `{fix_command}` to fix this");
-            self.blockers.extend(late.into_iter().map(|what| format!("{what}. {fix}")));
+            self.blockers.extend(outdated.into_iter().map(|what| format!("{what}. {fix}")));
             return;
         }
         self.blockers.extend(found.encrypted_passwords.iter().map(|name| {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 use vltava_client::{
-    ActiveProducer, ErrorCode, ListedTransaction, PartitionIndex, Spot, Text, Timestamp, TransactionState,
+    ActiveProducer, ErrorCode, ListedTransaction, PartitionIndex, Text, Timestamp, TopicPartition, TransactionState,
 };
 
 actions! {
@@ -74,7 +74,7 @@ struct FindHanging {
 
 /// A transaction that is open in a partition but unknown to its coordinator.
 pub struct Hanging {
-    pub spot: Spot,
+    pub spot: TopicPartition,
     pub producer: ActiveProducer,
 }
 
@@ -83,8 +83,8 @@ pub fn age_ms(since: Timestamp) -> i64 {
     i64::try_from(now).unwrap_or(i64::MAX).saturating_sub(since.0).max(0)
 }
 
-/// `4m 10s`, or `700ms`.
-fn words(ms: i64) -> String {
+/// Formats a duration, such as `4m 10s` or `700ms`.
+fn format_duration(ms: i64) -> String {
     let seconds = ms / 1000;
     let (days, hours, minutes) = (seconds / 86_400, seconds / 3600 % 24, seconds / 60 % 60);
     match seconds {
@@ -96,11 +96,11 @@ fn words(ms: i64) -> String {
     }
 }
 
-fn places(partitions: &[Spot]) -> Vec<String> {
+fn partition_names(partitions: &[TopicPartition]) -> Vec<String> {
     partitions.iter().map(name).collect()
 }
 
-/// What is known of one that was listed; none where it was forgotten since.
+/// Describes a transactional id. None if it is unknown, for example because it expired after it was listed.
 async fn known(session: &Session, id: &str) -> Result<Option<TransactionState>, CliError> {
     match session.client.transaction(id).await {
         Err(error) if error.code() == Some(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) => Ok(None),
@@ -111,7 +111,7 @@ async fn known(session: &Session, id: &str) -> Result<Option<TransactionState>, 
 async fn missing(session: &Session, id: &str) -> Result<CliError, CliError> {
     let listed = session.request("listing transactions", session.client.transactions(Vec::new(), None)).await?;
     let hint = match nearest(id, listed.iter().map(|listed| listed.id.as_str())) {
-        Some(meant) => format!("did you mean `{meant}`?"),
+        Some(suggestion) => format!("did you mean `{suggestion}`?"),
         None => "see `vltava transaction list --all`".to_owned(),
     };
     Ok(CliError::missing(format!("transactional id `{id}` does not exist: {hint}")))
@@ -120,8 +120,8 @@ async fn missing(session: &Session, id: &str) -> Result<CliError, CliError> {
 impl List {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         let states = if self.all { Vec::new() } else { OPEN.map(Text::from_static).to_vec() };
-        let asked = session.client.transactions(states, self.longer_than);
-        let listed = session.request("listing transactions", asked).await?;
+        let request = session.client.transactions(states, self.longer_than);
+        let listed = session.request("listing transactions", request).await?;
         let columns = "transactional_id, state, >producer=PRODUCER, -age_ms, +AGE, client, +PARTITIONS, -partitions";
         let mut table = Table::new(columns);
         for ListedTransaction { id, producer_id, state } in listed {
@@ -129,9 +129,9 @@ impl List {
             let more = if is_open { known(session, &id).await? } else { None };
             let age = more.as_ref().and_then(|more| more.started_at).map(age_ms);
             let client = more.as_ref().and_then(|more| more.client.clone());
-            let partitions = more.map(|more| places(&more.partitions)).unwrap_or_default();
+            let partitions = more.map(|more| partition_names(&more.partitions)).unwrap_or_default();
             let shown = some(partitions.iter().cloned());
-            table.row(json!([id, state, producer_id, age, age.map(words), client, shown, partitions]));
+            table.row(json!([id, state, producer_id, age, age.map(format_duration), client, shown, partitions]));
         }
         session.show(&table, if self.all { "no transactional ids found" } else { "no open transactions found" })
     }
@@ -139,14 +139,14 @@ impl List {
 
 impl Describe {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
-        for (place, id) in self.ids.iter().enumerate() {
+        for (index, id) in self.ids.iter().enumerate() {
             let Some(known) = known(session, id).await? else { return Err(missing(session, id).await?) };
             let age = known.started_at.filter(|_| OPEN.contains(&known.state.as_str())).map(age_ms);
             let json = || {
                 json!({
                     "transactional_id": known.id, "state": known.state, "producer_id": known.producer_id,
                     "producer_epoch": known.producer_epoch, "client": known.client, "timeout_ms": known.timeout_ms,
-                    "age_ms": age, "partitions": places(&known.partitions),
+                    "age_ms": age, "partitions": partition_names(&known.partitions),
                 })
             };
             let text = || {
@@ -155,13 +155,14 @@ impl Describe {
                     ("state", known.state.clone()),
                     ("client", known.client.clone().unwrap_or_else(|| "not reported by the coordinator".to_owned())),
                     ("producer", format!("{}, epoch {}", known.producer_id, known.producer_epoch)),
-                    ("timeout", words(known.timeout_ms.into())),
+                    ("timeout", format_duration(known.timeout_ms.into())),
                 ];
-                lines.extend(age.map(|age| ("open for", words(age))));
+                lines.extend(age.map(|age| ("open for", format_duration(age))));
                 lines.extend(
-                    (!known.partitions.is_empty()).then(|| ("partitions", places(&known.partitions).join(" "))),
+                    (!known.partitions.is_empty())
+                        .then(|| ("partitions", partition_names(&known.partitions).join(" "))),
                 );
-                let gap = if place > 0 { "\n" } else { "" };
+                let gap = if index > 0 { "\n" } else { "" };
                 let lines =
                     lines.into_iter().map(|(title, value)| format!("{title:<13}{}\n", crate::table::printable(&value)));
                 format!("{gap}{}", lines.collect::<String>())
@@ -178,7 +179,7 @@ impl Abort {
             return self.abort_in(session, scope, producer).await;
         }
         let id = self.id.as_deref().unwrap_or_default();
-        // Who has not used it would begin to by this.
+        // Fencing an unknown id would create it.
         let Some(known) = known(session, id).await? else { return Err(missing(session, id).await?) };
         if !OPEN.contains(&known.state.as_str()) {
             let json = json!({ "transactional_id": id, "aborted": false });
@@ -193,38 +194,38 @@ impl Abort {
     }
 
     async fn abort_in(&self, session: &Session, scope: &PartitionSelector, id: i64) -> Result<(), CliError> {
-        let [spot] = &scope.spots(session).await?[..] else {
+        let [partition] = &scope.spots(session).await?[..] else {
             return Err(CliError::usage("--partition must select exactly one partition: TOPIC:PARTITION".to_owned()));
         };
-        let producers = producers(session, vec![spot.clone()]).await?;
+        let producers = producers(session, vec![partition.clone()]).await?;
         let found = producers.into_iter().map(|(_, producer)| producer);
         let found = found.filter(|producer| producer.transaction_start.is_some()).find(|producer| producer.id == id);
         let Some(producer) = found else {
-            let place = name(spot);
-            return Err(CliError::missing(format!("producer {id} has no transaction open in {place}")));
+            let partition_name = name(partition);
+            return Err(CliError::missing(format!("producer {id} has no transaction open in {partition_name}")));
         };
         if !self.mode.dry_run {
-            let doing = format!("aborting the transaction of producer {id} in {}", name(spot));
-            session.request(doing, session.client.abort_transaction(spot.clone(), &producer)).await?;
+            let doing = format!("aborting the transaction of producer {id} in {}", name(partition));
+            session.request(doing, session.client.abort_transaction(partition.clone(), &producer)).await?;
         }
-        let what = format!("the transaction of producer {id} in {}", name(spot));
+        let what = format!("the transaction of producer {id} in {}", name(partition));
         session.report_change(
             self.mode,
             ["abort", "aborted"],
             &what,
-            json!({ "producer_id": id, "partition": name(spot) }),
+            json!({ "producer_id": id, "partition": name(partition) }),
         )
     }
 }
 
 impl FindHanging {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let spots =
-            if self.scopes.is_empty() { every_spot(session).await? } else { spots(session, &self.scopes).await? };
+        let partitions =
+            if self.scopes.is_empty() { all_partitions(session).await? } else { spots(session, &self.scopes).await? };
         let mut table = Table::new(
             "partition, >producer_id=PRODUCER, >producer_epoch=EPOCH, >first_offset=BEGINS_AT, -age_ms, +LAST WRITE",
         );
-        let hanging = find_hanging(session, spots, self.longer_than).await?;
+        let hanging = find_hanging(session, partitions, self.longer_than).await?;
         for Hanging { spot, producer } in &hanging {
             let age = age_ms(producer.last_timestamp);
             let begin = producer.transaction_start.map(|offset| offset.0);
@@ -234,7 +235,7 @@ impl FindHanging {
                 producer.epoch.into(),
                 begin.into(),
                 age.into(),
-                words(age).into(),
+                format_duration(age).into(),
             ];
             table.row(json!(cells));
         }
@@ -249,7 +250,7 @@ impl FindHanging {
 }
 
 /// All partitions of all topics that have a leader.
-async fn every_spot(session: &Session) -> Result<Vec<Spot>, CliError> {
+async fn all_partitions(session: &Session) -> Result<Vec<TopicPartition>, CliError> {
     let topics = session.request("listing topics", session.client.overview()).await?.topics;
     let of_topic = |topic: vltava_client::Topic| {
         let led = topic.partitions.into_iter().filter(|partition| partition.leader.is_some());
@@ -258,27 +259,35 @@ async fn every_spot(session: &Session) -> Result<Vec<Spot>, CliError> {
     Ok(topics.into_iter().flat_map(of_topic).collect())
 }
 
-/// Who has written to these partitions lately.
-pub async fn producers(session: &Session, spots: Vec<Spot>) -> Result<Vec<(Spot, ActiveProducer)>, CliError> {
-    let each = session.request("describing producers", session.client.producers(spots)).await?;
+/// The active producers of these partitions.
+pub async fn producers(
+    session: &Session,
+    partitions: Vec<TopicPartition>,
+) -> Result<Vec<(TopicPartition, ActiveProducer)>, CliError> {
+    let results = session.request("describing producers", session.client.producers(partitions)).await?;
     let mut found = Vec::new();
-    for (spot, producers) in each {
-        let doing = format!("describing the producers of {}", name(&spot));
+    for (partition, producers) in results {
+        let doing = format!("describing the producers of {}", name(&partition));
         let producers = producers.map_err(|refused| session.context(doing)(refused.into()))?;
-        found.extend(producers.into_iter().map(|producer| (spot.clone(), producer)));
+        found.extend(producers.into_iter().map(|producer| (partition.clone(), producer)));
     }
     Ok(found)
 }
 
-/// Transactions in these partitions that are open for so long, and that no coordinator knows to be open there.
-pub async fn find_hanging(session: &Session, spots: Vec<Spot>, older_than_ms: i64) -> Result<Vec<Hanging>, CliError> {
-    hanging_among(session, producers(session, spots).await?, older_than_ms).await
+/// The transactions in these partitions whose producer has been idle for `older_than_ms`, and that no coordinator
+/// tracks there.
+pub async fn find_hanging(
+    session: &Session,
+    partitions: Vec<TopicPartition>,
+    older_than_ms: i64,
+) -> Result<Vec<Hanging>, CliError> {
+    hanging_among(session, producers(session, partitions).await?, older_than_ms).await
 }
 
 /// As `find_hanging`, given the partitions' producer states.
 pub async fn hanging_among(
     session: &Session,
-    mut open: Vec<(Spot, ActiveProducer)>,
+    mut open: Vec<(TopicPartition, ActiveProducer)>,
     older_than_ms: i64,
 ) -> Result<Vec<Hanging>, CliError> {
     open.retain(|(_, producer)| {
@@ -295,19 +304,19 @@ pub async fn hanging_among(
         let partitions = known(session, &one.id).await?.map(|known| known.partitions).unwrap_or_default();
         ended_later.entry(one.producer_id).or_default().extend(partitions);
     }
-    open.retain(|(spot, producer)| !ended_later.get(&producer.id).is_some_and(|places| places.contains(spot)));
+    open.retain(|(spot, producer)| !ended_later.get(&producer.id).is_some_and(|tracked| tracked.contains(spot)));
     Ok(open.into_iter().map(|(spot, producer)| Hanging { spot, producer }).collect())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::words;
+    use super::format_duration;
 
     #[test]
-    fn ages_are_for_people() {
+    fn durations_use_the_two_largest_units() {
         let ages = [(700, "700ms"), (59_999, "59s"), (250_000, "4m 10s"), (7_260_000, "2h 1m"), (90_000_000, "1d 1h")];
         for (ms, text) in ages {
-            assert_eq!(words(ms), text);
+            assert_eq!(format_duration(ms), text);
         }
     }
 }

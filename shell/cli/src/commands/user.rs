@@ -90,12 +90,12 @@ fn password(file: Option<&PathBuf>, user: &str) -> Result<String, CliError> {
         }
         None => {
             let terminal = Term::stderr();
-            let ask = |what: &str| {
+            let prompt = |what: &str| {
                 terminal.write_str(what)?;
                 terminal.read_secure_line()
             };
-            let password = ask(&format!("Password for {user}: "))?;
-            if ask("Confirm password: ")? != password {
+            let password = prompt(&format!("Password for {user}: "))?;
+            if prompt("Confirm password: ")? != password {
                 return Err(CliError::usage("the passwords do not match; nothing was changed"));
             }
             password
@@ -107,19 +107,19 @@ fn password(file: Option<&PathBuf>, user: &str) -> Result<String, CliError> {
     }
 }
 
-/// Those that are meant: the one that was named, or all.
-fn meant(mechanism: Option<&String>) -> Vec<&'static str> {
+/// The named mechanism, or all.
+fn selected_mechanisms(mechanism: Option<&String>) -> Vec<&'static str> {
     MECHANISMS.into_iter().filter(|known| mechanism.is_none_or(|named| known.eq_ignore_ascii_case(named))).collect()
 }
 
 impl Add {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         let password = password(self.password_file.as_ref(), &self.user)?;
-        let mechanisms = meant(self.mechanism.as_ref());
+        let mechanisms = selected_mechanisms(self.mechanism.as_ref());
         for mechanism in &mechanisms {
             let user = self.user.as_str();
-            let asked = session.client.set_password(user, mechanism, &password, Some(self.iterations));
-            session.request(format!("adding user {user}"), asked).await?;
+            let request = session.client.set_password(user, mechanism, &password, Some(self.iterations));
+            session.request(format!("adding user {user}"), request).await?;
         }
         let text = || format!("stored {} credentials for user {}\n", mechanisms.join(" and "), self.user);
         session.print(|| json!({ "user": self.user, "mechanisms": mechanisms, "added": true }), text)
@@ -129,7 +129,7 @@ impl Add {
 impl Remove {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         let mut removed = Vec::new();
-        for mechanism in meant(self.mechanism.as_ref()) {
+        for mechanism in selected_mechanisms(self.mechanism.as_ref()) {
             match session.client.remove_password(self.user.as_str(), mechanism).await {
                 Err(error) if error.code() == Some(ErrorCode::RESOURCE_NOT_FOUND) => {}
                 done => {
@@ -154,8 +154,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mechanism_is_named_or_all_are_meant() {
-        assert_eq!(meant(None), MECHANISMS);
-        assert_eq!(meant(Some(&"scram-sha-512".to_owned())), ["SCRAM-SHA-512"]);
+    fn all_mechanisms_are_selected_unless_one_is_named() {
+        assert_eq!(selected_mechanisms(None), MECHANISMS);
+        assert_eq!(selected_mechanisms(Some(&"scram-sha-512".to_owned())), ["SCRAM-SHA-512"]);
     }
 }

@@ -30,9 +30,9 @@ pub const TOOL: Tool = Tool {
     run: |given| admin(given, run),
 };
 
-/// Some resources, as rules or filters name them.
+/// A resource pattern, as ACLs and filters have it.
 type Chosen = (AclResource, Text, PatternFilter);
-/// What a rule says beside that.
+/// The rest of an ACL: principal, host, operation and permission.
 type Entry = (Text, Text, AclOperation, AclPermission);
 
 async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
@@ -98,8 +98,8 @@ fn entries(given: &Arguments, operations: &[AclOperation]) -> Result<BTreeSet<En
     Ok(entries)
 }
 
-/// For each resource the entries that are meant.
-fn meant(given: &Arguments) -> Result<Vec<(Chosen, BTreeSet<Entry>)>, CliError> {
+/// The selected entries of each resource.
+fn selected_entries(given: &Arguments) -> Result<Vec<(Chosen, BTreeSet<Entry>)>, CliError> {
     use AclOperation::{All, Create, Describe, IdempotentWrite, Read, Write};
     let chosen = chosen(given)?;
     if chosen.is_empty() {
@@ -117,7 +117,7 @@ fn meant(given: &Arguments) -> Result<Vec<(Chosen, BTreeSet<Entry>)>, CliError> 
     if operations.is_empty() {
         operations.push(All);
     }
-    let mut meant = Vec::new();
+    let mut selected_entries = Vec::new();
     for one in chosen {
         let mut wanted = BTreeSet::new();
         if producer {
@@ -140,10 +140,10 @@ fn meant(given: &Arguments) -> Result<Vec<(Chosen, BTreeSet<Entry>)>, CliError> 
             wanted.extend(&operations);
         }
         if !wanted.is_empty() {
-            meant.push((one, entries(given, &Vec::from_iter(wanted))?));
+            selected_entries.push((one, entries(given, &Vec::from_iter(wanted))?));
         }
     }
-    Ok(meant)
+    Ok(selected_entries)
 }
 
 fn check_operations(resource: AclResource, operations: &[AclOperation]) -> Result<(), CliError> {
@@ -204,7 +204,7 @@ async fn add(given: &Arguments, session: &Session) -> Result<(), CliError> {
         return Err(CliError::usage("--resource-pattern-type must be literal or prefixed when adding acls"));
     };
     let mut rules = Vec::new();
-    for (chosen, entries) in meant(given)? {
+    for (chosen, entries) in selected_entries(given)? {
         if entries.is_empty() {
             return Err(CliError::usage(
                 "You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.",
@@ -237,7 +237,7 @@ fn filter((resource, name, pattern): Chosen) -> AclFilter {
 
 async fn remove(given: &Arguments, session: &Session) -> Result<(), CliError> {
     let mut filters = Vec::new();
-    for (chosen, entries) in meant(given)? {
+    for (chosen, entries) in selected_entries(given)? {
         let all = filter(chosen);
         if entries.is_empty() {
             filters.push(all);

@@ -170,7 +170,7 @@ impl Arguments {
         Ok(())
     }
 
-    /// Checks the combination of options, before anything is connected to.
+    /// Checks the combination of options before connecting.
     pub fn check(&self) -> Result<(), CliError> {
         if !self.tool.actions.is_empty() {
             self.check_rule(&Rule::ExactlyOne(self.tool.actions))?;

@@ -16,7 +16,8 @@ const KINDS: [(&str, &str, &str); 3] =
     [("users", "user", "user-principal"), ("clients", "client-id", "client-id"), ("ips", "ip", "ip")];
 const ITERATIONS: u32 = 4096;
 
-/// Whom it is about: kinds by their places in `KINDS`, each with a name, none for the default, or nothing said.
+/// The selected entity, by the index of each type in `KINDS`: a name, `Some(None)` for the default entity, or `None` if
+/// no name was given.
 type About = BTreeMap<usize, Option<Option<Text>>>;
 
 /// `None` unless all entities are users, clients or addresses.
@@ -54,9 +55,9 @@ pub async fn describe(about: &About, session: &Session) -> Result<(), CliError> 
                 None => format!("the default {called}"),
             })
         };
-        let whom: Vec<String> = KINDS.iter().filter_map(part).collect();
+        let labels: Vec<String> = KINDS.iter().filter_map(part).collect();
         let limits: Vec<String> = limits.iter().map(|(name, value)| format!("{name}={}", java_float(*value))).collect();
-        say(format!("Quota configs for {} are {}", whom.join(", "), limits.join(", ")))?;
+        say(format!("Quota configs for {} are {}", labels.join(", "), limits.join(", ")))?;
     }
     // The default user has no password.
     if let Some(wanted) = about.get(&0).filter(|wanted| about.len() == 1 && **wanted != Some(None)) {
@@ -81,14 +82,14 @@ pub async fn alter(given: &Arguments, about: &About, session: &Session) -> Resul
     let unknown: Vec<&str> =
         unknown.chain(passwords.iter().map(|(name, _)| name.as_str()).filter(|_| !is_user)).collect();
     if !unknown.is_empty() {
-        let (what, whom) = match about.keys().next_back() {
+        let (what, entity_type) = match about.keys().next_back() {
             Some(2) => ("connection quota", "ips"),
             Some(1) => ("quota", "clients"),
             _ => ("quota and SCRAM credential", "users"),
         };
         let (done, unknown) = (if given.has("delete-config") { "deleted" } else { "added" }, unknown.join(", "));
         return Err(CliError::usage(format!(
-            "Only {what} configs can be {done} for '{whom}' using --bootstrap-server. Unexpected config names: {unknown}"
+            "Only {what} configs can be {done} for '{entity_type}' using --bootstrap-server. Unexpected config names: {unknown}"
         )));
     }
     if !passwords.is_empty() && !quotas.is_empty() {
@@ -124,14 +125,14 @@ async fn alter_quotas(
         };
         limits.insert(name, value);
     }
-    let gone: BTreeSet<&Text> = limits.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| name).collect();
-    if !gone.is_empty() {
+    let removed: BTreeSet<&Text> = limits.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| name).collect();
+    if !removed.is_empty() {
         let known = session.request("describing quotas", session.client.quotas()).await?;
         let known = known.into_iter().find(|(known, _)| known == entity).map(|(_, limits)| limits).unwrap_or_default();
-        let wrong: Vec<&str> =
-            gone.iter().filter(|name| !known.contains_key(**name)).map(|name| name.as_str()).collect();
-        if !wrong.is_empty() {
-            return Err(CliError::failed(format!("Invalid config(s): {}", wrong.join(","))));
+        let unknown: Vec<&str> =
+            removed.iter().filter(|name| !known.contains_key(**name)).map(|name| name.as_str()).collect();
+        if !unknown.is_empty() {
+            return Err(CliError::failed(format!("Invalid config(s): {}", unknown.join(","))));
         }
     }
     session.request("changing quotas", session.client.alter_quotas(entity.clone(), limits, false)).await
@@ -159,7 +160,7 @@ async fn alter_passwords(user: &Text, changes: &[(Text, ConfigChange)], session:
     Ok(())
 }
 
-/// Reads `iterations=8192,password=...`, of which the first may be left out.
+/// Parses `iterations=8192,password=...`, in which `iterations` is optional.
 fn credential(text: &str) -> Option<(&str, u32)> {
     let (rounds, password) = match text.strip_prefix("iterations=") {
         Some(rest) => rest.split_once(',')?,
@@ -174,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_credential_may_say_how_it_is_salted() {
+    fn credential_has_an_optional_iteration_count() {
         assert_eq!(credential("iterations=8192,password=a,b=c"), Some(("a,b=c", 8192)));
         assert_eq!(credential("password=x"), Some(("x", 4096)));
         assert_eq!(["iterations=8192", "x", "iterations=a,password=x"].map(credential), [None; 3]);

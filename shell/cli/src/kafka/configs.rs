@@ -34,7 +34,7 @@ const SHORTHANDS: &str = "topic client user broker broker-logger ip client-metri
 /// An entity type, and its name if one was given. The default entity's name is empty.
 pub type Entity<'a> = (String, Option<&'a str>);
 
-/// Kafka's plural of a kind of entity, what one of them is called, and the resource of a name.
+/// Kafka's plural and singular names of an entity type, and the constructor of its resource.
 type Kind = (&'static str, &'static str, fn(Text) -> Resource);
 
 const KINDS: [Kind; 5] = [
@@ -174,7 +174,7 @@ fn line(config: &Config) -> String {
     format!("  {}={} sensitive={} synonyms={{{synonyms}}}", config.name, value(&config.value), config.sensitive)
 }
 
-/// What `--add-config a=1,b=[2,3]` and its companions say.
+/// The changes in `--add-config a=1,b=[2,3]` and the related options.
 pub fn changes(given: &Arguments) -> Result<Vec<(Text, ConfigChange)>, CliError> {
     let mut added = given.properties_file("add-config-file")?;
     for list in given.all("add-config") {

@@ -113,7 +113,7 @@ pub struct Source<'a> {
     given: &'a Arguments,
     session: &'a Session,
     pub consumer: Consumer,
-    /// For reading without a group, if the tool made one up and the principal may not use it.
+    /// The options for reading without a group, if the tool generated a group id that the principal may not use.
     fallback: Option<ConsumerOptions>,
 }
 
@@ -124,14 +124,14 @@ impl<'a> Source<'a> {
         let groupless = ConsumerOptions { group: None, ..options.clone() };
         if let Some(partition) = given.number("partition")? {
             let consumer = session.client.consumer(groupless);
-            let spot = (Text::from(given.need("topic")?), PartitionIndex(partition));
-            consumer.assign([(spot.clone(), None)]).await.map_err(&failed)?;
+            let topic_partition = (Text::from(given.need("topic")?), PartitionIndex(partition));
+            consumer.assign([(topic_partition.clone(), None)]).await.map_err(&failed)?;
             let default = if given.has("from-beginning") { "earliest" } else { "latest" };
             let start = given.one("offset").unwrap_or(default).to_lowercase();
             let sought = match (start.as_str(), start.parse()) {
-                ("earliest", _) => consumer.seek_to_beginning([spot]).await,
-                ("latest", _) => consumer.seek_to_end([spot]).await,
-                (_, Ok(offset @ 0..)) => consumer.seek(spot, Offset(offset)).await,
+                ("earliest", _) => consumer.seek_to_beginning([topic_partition]).await,
+                ("latest", _) => consumer.seek_to_end([topic_partition]).await,
+                (_, Ok(offset @ 0..)) => consumer.seek(topic_partition, Offset(offset)).await,
                 _ => return Err(given.usage("--offset must be earliest, latest or a number that is not negative")),
             };
             return sought.map(|()| Source { given, session, consumer, fallback: None }).map_err(failed);
@@ -165,9 +165,9 @@ impl<'a> Source<'a> {
                 all.into_iter().filter(|topic| !topic.is_internal && pattern.is_match(&topic.name)).collect()
             }
         };
-        let spots =
+        let partitions =
             topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| ((topic.name.clone(), one.index), None)));
-        self.session.request("assigning partitions", self.consumer.assign(spots)).await
+        self.session.request("assigning partitions", self.consumer.assign(partitions)).await
     }
 }
 
@@ -213,11 +213,12 @@ impl Printer {
     }
 
     fn format(&mut self, records: &ConsumerRecords, out: &mut Vec<u8>) -> Result<(), CliError> {
-        for (spot, record) in records.iter().take(usize::try_from(self.limit - self.count).unwrap_or(usize::MAX)) {
+        for (partition, record) in records.iter().take(usize::try_from(self.limit - self.count).unwrap_or(usize::MAX)) {
             let start = out.len();
-            if let Err(why) = self.formatter.write(spot.1, record, out) {
+            if let Err(why) = self.formatter.write(partition.1, record, out) {
                 out.truncate(start);
-                let message = format!("cannot format the record at offset {} of {}: {why}", record.offset, name(spot));
+                let message =
+                    format!("cannot format the record at offset {} of {}: {why}", record.offset, name(partition));
                 if !self.skips_errors {
                     return Err(CliError::failed(format!("{message}; --skip-message-on-error skips such records")));
                 }
@@ -232,11 +233,11 @@ impl Printer {
 /// Seeks back to the records that were not printed, so that they are not committed.
 async fn rewind(consumer: &Consumer, records: &ConsumerRecords, printed: usize) {
     let mut firsts = BTreeMap::new();
-    for (spot, record) in records.iter().skip(printed) {
-        firsts.entry(spot).or_insert(record.offset);
+    for (partition, record) in records.iter().skip(printed) {
+        firsts.entry(partition).or_insert(record.offset);
     }
-    for (spot, offset) in firsts {
+    for (partition, offset) in firsts {
         // A partition that was revoked meanwhile resumes at its committed offset.
-        let _ = consumer.seek(spot.clone(), offset).await;
+        let _ = consumer.seek(partition.clone(), offset).await;
     }
 }

@@ -10,10 +10,10 @@ use crate::session::Session;
 use crate::signal::stopped;
 use std::io::{IsTerminal, Read};
 use tokio::sync::mpsc;
-use vltava_client::{Bytes, Error, PRODUCER, Producer, ProducerConfig, ProducerOptions, Sending};
+use vltava_client::{Bytes, DeliveryFuture, Error, PRODUCER, Producer, ProducerConfig, ProducerOptions};
 
 const CHUNK_BYTES: usize = 64 << 10;
-/// Records whose result is outstanding before reading waits.
+/// The most unacknowledged records before reading waits.
 const UNCONFIRMED_MAX: usize = 100_000;
 const READERS: [&str; 2] =
     ["org.apache.kafka.tools.LineMessageReader", "kafka.tools.ConsoleProducer$LineMessageReader"];
@@ -113,7 +113,7 @@ fn interrupted() -> Result<(), CliError> {
 async fn send_lines(
     producer: &Producer,
     reader: &LineReader,
-    sent: Option<mpsc::Sender<Result<Sending, Error>>>,
+    sent: Option<mpsc::Sender<Result<DeliveryFuture, Error>>>,
     line_bytes_max: usize,
 ) -> Result<(), CliError> {
     let is_interactive = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
@@ -142,7 +142,7 @@ async fn send_lines(
     }
 }
 
-async fn count_failures(mut unconfirmed: mpsc::Receiver<Result<Sending, Error>>) -> u64 {
+async fn count_failures(mut unconfirmed: mpsc::Receiver<Result<DeliveryFuture, Error>>) -> u64 {
     let (mut number, mut failures) = (0_u64, 0);
     while let Some(sending) = unconfirmed.recv().await {
         number += 1;

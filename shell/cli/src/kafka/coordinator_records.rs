@@ -179,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seeded_noise_is_refused_or_gives_valid_json() {
+    fn random_bytes_are_rejected_or_decode_to_valid_json() {
         let (mut state, mut decoded) = (1_u64, 0);
         // Mostly small numbers, so that lengths often fit.
         let mut byte = || {

@@ -25,19 +25,19 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
     if kind != "PREFERRED" && kind != "UNCLEAN" {
         return Err(given.usage("--election-type must be preferred or unclean"));
     }
-    let spots = match given.action() {
+    let topic_partitions = match given.action() {
         "all-topic-partitions" => None,
         "topic" => Some(vec![(Text::from(given.need("topic")?), PartitionIndex(given.need_number("partition")?))]),
         option => Some(partitions(given, option, |_| Ok(()))?.into_keys().collect()),
     };
     let (mut elected, mut needless, mut failed) = (Vec::new(), Vec::new(), Vec::new());
-    for (spot, result) in
-        session.request("electing leaders", session.client.elect_leaders(kind == "UNCLEAN", spots)).await?
+    for (partition, result) in
+        session.request("electing leaders", session.client.elect_leaders(kind == "UNCLEAN", topic_partitions)).await?
     {
         match &result {
-            Ok(()) => elected.push(name(&spot)),
-            Err(why) if why.code == ErrorCode::ELECTION_NOT_NEEDED => needless.push(name(&spot)),
-            Err(_) => failed.push((spot, result)),
+            Ok(()) => elected.push(name(&partition)),
+            Err(why) if why.code == ErrorCode::ELECTION_NOT_NEEDED => needless.push(name(&partition)),
+            Err(_) => failed.push((partition, result)),
         }
     }
     if !elected.is_empty() {

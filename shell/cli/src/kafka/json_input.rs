@@ -6,7 +6,7 @@ use crate::output::name;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use vltava_client::{PartitionIndex, Spot, Text};
+use vltava_client::{PartitionIndex, Text, TopicPartition};
 
 /// Visits the entries of `list` in the file that `option` names.
 pub fn each_entry(
@@ -35,12 +35,12 @@ pub fn partitions<T>(
     given: &Arguments,
     option: &str,
     read: impl Fn(&Value) -> Result<T, String>,
-) -> Result<BTreeMap<Spot, T>, CliError> {
+) -> Result<BTreeMap<TopicPartition, T>, CliError> {
     let mut partitions = BTreeMap::new();
     each_entry(given, (option, "partitions"), |entry| {
-        let spot = (Text::from(field::<String>(entry, "topic")?), PartitionIndex(field(entry, "partition")?));
-        match partitions.insert(spot.clone(), read(entry)?) {
-            Some(_) => Err(format!("{} is listed twice", name(&spot))),
+        let partition = (Text::from(field::<String>(entry, "topic")?), PartitionIndex(field(entry, "partition")?));
+        match partitions.insert(partition.clone(), read(entry)?) {
+            Some(_) => Err(format!("{} is listed twice", name(&partition))),
             None => Ok(()),
         }
     })?;

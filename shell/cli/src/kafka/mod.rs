@@ -108,7 +108,7 @@ fn unknown(name: &str) -> CliError {
     let hint = match OTHERS.iter().find(|(other, _)| *other == name) {
         Some((_, instead)) => (*instead).to_owned(),
         None => match nearest(name, TOOLS.iter().map(|tool| tool.name)) {
-            Some(meant) => format!("did you mean {meant}?"),
+            Some(suggestion) => format!("did you mean {suggestion}?"),
             None => "use Kafka's own tool, or see `vltava --help`".to_owned(),
         },
     };

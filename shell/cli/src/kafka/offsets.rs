@@ -12,7 +12,7 @@ use crate::session::Session;
 use regex_lite::Regex;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use vltava_client::{ErrorCode, Offset, Refused, Spot};
+use vltava_client::{ErrorCode, Offset, Refused, TopicPartition};
 
 pub const GET_OFFSETS: Tool = Tool {
     name: "kafka-get-offsets",
@@ -47,10 +47,11 @@ async fn get_offsets(given: &Arguments, session: &Session) -> Result<(), CliErro
         for partition in
             topic.partitions.iter().filter(|one| ranges.iter().any(|(_, range)| range.contains(&one.index.0)))
         {
-            let spot = (topic.name.clone(), partition.index);
+            let topic_partition = (topic.name.clone(), partition.index);
             match partition.leader {
-                Some(_) => led.push(spot),
-                None => results.push((spot, Err(Refused { code: ErrorCode::LEADER_NOT_AVAILABLE, message: None }))),
+                Some(_) => led.push(topic_partition),
+                None => results
+                    .push((topic_partition, Err(Refused { code: ErrorCode::LEADER_NOT_AVAILABLE, message: None }))),
             }
         }
     }
@@ -58,7 +59,7 @@ async fn get_offsets(given: &Arguments, session: &Session) -> Result<(), CliErro
         return Err(CliError::missing("Could not match any topic-partitions with the specified filters"));
     }
     results.extend(session.request("listing offsets", session.client.offsets_at_timestamp(led, timestamp)).await?);
-    results.sort_by_cached_key(|(spot, _)| name(spot));
+    results.sort_by_cached_key(|(topic_partition, _)| name(topic_partition));
     for ((topic, index), result) in &results {
         if let Ok(Some(offset)) = result {
             say(format!("{topic}:{index}:{offset}"))?;
@@ -115,17 +116,19 @@ async fn delete_records(given: &Arguments, session: &Session) -> Result<(), CliE
     // Only -1 means the high watermark. The broker refuses other negative offsets.
     let before = partitions(given, "offset-json-file", |entry| Ok(Some(Offset(field(entry, "offset")?))))?;
     let topics = session.request("listing topics", session.client.overview()).await?.topics;
-    let exists = |spot: &Spot| topics.iter().any(|topic| topic.name == spot.0 && topic.partition(spot.1).is_some());
-    let (before, unknown): (BTreeMap<_, _>, _) = before.into_iter().partition(|(spot, _)| exists(spot));
+    let exists = |partition: &TopicPartition| {
+        topics.iter().any(|topic| topic.name == partition.0 && topic.partition(partition.1).is_some())
+    };
+    let (before, unknown): (BTreeMap<_, _>, _) = before.into_iter().partition(|(partition, _)| exists(partition));
     say("Executing records delete operation")?;
     let mut results = session.request("deleting records", session.client.delete_records(before)).await?;
     let refused = Refused { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message: None };
-    results.extend(unknown.into_keys().map(|spot| (spot, Err(refused.clone()))));
+    results.extend(unknown.into_keys().map(|partition| (partition, Err(refused.clone()))));
     say("Records delete operation completed:")?;
-    for (spot, result) in &results {
+    for (partition, result) in &results {
         let outcome =
             result.as_ref().map_or_else(|why| format!("error: {why}"), |start| format!("low_watermark: {start}"));
-        write_out(format!("partition: {}\t{outcome}\n", name(spot)))?;
+        write_out(format!("partition: {}\t{outcome}\n", name(partition)))?;
     }
     all_done("failed to delete records", results).map(drop)
 }

@@ -17,7 +17,7 @@ pub fn row<const N: usize>(cells: [&dyn Display; N]) -> Vec<String> {
     cells.map(ToString::to_string).to_vec()
 }
 
-/// Columns separated by a space. Each has a title and a least width; `None` hides it.
+/// Columns separated by a space. Each has a title and a minimum width; `None` hides it.
 pub fn columns(layout: &[(&str, Option<usize>)], rows: Vec<Vec<String>>) -> String {
     padded(layout, rows).map(|cells| cells.join(" ") + "\n").collect()
 }

@@ -12,9 +12,9 @@ use crate::output::write_out;
 use crate::session::Session;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
-use vltava_client::{Bytes, Error, PRODUCER, Producer, ProducerRecord, Sending, Text};
+use vltava_client::{Bytes, DeliveryFuture, Error, PRODUCER, Producer, ProducerRecord, Text};
 
-/// Records whose result is outstanding before sending waits.
+/// The most unacknowledged records before sending waits.
 const UNCONFIRMED_MAX: usize = 100_000;
 
 pub const TOOL: Tool = Tool {
@@ -40,7 +40,7 @@ struct Test {
 }
 
 /// A record in flight, when it was sent, and its size.
-type Sent = (Sending, Instant, usize);
+type Sent = (DeliveryFuture, Instant, usize);
 
 fn run(given: &Arguments) -> Result<(), CliError> {
     let mut connector = Connector::new(given, PRODUCER)?;

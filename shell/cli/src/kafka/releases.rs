@@ -51,7 +51,7 @@ pub fn default_levels(release: i16) -> impl Iterator<Item = (&'static str, i16)>
     })
 }
 
-/// Reads `NAME=LEVEL`.
+/// Parses `NAME=LEVEL`.
 pub fn feature_level(pair: &str) -> Result<(&str, i16), CliError> {
     let invalid = || CliError::usage(format!("--feature {pair} is not NAME=LEVEL"));
     let (name, level) = pair.split_once('=').map(|(name, level)| (name.trim(), level.trim())).ok_or_else(invalid)?;

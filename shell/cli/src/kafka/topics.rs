@@ -11,7 +11,7 @@ use crate::session::Session;
 use crate::table::printable;
 use std::collections::BTreeMap;
 use vltava_client::{
-    ConfigSource, ErrorCode, NewTopic, NodeId, Partition, Reassignment, Resource, Spot, Text, Topic, Uuid,
+    ConfigSource, ErrorCode, NewTopic, NodeId, Partition, Reassignment, Resource, Text, Topic, TopicPartition, Uuid,
 };
 
 const FILTERS: &str =
@@ -54,14 +54,14 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
         return write_out(joined(topics.iter().map(|topic| &topic.name), "\n") + "\n");
     }
     if action == "describe" {
-        // Listing them takes a controller and a permission that describing does not.
+        // Listing reassignments needs a controller and a permission that describing topics does not.
         let moving = session.with_short_timeout(session.client.reassignments()).await.unwrap_or_default();
         for topic in &topics {
             write_out(describe(given, session, topic, &moving).await?)?;
         }
         return Ok(());
     }
-    // One topic's failure does not spare the others, as in Kafka's single request.
+    // A failure for one topic does not stop the others, as in Kafka's single request.
     let mut result = Ok(());
     for topic in &topics {
         result = result.and(match action {
@@ -142,7 +142,7 @@ async fn describe(
     given: &Arguments,
     session: &Session,
     topic: &Topic,
-    moving: &BTreeMap<Spot, Reassignment>,
+    moving: &BTreeMap<TopicPartition, Reassignment>,
 ) -> Result<String, CliError> {
     let name = &topic.name;
     let configs = session.client.configs(Resource::Topic(name.clone()));

@@ -8,7 +8,7 @@ use crate::commands::transaction::{Hanging, age_ms, hanging_among, producers};
 use crate::error::{CliError, all_done};
 use crate::output::write_out;
 use crate::session::Session;
-use vltava_client::{ActiveProducer, ErrorCode, NodeId, PartitionIndex, Spot, Text};
+use vltava_client::{ActiveProducer, ErrorCode, NodeId, PartitionIndex, Text, TopicPartition};
 
 pub const TOOL: Tool = Tool {
     name: "kafka-transactions",
@@ -93,7 +93,7 @@ async fn describe(given: &Arguments, session: &Session) -> Result<(), CliError> 
     write_out(tabbed(titles, vec![row]))
 }
 
-fn spot(given: &Arguments) -> Result<Spot, CliError> {
+fn spot(given: &Arguments) -> Result<TopicPartition, CliError> {
     Ok((Text::from(given.need("topic")?), PartitionIndex(given.need_number("partition")?)))
 }
 
@@ -101,20 +101,21 @@ fn spot(given: &Arguments) -> Result<Spot, CliError> {
 async fn producer_states(
     given: &Arguments,
     session: &Session,
-    spots: Vec<Spot>,
-) -> Result<Vec<(Spot, ActiveProducer)>, CliError> {
-    let Some(id) = given.number("broker-id")? else { return producers(session, spots).await };
+    partitions: Vec<TopicPartition>,
+) -> Result<Vec<(TopicPartition, ActiveProducer)>, CliError> {
+    let Some(id) = given.number("broker-id")? else { return producers(session, partitions).await };
     let doing = format!("describing producers on broker {id}");
-    let results = all_done(&doing, session.request(&doing, session.client.producers_on(NodeId(id), spots)).await?)?;
+    let results =
+        all_done(&doing, session.request(&doing, session.client.producers_on(NodeId(id), partitions)).await?)?;
     Ok(results
         .into_iter()
-        .flat_map(|(spot, states)| states.into_iter().map(move |state| (spot.clone(), state)))
+        .flat_map(|(partition, states)| states.into_iter().map(move |state| (partition.clone(), state)))
         .collect())
 }
 
 async fn describe_producers(given: &Arguments, session: &Session) -> Result<(), CliError> {
     let found = producer_states(given, session, vec![spot(given)?]).await?;
-    let row = |(_, producer): (Spot, ActiveProducer)| {
+    let row = |(_, producer): (TopicPartition, ActiveProducer)| {
         vec![
             producer.id.to_string(),
             producer.epoch.to_string(),
@@ -129,24 +130,25 @@ async fn describe_producers(given: &Arguments, session: &Session) -> Result<(), 
     write_out(tabbed(titles, found.into_iter().map(row).collect()))
 }
 
-/// Names the transaction by where it begins, or by its producer.
+/// Selects the transaction by its start offset or its producer id.
 async fn abort(given: &Arguments, session: &Session) -> Result<(), CliError> {
-    let spot = spot(given)?;
+    let partition = spot(given)?;
     let (start, id) = (given.number::<i64>("start-offset")?, given.number::<i64>("producer-id")?);
-    let is_meant = |producer: &ActiveProducer| {
+    let is_selected = |producer: &ActiveProducer| {
         producer.transaction_start.is_some_and(|at| start.is_none_or(|start| at.0 == start))
             && id.is_none_or(|id| producer.id == id)
     };
-    let found = producers(session, vec![spot.clone()]).await?.into_iter().map(|(_, producer)| producer).find(is_meant);
+    let found =
+        producers(session, vec![partition.clone()]).await?.into_iter().map(|(_, producer)| producer).find(is_selected);
     let Some(mut producer) = found else {
-        let place = format!("{}-{}", spot.0, spot.1);
+        let place = format!("{}-{}", partition.0, partition.1);
         return Err(CliError::missing(format!(
             "Could not find any open transactions of that kind on partition {place}"
         )));
     };
     producer.epoch = given.number("producer-epoch")?.unwrap_or(producer.epoch);
     producer.coordinator_epoch = given.number("coordinator-epoch")?.unwrap_or(producer.coordinator_epoch);
-    session.request("aborting the transaction", session.client.abort_transaction(spot, &producer)).await
+    session.request("aborting the transaction", session.client.abort_transaction(partition, &producer)).await
 }
 
 async fn find(given: &Arguments, session: &Session) -> Result<(), CliError> {
@@ -156,17 +158,17 @@ async fn find(given: &Arguments, session: &Session) -> Result<(), CliError> {
         Some(name) => vec![session.topic(name).await?],
         None => session.request("listing topics", session.client.overview()).await?.topics,
     };
-    let mut spots = Vec::new();
+    let mut partitions = Vec::new();
     for known in &topics {
         let held =
             known.partitions.iter().filter(|one| broker.map_or(one.leader.is_some(), |id| one.replicas.contains(&id)));
-        spots.extend(held.map(|one| (known.name.clone(), one.index)));
+        partitions.extend(held.map(|one| (known.name.clone(), one.index)));
     }
     if given.has("partition") {
-        spots = vec![spot(given)?];
+        partitions = vec![spot(given)?];
     }
     let minutes = given.number::<i64>("max-transaction-timeout")?.unwrap_or(15);
-    let states = producer_states(given, session, spots).await?;
+    let states = producer_states(given, session, partitions).await?;
     let hanging = hanging_among(session, states, minutes.saturating_mul(60_000)).await?;
     let row = |Hanging { spot, producer }: Hanging| {
         vec![

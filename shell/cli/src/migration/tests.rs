@@ -213,7 +213,7 @@ fn settings_and_topics_are_checked() {
 }
 
 #[test]
-fn what_was_not_inspected_is_reported() {
+fn uninspected_state_is_reported() {
     check(
         "2 down; 4 controller; 4 down
         12 settings denied; topic a 123 123 denied; hidden; quorum denied
@@ -321,7 +321,7 @@ fn partitions_must_stay_available() {
 }
 
 #[test]
-fn nothing_is_safe_by_default() {
+fn unknown_state_is_never_safe() {
     check(
         "topic a 123 123; 3 down
         topic a 123 12; 3 fenced; 3 down

@@ -99,7 +99,7 @@ struct Remove {
     mode: DryRun,
 }
 
-/// `orders.*` is all that begins so.
+/// A trailing `*`, as in `orders.*`, makes a prefixed pattern.
 fn pattern(name: &str) -> (AclPattern, Text) {
     match name.strip_suffix('*').filter(|prefix| !prefix.is_empty()) {
         Some(prefix) => (AclPattern::Prefixed, Text::from(prefix)),
@@ -108,7 +108,7 @@ fn pattern(name: &str) -> (AclPattern, Text) {
 }
 
 impl Operations {
-    /// The rules that say so.
+    /// The ACLs for the selected operations and resources.
     fn rules(&self, user: &str, permission: AclPermission) -> BTreeSet<Rule> {
         use AclOperation::{All, Alter, AlterConfigs, Create, Delete, Read, Write};
         let all = [acl::ANY.to_owned()];
@@ -142,9 +142,9 @@ impl Operations {
 }
 
 fn table<'a>(rules: impl IntoIterator<Item = &'a Rule>) -> Table {
-    let people = "+USER, +RULE, +OPERATION, +ON, +FROM";
-    let programs = "-principal, -permission, -operation, -resource_type, -pattern_type, -resource_name, -host";
-    let mut table = Table::new(&format!("{people}, {programs}"));
+    let text_columns = "+USER, +RULE, +OPERATION, +ON, +FROM";
+    let json_columns = "-principal, -permission, -operation, -resource_type, -pattern_type, -resource_name, -host";
+    let mut table = Table::new(&format!("{text_columns}, {json_columns}"));
     for rule in rules {
         let (permission, operation) = (rule.permission.name(), rule.operation.name());
         table.row(json!([
@@ -182,14 +182,14 @@ impl List {
     }
 }
 
-fn nothing() -> CliError {
+fn no_operation_error() -> CliError {
     CliError::usage(
         "no operation specified: use --produce, --consume, --group, --transaction, --manage or --everything",
     )
 }
 
-/// Says what was done, or would be, with the rules that it is about.
-fn did(session: &Session, mode: DryRun, [verb, done]: [&str; 2], rules: &[Rule]) -> Result<(), CliError> {
+/// Reports the change, or the dry run, with its ACLs.
+fn report(session: &Session, mode: DryRun, [verb, done]: [&str; 2], rules: &[Rule]) -> Result<(), CliError> {
     let head = if mode.dry_run { format!("would {verb}") } else { done.to_owned() };
     let table = table(rules);
     let json = || json!({ done: !mode.dry_run, "rules": table.json() });
@@ -205,15 +205,15 @@ async fn add(
 ) -> Result<(), CliError> {
     let rules = Vec::from_iter(operations.rules(user, permission));
     if rules.is_empty() {
-        return Err(nothing());
+        return Err(no_operation_error());
     }
     if mode.dry_run {
-        // It is worth to know whether there are rules at all here.
+        // A dry run should also fail if the cluster has no authorizer.
         session.request("listing ACLs", session.client.acls(of_user(user))).await?;
     } else {
         session.request("creating ACLs", session.client.create_acls(rules.clone())).await?;
     }
-    did(session, mode, ["add", "added"], &rules)
+    report(session, mode, ["add", "added"], &rules)
 }
 
 impl Allow {
@@ -230,13 +230,13 @@ impl Deny {
 
 impl Remove {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let meant = self.operations.rules(&self.user, AclPermission::Allow);
+        let selected = self.operations.rules(&self.user, AclPermission::Allow);
         let host = self.operations.host.clone();
-        let filters: Vec<AclFilter> = match meant.is_empty() {
+        let filters: Vec<AclFilter> = match selected.is_empty() {
             true => vec![AclFilter { host, ..of_user(&self.user) }],
-            // Without an address, rules for any are meant.
+            // Without --host, ACLs for all hosts match.
             false => {
-                meant.iter().map(|rule| AclFilter { permission: None, host: host.clone(), ..rule.into() }).collect()
+                selected.iter().map(|rule| AclFilter { permission: None, host: host.clone(), ..rule.into() }).collect()
             }
         };
         let mut rules = BTreeSet::new();
@@ -250,7 +250,7 @@ impl Remove {
         if !self.mode.dry_run {
             rules = session.request("deleting ACLs", session.client.delete_acls(filters)).await?;
         }
-        did(session, self.mode, ["remove", "removed"], &rules)
+        report(session, self.mode, ["remove", "removed"], &rules)
     }
 }
 
@@ -259,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_is_one_address_as_java_writes_it() {
+    fn host_is_one_address_in_javas_format() {
         let host = |text| host(text).map(|host| host.to_string());
         assert_eq!(host("::1").as_deref(), Ok("0:0:0:0:0:0:0:1"));
         assert_eq!(host("10.0.0.7").as_deref(), Ok("10.0.0.7"));
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_star_at_the_end_makes_a_prefix() {
+    fn trailing_star_makes_a_prefixed_pattern() {
         let of = |name| pattern(name);
         assert_eq!(of("orders.*"), (AclPattern::Prefixed, Text::from("orders.")));
         assert_eq!(of("*"), (AclPattern::Literal, Text::from("*")));

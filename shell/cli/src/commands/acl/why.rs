@@ -68,9 +68,9 @@ impl Access {
 impl Why {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let (operation, resource, name) = self.access.read();
-        let question =
+        let access =
             acl_rules::Access { user: &self.user, host: self.host.as_deref(), operation, resource, name: &name };
-        let Explanation { allowed, why, rule, has_authorizer } = explain(session, &question).await?;
+        let Explanation { allowed, why, rule, has_authorizer } = explain(session, &access).await?;
         let json = || match has_authorizer {
             true => json!({ "allowed": allowed, "why": why, "rule": rule.as_ref().map(as_json) }),
             false => json!({ "allowed": allowed, "why": why }),

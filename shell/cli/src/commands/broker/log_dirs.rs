@@ -10,7 +10,7 @@ use clap::Args;
 use operations::reassignment_plan::check_known;
 use serde_json::json;
 use std::collections::BTreeSet;
-use vltava_client::{NodeId, ReplicaSize, Spot};
+use vltava_client::{NodeId, ReplicaSize, TopicPartition};
 
 /// Show log directories and their disk usage.
 #[derive(Debug, Args)]
@@ -65,14 +65,14 @@ impl LogDirs {
         let mut replicas = Table::new(columns);
         for (node, dir) in &all {
             let bytes = dir.replicas.iter().map(|known| known.size_bytes).fold(0, u64::saturating_add);
-            let mut here = Table::new("topic, partition, size_bytes, offset_lag, is_future");
+            let mut dir_replicas = Table::new("topic, partition, size_bytes, offset_lag, is_future");
             for ReplicaSize { spot: (topic, part), size_bytes, offset_lag, is_future } in &dir.replicas {
-                here.row(json!([topic.as_str(), part.0, size_bytes, offset_lag, is_future]));
+                dir_replicas.row(json!([topic.as_str(), part.0, size_bytes, offset_lag, is_future]));
                 replicas.row(json!([node.0, topic.as_str(), part.0, size_bytes, offset_lag, is_future, dir.path]));
             }
             let error = (!dir.error.is_ok()).then(|| dir.error.to_string());
             let (count, free, disk) = (dir.replicas.len(), dir.usable_bytes, dir.total_bytes);
-            dirs.row(json!([node.0, dir.path, error, count, bytes, free, disk, here.json()]));
+            dirs.row(json!([node.0, dir.path, error, count, bytes, free, disk, dir_replicas.json()]));
         }
         let text =
             || if self.replicas && !replicas.is_empty() { format!("{dirs}\n{replicas}") } else { dirs.to_string() };
@@ -85,11 +85,11 @@ impl MoveReplicas {
         let snapshot = ClusterSnapshot::take(session).await?;
         let node = NodeId(self.broker);
         check_known(&snapshot, node)?;
-        let spots = spots(session, &self.scopes).await?;
-        let here = snapshot.partitions().filter(|(_, _, known)| known.replicas.contains(&node));
-        let here: BTreeSet<Spot> = here.map(|(spot, _, _)| spot).collect();
-        if let Some(none) = spots.iter().find(|spot| !here.contains(*spot)) {
-            return Err(CliError::missing(format!("broker {node} has no replica of {}", name(none))));
+        let partitions = spots(session, &self.scopes).await?;
+        let hosted = snapshot.partitions().filter(|(_, _, known)| known.replicas.contains(&node));
+        let hosted: BTreeSet<TopicPartition> = hosted.map(|(partition, _, _)| partition).collect();
+        if let Some(absent) = partitions.iter().find(|partition| !hosted.contains(*partition)) {
+            return Err(CliError::missing(format!("broker {node} has no replica of {}", name(absent))));
         }
         let doing = || session.context(format!("moving replicas of broker {node}"));
         let dirs = session.client.log_dirs(node, Some(vec![])).await.map_err(doing())?;
@@ -100,11 +100,11 @@ impl MoveReplicas {
                 self.to
             )));
         }
-        let names: Vec<String> = spots.iter().map(name).collect();
+        let names: Vec<String> = partitions.iter().map(name).collect();
         if !self.mode.dry_run {
-            let to = spots.into_iter().map(|spot| (spot, self.to.clone())).collect();
-            let each = session.client.alter_log_dirs(node, to).await.map_err(doing())?;
-            all_done("failed to move replicas", each)?;
+            let to = partitions.into_iter().map(|partition| (partition, self.to.clone())).collect();
+            let results = session.client.alter_log_dirs(node, to).await.map_err(doing())?;
+            all_done("failed to move replicas", results)?;
         }
         let what = format!("{} of broker {node} to {}", count(names.len(), "replica"), self.to);
         let json = json!({ "broker": node.0, "to": self.to, "replicas": names });

@@ -76,7 +76,7 @@ async fn check_drained(session: &Session, broker: NodeId) -> Result<(), CliError
     Ok(())
 }
 
-/// The brokers.
+/// The table of brokers.
 pub fn table(snapshot: &ClusterSnapshot) -> Table {
     let columns = ">broker, +ADDRESS, -host, -port, rack, state, >replicas, >leaders, #size_bytes";
     let mut table = Table::new(columns);

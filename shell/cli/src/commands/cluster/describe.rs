@@ -9,7 +9,7 @@ use crate::session::Session;
 use crate::table::Table;
 use clap::Args;
 use serde_json::{Value, json};
-use vltava_client::{Error, Quorum, QuorumReplica, Spot, Timestamp};
+use vltava_client::{Error, Quorum, QuorumReplica, Timestamp, TopicPartition};
 
 /// Show brokers, the metadata quorum and partition health.
 #[derive(Debug, Args)]
@@ -43,12 +43,13 @@ struct QuorumTimeout;
 struct View<'a> {
     snapshot: &'a ClusterSnapshot,
     health: &'a Health,
-    /// Where the cluster has one.
+    /// `Ok(None)` if the cluster has no quorum.
     quorum: Result<Option<&'a Quorum>, &'a QuorumTimeout>,
 }
 
 impl View<'_> {
-    /// The active controller: the quorum's leader, where the cluster tells; brokers name any of them to clients.
+    /// The active controller: the quorum's leader if there is a quorum, since KRaft metadata responses name an
+    /// arbitrary broker.
     fn controller(&self) -> Option<i32> {
         match self.quorum {
             Ok(Some(quorum)) => quorum.leader.map(|node| node.0),
@@ -102,8 +103,12 @@ impl View<'_> {
             self.health.partitions,
             if self.is_healthy() { ", all in sync" } else { "" },
         );
-        for (label, spots) in self.problems() {
-            text.push_str(&format!("            {} {label}: {}\n", spots.len(), some(spots.iter().map(name))));
+        for (label, partitions) in self.problems() {
+            text.push_str(&format!(
+                "            {} {label}: {}\n",
+                partitions.len(),
+                some(partitions.iter().map(name))
+            ));
         }
         if !self.snapshot.moving.is_empty() {
             text.push_str(&format!(
@@ -122,13 +127,13 @@ impl View<'_> {
         self.problems().next().is_none()
     }
 
-    fn problems(&self) -> impl Iterator<Item = (&'static str, &Vec<Spot>)> {
+    fn problems(&self) -> impl Iterator<Item = (&'static str, &Vec<TopicPartition>)> {
         let all = [
             ("under-replicated", &self.health.under_replicated),
             ("under min.insync.replicas", &self.health.under_min_isr),
             ("without a leader", &self.health.leaderless),
         ];
-        all.into_iter().filter(|(_, spots)| !spots.is_empty())
+        all.into_iter().filter(|(_, partitions)| !partitions.is_empty())
     }
 }
 
@@ -136,7 +141,7 @@ fn voters(quorum: &Quorum) -> Table {
     let columns = ">node, role=QUORUM, >lag, +CAUGHT UP, directory, -end_offset, -last_caught_up";
     let mut table = Table::new(columns);
     let leader = quorum.voters.iter().find(|voter| Some(voter.node) == quorum.leader);
-    // By the leader's clock, with which the others' moments were taken.
+    // Use the leader's clock, which the other replicas' timestamps come from.
     let now = leader.and_then(|leader| leader.last_fetch);
     let mut add = |role: &str, known: &QuorumReplica| {
         let role = if Some(known.node) == quorum.leader { "leader" } else { role };

@@ -9,7 +9,7 @@ use crate::table::count;
 use clap::Args;
 use serde_json::json;
 use std::collections::BTreeSet;
-use vltava_client::{ErrorCode, Spot};
+use vltava_client::{ErrorCode, TopicPartition};
 
 /// Run a preferred or unclean leader election.
 #[derive(Debug, Args)]
@@ -30,21 +30,21 @@ pub struct ElectLeaders {
 impl ElectLeaders {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let snapshot = ClusterSnapshot::take(session).await?;
-        let asked: BTreeSet<Spot> = spots(session, &self.scopes).await?.into_iter().collect();
+        let selected: BTreeSet<TopicPartition> = spots(session, &self.scopes).await?.into_iter().collect();
         let is_due = |known: &vltava_client::Partition| match self.unclean {
             true => known.leader.is_none(),
             false => known.leader != known.replicas.first().copied(),
         };
         let due = snapshot
             .partitions()
-            .filter(|(spot, _, known)| (asked.is_empty() || asked.contains(spot)) && is_due(known));
-        let due: Vec<Spot> = due.map(|(spot, _, _)| spot).collect();
+            .filter(|(partition, _, known)| (selected.is_empty() || selected.contains(partition)) && is_due(known));
+        let due: Vec<TopicPartition> = due.map(|(partition, _, _)| partition).collect();
         let names: Vec<String> = due.iter().map(name).collect();
         if !self.mode.dry_run && !due.is_empty() {
-            let mut each =
+            let mut results =
                 session.request("electing leaders", session.client.elect_leaders(self.unclean, Some(due))).await?;
-            each.retain(|(_, result)| !result.as_ref().is_err_and(|why| why.code == ErrorCode::ELECTION_NOT_NEEDED));
-            all_done("leader election failed", each)?;
+            results.retain(|(_, result)| !result.as_ref().is_err_and(|why| why.code == ErrorCode::ELECTION_NOT_NEEDED));
+            all_done("leader election failed", results)?;
         }
         let what = format!("leaders of {}: {}", count(names.len(), "partition"), some(names.iter().cloned()));
         session.report_change(

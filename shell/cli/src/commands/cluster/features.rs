@@ -31,14 +31,14 @@ pub struct Features {
 
 impl Features {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let ask = async || session.client.features().await.map_err(session.context("describing features"));
-        let mut known = ask().await?;
+        let describe = async || session.client.features().await.map_err(session.context("describing features"));
+        let mut known = describe().await?;
         if !self.upgrade.is_empty() || !self.downgrade.is_empty() {
             let mut levels = Vec::new();
             for (name, level) in self.upgrade.iter().chain(&self.downgrade) {
                 if !known.features.contains_key(name) {
-                    let meant = nearest(name, known.features.keys().map(String::as_str));
-                    let hint = meant.map_or(String::new(), |meant| format!(": did you mean `{meant}`?"));
+                    let suggestion = nearest(name, known.features.keys().map(String::as_str));
+                    let hint = suggestion.map_or(String::new(), |suggestion| format!(": did you mean `{suggestion}`?"));
                     return Err(CliError::missing(format!("unknown feature `{name}`{hint}")));
                 }
                 let level = level
@@ -51,12 +51,12 @@ impl Features {
                 (true, false) => FeatureChange::SafeDowngrade,
                 (true, true) => FeatureChange::UnsafeDowngrade,
             };
-            let asked = session.client.update_features(levels, change, self.mode.dry_run);
-            session.request("changing features", asked).await?;
+            let request = session.client.update_features(levels, change, self.mode.dry_run);
+            session.request("changing features", request).await?;
             if self.mode.dry_run {
                 return session.report_change(self.mode, ["change", "changed"], "these features", json!({}));
             }
-            known = ask().await?;
+            known = describe().await?;
         }
         let mut table = Table::new("feature, >level, >lowest, >highest");
         for (name, Feature { level, supported: (low, high) }) in &known.features {

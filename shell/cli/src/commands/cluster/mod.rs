@@ -18,7 +18,7 @@ use clap::Args;
 use operations::reassignment_plan::{Plan, cancel_moves};
 use serde_json::json;
 use std::collections::BTreeMap;
-use vltava_client::{NodeId, Reassignment, Spot};
+use vltava_client::{NodeId, Reassignment, TopicPartition};
 
 actions! {
     /// Describe, balance and upgrade the cluster, and manage its quorum.
@@ -85,7 +85,7 @@ impl Moves {
         session.show(&table, "no reassignments in progress")
     }
 
-    async fn cancel(&self, session: &Session, moving: &BTreeMap<Spot, Reassignment>) -> Result<(), CliError> {
+    async fn cancel(&self, session: &Session, moving: &BTreeMap<TopicPartition, Reassignment>) -> Result<(), CliError> {
         cancel_moves(session, moving).await?;
         let count = moving.len();
         session.print(|| json!({ "cancelled": count }), || format!("cancelled {count} reassignments\n"))

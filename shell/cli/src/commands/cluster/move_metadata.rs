@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use vltava_client::{ConfigChange, Error, NodeId, Resource, Text};
 
 const HOME: &str = "vltava.metadata.home";
-/// How long a move may take.
-const MOVED_MAX: Duration = Duration::from_secs(60);
-const AGAIN: Duration = Duration::from_millis(200);
+/// The timeout of a migration.
+const MIGRATION_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Migrate a running cluster's metadata from ZooKeeper to KRaft.
 #[derive(Debug, Args)]
@@ -47,7 +47,7 @@ impl MoveMetadata {
                 session.client.alter_configs(Resource::Broker(Text::default()), change, false),
             )
             .await?;
-        let voters = self.arrival(session).await?;
+        let voters = self.wait_for_migration(session).await?;
         let text = || match (home, &voters) {
             ("zookeeper", _) => "the metadata is in ZooKeeper again\n".to_owned(),
             ("quorum-only", _) => {
@@ -64,16 +64,16 @@ impl MoveMetadata {
         session.print(|| json!({ "home": home, "voters": voters.iter().map(|node| node.0).collect::<Vec<_>>() }), text)
     }
 
-    /// Waits until the metadata is where it was moved to; returns who votes there.
-    async fn arrival(&self, session: &Session) -> Result<Vec<NodeId>, CliError> {
-        let give_up = Instant::now() + MOVED_MAX;
+    /// Waits until the metadata is in its new store. Returns the voters, if that is a quorum.
+    async fn wait_for_migration(&self, session: &Session) -> Result<Vec<NodeId>, CliError> {
+        let deadline = Instant::now() + MIGRATION_TIMEOUT;
         loop {
             match session.with_short_timeout(session.client.quorum()).await {
                 Err(Error::Unsupported) if self.back => return Ok(Vec::new()),
                 Ok(quorum) if !self.back && quorum.leader.is_some() => {
                     return Ok(quorum.voters.iter().map(|voter| voter.node).collect());
                 }
-                _ if Instant::now() < give_up => tokio::time::sleep(AGAIN).await,
+                _ if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
                 _ => {
                     let text = "the migration was accepted, but timed out waiting for an active controller: check the \
                      broker logs and run `vltava doctor`";

@@ -50,7 +50,8 @@ impl Upgrade {
         print(&status, session, target, blocker.as_deref())
     }
 
-    /// Asks the controller, which also checks controller-only nodes. Returns its reason if it refuses.
+    /// Sends the upgrade to the controller, which also checks controller-only nodes. Returns the reason if it is
+    /// rejected.
     async fn request(&self, session: &Session, target: i16) -> Result<Option<String>, CliError> {
         let levels = vec![(Text::from_static(FEATURE), target)];
         match session.client.update_features(levels, FeatureChange::Upgrade, !self.finalize).await {

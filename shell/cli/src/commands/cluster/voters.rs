@@ -63,7 +63,7 @@ impl AddVoter {
         )
     }
 
-    /// The node among those that follow.
+    /// Finds the node among the quorum's observers.
     fn follower<'q>(&self, quorum: &'q Quorum) -> Result<&'q QuorumReplica, CliError> {
         let node = NodeId(self.node);
         if quorum.voters.iter().any(|voter| voter.node == node) {
@@ -75,7 +75,7 @@ impl AddVoter {
                 "node {node} is not an observer of the metadata quorum: start it with --join and try again"
             )));
         };
-        // A node whose folder was emptied follows under a new directory; the old one goes away after a while.
+        // A node whose directory was emptied fetches under a new directory id, and the old one expires after a while.
         if found.next().is_some() {
             return Err(CliError::usage(format!(
                 "node {node} has several directory ids: select one from `vltava cluster describe` with \
@@ -86,10 +86,10 @@ impl AddVoter {
     }
 
     async fn listener(&self, session: &Session, quorum: &Quorum) -> Result<VoterListener, CliError> {
-        let theirs = quorum.listeners.values().flatten().next();
-        let name = match (&self.listener, theirs) {
+        let existing = quorum.listeners.values().flatten().next();
+        let name = match (&self.listener, existing) {
             (Some(name), _) => Text::from(name.as_str()),
-            (None, Some(theirs)) => theirs.name.clone(),
+            (None, Some(existing)) => existing.name.clone(),
             (None, None) => Text::from_static("CONTROLLER"),
         };
         if let Some(given) = &self.host {
@@ -119,8 +119,8 @@ impl AddVoter {
     }
 }
 
-/// Whether voters reach each other where clients reach them. A cluster takes up a voter under a client's address too, and
-/// then cannot reach it as a voter.
+/// Whether the voters use their client addresses for the quorum. A cluster with a separate controller listener also
+/// accepts a client address for a new voter, and then cannot reach it.
 fn share_addresses(quorum: &Quorum, roster: &Roster) -> bool {
     let is_client_address = |node: &NodeId, listener: &VoterListener| {
         let broker = roster.brokers.iter().map(|registered| &registered.broker).find(|broker| broker.node == *node);
@@ -169,10 +169,10 @@ async fn quorum(session: &Session) -> Result<Quorum, CliError> {
     session.client.quorum().await.map_err(session.context("describing the metadata quorum"))
 }
 
-/// Says what to do where the cluster's words do not.
+/// Adds a hint where the cluster's error message has none.
 fn explain(session: &Session, doing: &str, directory: Uuid, error: &Error) -> CliError {
     let mut problem = session.context(doing)(error.clone());
-    // Where directories are unknown the quorum is the one that each node's settings list.
+    // Unknown directory ids indicate a static quorum, which each node's settings define.
     if error.code().is_some() && (directory.is_zero() || error.code() == Some(ErrorCode::UNSUPPORTED_VERSION)) {
         problem
             .message

@@ -97,7 +97,7 @@ impl Console {
     }
 }
 
-/// Decides how users get in. If they sign in, removes SASL from the options: each session adds its own.
+/// Chooses how users authenticate. If they sign in, removes SASL from the options: each session adds its own.
 fn take_access(options: &mut Vec<(String, String)>) -> Result<Access, CliError> {
     let value = |name: &str| {
         options.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.trim().to_ascii_uppercase())

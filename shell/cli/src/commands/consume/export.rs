@@ -13,7 +13,7 @@ pub async fn warn_of_transactions(session: &Session, ends: &Offsets, read_commit
         producer.transaction_start.is_some() || (!read_committed && producer.coordinator_epoch >= 0)
     };
     let affected = partitions.iter().find(|(_, producers)| producers.iter().flatten().any(matters));
-    let Some(partition) = affected.map(|(spot, _)| name(spot)) else { return };
+    let Some(partition) = affected.map(|(topic_partition, _)| name(topic_partition)) else { return };
     if read_committed {
         eprintln!(
             "warning: {partition} has an open transaction; the output omits all records from its start on, even \

@@ -20,16 +20,16 @@ use std::io::{ErrorKind, IsTerminal};
 use std::time::{Duration, Instant};
 use vltava_client::{
     CONSUMER, Consumed, Consumer, ConsumerConfig, ConsumerOptions, ConsumerRecords, Error, GroupOptions, Offset,
-    OffsetAt, Reset, Spot, Text, Topic,
+    OffsetAt, Reset, Text, Topic, TopicPartition,
 };
 
-/// How long a poll waits before the end and the signal are looked at again.
+/// How long a poll waits before the end offsets and signals are checked again.
 const POLL_WAIT: Duration = Duration::from_millis(200);
-/// What a poll may bring: written in few pieces.
+/// `max.poll.records`: large, so that the output takes few writes.
 const RECORDS_AT_ONCE: usize = 20_000;
-/// A group's offsets are committed so often: what a poll has brought is printed when the next one begins.
+/// The auto-commit interval. Auto-commit is safe, because a poll's records are printed before the next poll.
 const COMMIT_EVERY_MS: u64 = 500;
-/// Printed in pieces of this size.
+/// The output is flushed at this size.
 const OUT_BYTES: usize = 256 << 10;
 
 /// Consume records and print them to standard output.
@@ -121,11 +121,11 @@ pub struct Consume {
     connection: Connection,
 }
 
-/// Where reading begins.
+/// The start position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Start {
     At(Offset),
-    /// So many before the end.
+    /// This many records before the end.
     Last(i64),
     Place(OffsetAt),
 }
@@ -140,9 +140,9 @@ fn start(text: &str) -> Result<Start, String> {
     })
 }
 
-/// What was given by Kafka's names, besides what has words of its own.
+/// The consumer options from the client properties. Rejects properties that have their own flag.
 pub fn given(session: &Session, group: Option<&str>) -> Result<ConsumerOptions, CliError> {
-    for (name, word) in [
+    for (name, flag) in [
         ("group.id", "--group"),
         ("auto.offset.reset", "--from-beginning or --offset"),
         ("isolation.level", "--read-committed"),
@@ -150,7 +150,7 @@ pub fn given(session: &Session, group: Option<&str>) -> Result<ConsumerOptions, 
         ("auto.commit.interval.ms", "--group, which commits the printed records"),
     ] {
         if session.connection.given(name) {
-            return Err(CliError::usage(format!("the property {name} is not supported by this command: use {word}")));
+            return Err(CliError::usage(format!("the property {name} is not supported by this command: use {flag}")));
         }
     }
     let mut properties = session.connection.of(CONSUMER);
@@ -172,7 +172,7 @@ impl Consume {
 
     async fn consume(&self, session: &Session) -> Result<(), CliError> {
         let topics = self.topics(session).await?;
-        let mut reading = ConsumeLoop {
+        let mut consume_loop = ConsumeLoop {
             command: self,
             session,
             consumer: session.client.consumer(self.options(session)?),
@@ -183,11 +183,11 @@ impl Consume {
             records: 0,
             bar: ProgressBar::hidden(),
         };
-        let done = reading.run(&topics).await;
-        reading.bar.finish_and_clear();
-        self.print_tally(reading.records);
-        // What was printed is committed by that, whatever ended the reading.
-        reading.consumer.close().await;
+        let done = consume_loop.run(&topics).await;
+        consume_loop.bar.finish_and_clear();
+        self.print_tally(consume_loop.records);
+        // Closing commits what was printed, whatever ended the loop.
+        consume_loop.consumer.close().await;
         done
     }
 
@@ -245,13 +245,19 @@ impl Consume {
         Ok(ConsumerOptions { group, reset, read_committed, poll_records_max, ..given })
     }
 
-    /// Where each partition is read from. An offset that is still to come would be waited for in silence.
-    async fn starts(&self, session: &Session, spots: Vec<Spot>, ends: &Offsets) -> Result<Offsets, CliError> {
+    /// The start offset of each partition. An offset beyond the end is an error, because the command would otherwise
+    /// wait silently.
+    async fn starts(
+        &self,
+        session: &Session,
+        partitions: Vec<TopicPartition>,
+        ends: &Offsets,
+    ) -> Result<Offsets, CliError> {
         let first = if self.from_beginning { OffsetAt::Earliest } else { OffsetAt::Latest };
         let place = match self.offset.unwrap_or(Start::Place(first)) {
             Start::At(offset) => {
                 return match ends.iter().find(|(_, end)| **end < offset) {
-                    None => Ok(spots.into_iter().map(|spot| (spot, offset)).collect()),
+                    None => Ok(partitions.into_iter().map(|topic_partition| (topic_partition, offset)).collect()),
                     Some(((topic, partition), end)) => Err(CliError::failed(format!(
                         "offset {offset} is out of range for partition {partition} of topic `{topic}`, whose \
                          end offset is {end}: use a lower --offset or another --partition"
@@ -261,22 +267,22 @@ impl Consume {
             Start::Last(_) => OffsetAt::Earliest,
             Start::Place(place) => place,
         };
-        let found = offsets(session, spots, place).await?;
-        let start = |(spot, end): (&Spot, &Offset)| {
-            let found = found.get(spot).copied().unwrap_or(*end);
+        let found = offsets(session, partitions, place).await?;
+        let start = |(topic_partition, end): (&TopicPartition, &Offset)| {
+            let found = found.get(topic_partition).copied().unwrap_or(*end);
             let start =
                 if let Some(Start::Last(count)) = self.offset { found.max(Offset(end.0 - count)) } else { found };
-            (spot.clone(), start)
+            (topic_partition.clone(), start)
         };
         Ok(ends.iter().map(start).collect())
     }
 }
 
-type Offsets = BTreeMap<Spot, Offset>;
+type Offsets = BTreeMap<TopicPartition, Offset>;
 
-async fn offsets(session: &Session, spots: Vec<Spot>, at: OffsetAt) -> Result<Offsets, CliError> {
-    let found = session.request("listing offsets", session.client.list_offsets(spots, at)).await?;
-    Ok(found.into_iter().filter_map(|(spot, offset)| Some((spot, offset?))).collect())
+async fn offsets(session: &Session, partitions: Vec<TopicPartition>, at: OffsetAt) -> Result<Offsets, CliError> {
+    let found = session.request("listing offsets", session.client.list_offsets(partitions, at)).await?;
+    Ok(found.into_iter().filter_map(|(partition, offset)| Some((partition, offset?))).collect())
 }
 
 struct ConsumeLoop<'a> {
@@ -287,8 +293,8 @@ struct ConsumeLoop<'a> {
     out: Vec<u8>,
     /// Where to stop with --exit-at-end.
     ends: Offsets,
-    /// What it reads, as of the last poll.
-    assigned: BTreeSet<Spot>,
+    /// The assignment as of the last poll.
+    assigned: BTreeSet<TopicPartition>,
     records: u64,
     bar: ProgressBar,
 }
@@ -305,35 +311,37 @@ impl ConsumeLoop<'_> {
             subscribed.map_err(doing)?;
         } else {
             let partitions: Vec<(i32, i32)> = self.command.partition.iter().map(|number| (*number, *number)).collect();
-            let mut spots = Vec::new();
+            let mut topic_partitions = Vec::new();
             for topic in topics {
-                spots.extend(
+                topic_partitions.extend(
                     PartitionSelector { topic: topic.name.to_string(), partitions: partitions.clone() }
                         .within(topic)?,
                 );
             }
-            self.ends = self.end(spots.clone()).await?;
+            self.ends = self.end(topic_partitions.clone()).await?;
             if self.command.is_export() {
                 export::warn_of_transactions(self.session, &self.ends, self.command.read_committed).await;
             }
-            let starts = self.command.starts(self.session, spots, &self.ends).await?;
-            let left = |(spot, start): (&Spot, &Offset)| u64::try_from(self.ends.get(spot)?.minus(*start)).ok();
+            let starts = self.command.starts(self.session, topic_partitions, &self.ends).await?;
+            let left = |(partition, start): (&TopicPartition, &Offset)| {
+                u64::try_from(self.ends.get(partition)?.minus(*start)).ok()
+            };
             total = self.command.exit_at_end.then(|| starts.iter().filter_map(left).sum());
             let doing = self.session.context("consuming");
-            let starts = starts.into_iter().map(|(spot, start)| (spot, Some(start)));
+            let starts = starts.into_iter().map(|(partition, start)| (partition, Some(start)));
             self.consumer.assign(starts).await.map_err(doing)?;
         }
         if !std::io::stdout().is_terminal() {
             self.bar = self.session.bar(self.command.max_messages.or(total), Unit::Items);
         }
-        let (mut stop, mut came_at) = (std::pin::pin!(stopped()), Instant::now());
+        let (mut stop, mut last_record_at) = (std::pin::pin!(stopped()), Instant::now());
         while !self.is_at_end().await? {
             let polled = tokio::select! {
                 polled = self.consumer.poll(POLL_WAIT) => self.polled(polled)?,
                 () = &mut stop => return self.interrupted(),
             };
             if !polled.is_empty() {
-                came_at = Instant::now();
+                last_record_at = Instant::now();
             }
             if self.print(polled).await? {
                 return Ok(());
@@ -342,7 +350,7 @@ impl ConsumeLoop<'_> {
             if self.command.group.is_some() && assigned != self.assigned {
                 self.ends = self.end(assigned.iter().cloned().collect()).await?;
             }
-            if let Some(result) = self.command.idle_result(came_at, self.records) {
+            if let Some(result) = self.command.idle_result(last_record_at, self.records) {
                 return result;
             }
             self.assigned = assigned;
@@ -361,9 +369,9 @@ impl ConsumeLoop<'_> {
         Ok(())
     }
 
-    /// How far there is something to read now: with --read-committed not beyond a transaction that is open.
-    async fn end(&self, spots: Vec<Spot>) -> Result<Offsets, CliError> {
-        self.session.request("listing offsets", self.consumer.end_offsets(spots)).await
+    /// The current end offsets: the last stable offsets with --read-committed.
+    async fn end(&self, partitions: Vec<TopicPartition>) -> Result<Offsets, CliError> {
+        self.session.request("listing offsets", self.consumer.end_offsets(partitions)).await
     }
 
     fn polled(&self, polled: Result<ConsumerRecords, Error>) -> Result<ConsumerRecords, CliError> {
@@ -380,11 +388,11 @@ impl ConsumeLoop<'_> {
             return Ok(false);
         }
         let positions = self.consumer.positions().await.map_err(self.session.context("consuming"))?;
-        Ok(self.ends.iter().all(|(spot, end)| positions.get(spot).is_some_and(|position| position >= end)))
+        Ok(self.ends.iter().all(|(partition, end)| positions.get(partition).is_some_and(|position| position >= end)))
     }
 
-    /// Prints records; true where there have been enough, or where nobody reads them any more. What is not printed
-    /// counts as not read.
+    /// Prints records. Returns true if --max-messages is reached or the output is closed. Seeks back to the records
+    /// that were not printed.
     async fn print(&mut self, polled: ConsumerRecords) -> Result<bool, CliError> {
         let first = |consumed: &Consumed| consumed.records.first().map(|record| record.offset);
         let (mut left, mut done) = (Offsets::new(), Ok(false));
@@ -397,25 +405,27 @@ impl ConsumeLoop<'_> {
                 }
                 Ok(true) | Err(_) => first(consumed),
             };
-            // A partition may come in several pieces: the first that is left says where to go on.
+            // A partition may have several runs of records. Resume at the first that was not printed.
             if let Some(next) = next {
                 left.entry(consumed.spot.clone()).or_insert(next);
             }
         }
         if done.as_ref().is_err_and(|error| error.kind() == ErrorKind::BrokenPipe) {
-            // Who stops early, as `head` does, may have left some of it in the pipe: nobody can tell how much.
+            // A reader that exits early, such as `head`, may leave an unknown amount unread in the pipe, so none of
+            // this poll counts.
             let firsts = polled.partitions().iter().rev();
             left = firsts.filter_map(|consumed| Some((consumed.spot.clone(), first(consumed)?))).collect();
             done = Ok(true);
         }
-        for (spot, next) in left {
-            // What is another's by now goes on where it was committed.
-            let _ = self.consumer.seek(spot, next).await;
+        for (partition, next) in left {
+            // A partition that has been revoked resumes at its committed offset.
+            let _ = self.consumer.seek(partition, next).await;
         }
         Ok(done?)
     }
 
-    /// Prints records of one partition. Where to go on, if not after all of them, and whether there have been enough.
+    /// Prints the records of one partition. Returns the offset to resume at if some were not printed, and whether
+    /// --max-messages is reached.
     fn print_of(&mut self, consumed: &Consumed) -> (Option<Offset>, std::io::Result<bool>) {
         let mut printed = consumed.records.first().map(|record| record.offset);
         for (at, record) in (1..).zip(&consumed.records) {

@@ -9,7 +9,7 @@ use vltava_client::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
     Problem,
-    /// Worth knowing; nothing is wrong by it alone.
+    /// Informational: not a problem by itself.
     Note,
 }
 
@@ -18,7 +18,7 @@ pub struct Finding {
     pub severity: Severity,
     about: String,
     what: String,
-    /// The setting at fault, where it is one.
+    /// The responsible setting, if there is one.
     setting: Option<&'static str>,
     fix: Option<String>,
 }
@@ -68,7 +68,7 @@ impl Finding {
     }
 }
 
-/// Of an address that the person gave.
+/// The finding for a bootstrap address.
 pub fn of_bootstrap(probe: &Probe) -> Option<Finding> {
     let about = format!("bootstrap address {}", probe.address());
     Some(match probe.failure()? {
@@ -92,16 +92,16 @@ pub fn of_bootstrap(probe: &Probe) -> Option<Finding> {
     })
 }
 
-/// Of a broker's address as clients are told it. `asked` is the address by which the cluster was found.
-pub fn of_broker(node: NodeId, probe: &Probe, asked: Option<&Probe>, cluster: Option<&str>) -> Vec<Finding> {
+/// The findings for a broker's advertised address. `bootstrap` is the probe through which the cluster was found.
+pub fn of_broker(node: NodeId, probe: &Probe, bootstrap: Option<&Probe>, cluster: Option<&str>) -> Vec<Finding> {
     let about = format!("broker {node} at {}", probe.address());
     let mut findings = Vec::new();
-    let is_far = asked.is_some_and(|asked| !asked.is_loopback());
+    let is_remote = bootstrap.is_some_and(|bootstrap| !bootstrap.is_loopback());
     if probe.is_unspecified() {
         let what = "the broker advertises a wildcard address, which clients cannot connect to";
         let fix = format!("set advertised.listeners of broker {node} to a host that clients can reach");
         findings.push(Finding::problem(&about, what).setting(ADVERTISED).fix(fix));
-    } else if probe.is_loopback() && is_far {
+    } else if probe.is_loopback() && is_remote {
         let what = "the broker advertises a loopback address, which remote clients cannot reach";
         let fix = format!("set advertised.listeners of broker {node} to a host that clients can reach");
         findings.push(Finding::problem(&about, what).setting(ADVERTISED).fix(fix));
@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_lets_strangers_in_hears_where() {
+    fn unauthenticated_listeners_are_listed() {
         assert!(of_unauthenticated(&BTreeSet::new()).is_none());
         let open = ["10.0.0.7:9092", "10.0.0.8:9092"].map(ToOwned::to_owned).into();
         let finding = of_unauthenticated(&open).expect("there are some");

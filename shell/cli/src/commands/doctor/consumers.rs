@@ -11,9 +11,9 @@ use crate::output::{name, some};
 use crate::session::Session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use vltava_client::{ListedGroup, Offset, OffsetAt, Spot, Text, Topic};
+use vltava_client::{ListedGroup, Offset, OffsetAt, Text, Topic, TopicPartition};
 
-/// Readers of what is committed should not have to wait for a transaction for longer.
+/// Transactions that are open for longer are reported, because they block `read_committed` consumers.
 const OPEN_MS_MAX: i64 = 10 * 60 * 1000;
 
 pub async fn examine(session: &Session, topics: &[Topic]) -> Result<Vec<Finding>, CliError> {
@@ -61,29 +61,37 @@ pub async fn examine(session: &Session, topics: &[Topic]) -> Result<Vec<Finding>
 }
 
 /// The log start and end offsets of the topics that the groups consume.
-async fn retained(session: &Session, topics: &[Topic], positions: &[Positions]) -> BTreeMap<Spot, Range<Offset>> {
+async fn retained(
+    session: &Session,
+    topics: &[Topic],
+    positions: &[Positions],
+) -> BTreeMap<TopicPartition, Range<Offset>> {
     let consumed: BTreeSet<&Text> = positions.iter().flatten().map(|((topic, _), _)| topic).collect();
     let mut retained = BTreeMap::new();
     for topic in topics.iter().filter(|topic| consumed.contains(&topic.name)) {
         let starts = known_offsets(session, topic, OffsetAt::Earliest).await;
-        for (spot, end) in known_offsets(session, topic, OffsetAt::Latest).await {
-            let range = starts.get(&spot).copied().flatten().zip(end);
-            retained.extend(range.map(|(start, end)| (spot, start..end)));
+        for (partition, end) in known_offsets(session, topic, OffsetAt::Latest).await {
+            let range = starts.get(&partition).copied().flatten().zip(end);
+            retained.extend(range.map(|(start, end)| (partition, start..end)));
         }
     }
     retained
 }
 
 /// For each partition, the records that were deleted ahead of the group.
-fn missed(group: &ListedGroup, positions: &Positions, retained: &BTreeMap<Spot, Range<Offset>>) -> Vec<(String, i64)> {
-    let missed = |(spot, position): (&Spot, &Position)| {
-        let Range { start, end } = retained.get(spot)?;
+fn missed(
+    group: &ListedGroup,
+    positions: &Positions,
+    retained: &BTreeMap<TopicPartition, Range<Offset>>,
+) -> Vec<(String, i64)> {
+    let missed = |(partition, position): (&TopicPartition, &Position)| {
+        let Range { start, end } = retained.get(partition)?;
         let mut missed = start.minus(position.offset?);
         if GroupOffsets::of_listed(group).is_share {
             // Records after the start offset may be complete. Only lag beyond the retained records is certainly lost.
             missed = missed.min(position.lag?.saturating_sub(end.minus(*start)));
         }
-        (missed > 0).then(|| (name(spot), missed))
+        (missed > 0).then(|| (name(partition), missed))
     };
     positions.iter().filter_map(missed).collect()
 }

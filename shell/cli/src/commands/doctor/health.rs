@@ -14,10 +14,10 @@ use tokio::time::timeout;
 use vltava_client::{Overview, Resource};
 
 const SETTING: &str = "vltava.http.listen";
-/// The page is that far above the first listener, where nothing else was set.
+/// The default HTTP port is the first listener's port plus this.
 const PORT_STEP: u16 = 10_000;
-const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// What is found by other questions, and said of the cluster as a whole.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+/// The health issues that other checks already report for the whole cluster.
 const KNOWN: [&str; 8] = [
     "no_controller",
     "fenced",
@@ -31,23 +31,23 @@ const KNOWN: [&str; 8] = [
 /// Warnings that leave a broker ready, but need an operator or mean that a partition is unavailable.
 const SEVERE: [&str; 3] = ["remote_catch_up", "remote_conflict", "remote_object_damaged"];
 
-/// Asks each broker that has such a page.
+/// Checks each broker that has a health endpoint.
 pub async fn examine(session: &Session, overview: &Overview, time_limit: Duration) -> Vec<Finding> {
     let mut findings = Vec::new();
     for broker in &overview.brokers {
         let about = format!("broker {}", broker.node);
-        let asked =
+        let result =
             session.with_short_timeout(session.client.configs(Resource::Broker(broker.node.to_string().into()))).await;
-        // Other brokers than ours have no such setting.
-        let Some(setting) = asked.iter().flatten().find(|config| &*config.name == SETTING) else { continue };
+        // Only Vltava brokers have this setting.
+        let Some(setting) = result.iter().flatten().find(|config| &*config.name == SETTING) else { continue };
         if setting.value.as_deref().is_some_and(|set| set.starts_with("https://")) {
             let what = "skipped the broker's health checks: /health uses HTTPS, which this command does not support";
             findings.push(Finding::note(about, what));
             continue;
         }
-        let Some((host, port)) = place(&broker.host, broker.port, setting.value.as_deref()) else { continue };
-        let asked = timeout(time_limit, ask(&host, port)).await;
-        match asked.unwrap_or_else(|_| Err("timed out".into())) {
+        let Some((host, port)) = health_address(&broker.host, broker.port, setting.value.as_deref()) else { continue };
+        let result = timeout(time_limit, fetch_health(&host, port)).await;
+        match result.unwrap_or_else(|_| Err("timed out".into())) {
             Ok((StatusCode::UNAUTHORIZED, _)) => {
                 let what = "skipped the broker's health checks: /health requires vltava.http.password";
                 findings.push(Finding::note(about, what));
@@ -63,30 +63,30 @@ pub async fn examine(session: &Session, overview: &Overview, time_limit: Duratio
     findings
 }
 
-/// Where the page is, by what the setting says.
-fn place(host: &str, port: u16, setting: Option<&str>) -> Option<(String, u16)> {
+/// The address of the health endpoint, given the value of `vltava.http.listen`.
+fn health_address(host: &str, port: u16, setting: Option<&str>) -> Option<(String, u16)> {
     match setting {
         Some("none") => None,
         Some(set) => {
             let (at, port) = set.rsplit_once(':')?;
             let at = at.trim_matches(['[', ']']);
-            let is_every = at.is_empty() || at.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified());
-            // With port 0 nobody knows which it became.
+            let is_wildcard = at.is_empty() || at.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified());
+            // With port 0, the actual port is unknown.
             let port = port.parse().ok().filter(|port| *port != 0)?;
-            Some((if is_every { host } else { at }.to_owned(), port))
+            Some((if is_wildcard { host } else { at }.to_owned(), port))
         }
         None => Some((host.to_owned(), port.checked_add(PORT_STEP)?)),
     }
 }
 
-async fn ask(host: &str, port: u16) -> Result<(StatusCode, String), Box<dyn Error + Send + Sync>> {
+async fn fetch_health(host: &str, port: u16) -> Result<(StatusCode, String), Box<dyn Error + Send + Sync>> {
     let stream = TcpStream::connect((host, port)).await?;
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let driver = tokio::spawn(connection);
     let request = Request::get("/health").header(HOST, format!("{host}:{port}")).body(Empty::<Bytes>::new())?;
     let response = sender.send_request(request).await?;
     let status = response.status();
-    let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await?.to_bytes();
+    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await?.to_bytes();
     driver.abort();
     Ok((status, String::from_utf8_lossy(&body).into_owned()))
 }
@@ -94,12 +94,12 @@ async fn ask(host: &str, port: u16) -> Result<(StatusCode, String), Box<dyn Erro
 /// A finding for each line `kind: text`.
 fn read(about: &str, status: StatusCode, text: &str) -> Vec<Finding> {
     let lines = text.lines().filter_map(|line| line.split_once(": "));
-    let news = lines.filter(|(kind, _)| !KNOWN.contains(kind));
+    let unreported = lines.filter(|(kind, _)| !KNOWN.contains(kind));
     let finding = |(kind, text): (&str, &str)| match status.is_success() && !SEVERE.contains(&kind) {
         true => Finding::note(about, text),
         false => Finding::problem(about, text),
     };
-    news.map(finding).collect()
+    unreported.map(finding).collect()
 }
 
 #[cfg(test)]
@@ -107,19 +107,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_is_where_the_setting_says() {
-        let of = |setting| place("host1", 9092, setting);
+    fn health_address_follows_the_setting() {
+        let of = |setting| health_address("host1", 9092, setting);
         assert_eq!(of(None), Some(("host1".to_owned(), 19092)));
         assert_eq!(of(Some("none")), None);
         assert_eq!(of(Some("127.0.0.1:0")), None);
-        for every in ["0.0.0.0:8080", "[::]:8080", ":8080"] {
-            assert_eq!(of(Some(every)), Some(("host1".to_owned(), 8080)), "{every}");
+        for wildcard in ["0.0.0.0:8080", "[::]:8080", ":8080"] {
+            assert_eq!(of(Some(wildcard)), Some(("host1".to_owned(), 8080)), "{wildcard}");
         }
         assert_eq!(of(Some("10.0.0.1:8080")), Some(("10.0.0.1".to_owned(), 8080)));
     }
 
     #[test]
-    fn lines_are_findings_unless_others_say_it_better() {
+    fn health_lines_become_findings_unless_other_checks_report_them() {
         let page = "ready, with warnings:\nslow_disk: the disk of /data is slow: 10 calls\nbrokers_away: 3\n";
         let found = read("broker 1", StatusCode::OK, page);
         assert_eq!(found, [Finding::note("broker 1", "the disk of /data is slow: 10 calls")]);

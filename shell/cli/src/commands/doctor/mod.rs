@@ -17,11 +17,11 @@ use probe::{Probe, probe};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use vltava_client::{Error, NodeId, Overview, Quorum, Spot, Timestamp};
+use vltava_client::{Error, NodeId, Overview, Quorum, Timestamp, TopicPartition};
 
-/// No address is waited for longer.
+/// The maximum timeout of a probe.
 const PROBE_SECONDS_MAX: u64 = 5;
-/// Clocks that differ by more make trouble with timestamps, time-outs of transactions and retention.
+/// A larger clock skew affects timestamps, transaction timeouts and retention.
 const SKEW_MS_MAX: i64 = 2000;
 
 /// Diagnose client connectivity and cluster health.
@@ -42,8 +42,8 @@ pub struct Doctor {
 /// The results of all probes and checks.
 #[derive(Default)]
 struct Report {
-    /// The addresses that were given.
-    asked: Vec<Probe>,
+    /// The probes of the bootstrap addresses.
+    bootstrap_probes: Vec<Probe>,
     overview: Option<Overview>,
     quorum: Option<Quorum>,
     brokers: BTreeMap<NodeId, Probe>,
@@ -66,19 +66,19 @@ impl Doctor {
         );
         let mut report = Report::default();
         for (host, port) in addresses {
-            report.asked.push(probe(&self.connection, (&host, port), None, time_limit).await);
+            report.bootstrap_probes.push(probe(&self.connection, (&host, port), None, time_limit).await);
         }
-        report.findings.extend(report.asked.iter().filter_map(advice::of_bootstrap));
-        let client = report.asked.iter_mut().find_map(|probe| probe.client.take());
+        report.findings.extend(report.bootstrap_probes.iter().filter_map(advice::of_bootstrap));
+        let client = report.bootstrap_probes.iter_mut().find_map(|probe| probe.client.take());
         if let Some(client) = client {
             let session = Session { client, connection: self.connection.clone() };
             report.check_cluster(&session, time_limit).await?;
         }
-        let has_name =
+        let is_secured =
             |(name, value): &(String, String)| name == "security.protocol" && !value.eq_ignore_ascii_case("PLAINTEXT");
-        if !self.connection.options.iter().any(has_name) {
-            let far = report.asked.iter().chain(report.brokers.values());
-            let open = far.filter(|probe| probe.failure().is_none() && !probe.is_loopback()).map(Probe::address);
+        if !self.connection.options.iter().any(is_secured) {
+            let probes = report.bootstrap_probes.iter().chain(report.brokers.values());
+            let open = probes.filter(|probe| probe.failure().is_none() && !probe.is_loopback()).map(Probe::address);
             report.findings.extend(advice::of_unauthenticated(&open.collect::<BTreeSet<_>>()));
         }
         let text = if self.connection.json { format!("{}\n", report.json()) } else { report.text() };
@@ -98,7 +98,7 @@ impl Report {
         let roster = session.client.roster().await.map_err(doing())?;
         for broker in &overview.brokers {
             let probe = probe(&session.connection, (&broker.host, broker.port), Some(broker.node), time_limit).await;
-            let first = self.asked.iter().find(|asked| asked.failure().is_none());
+            let first = self.bootstrap_probes.iter().find(|candidate| candidate.failure().is_none());
             self.findings.extend(advice::of_broker(broker.node, &probe, first, overview.cluster_id.as_deref()));
             self.brokers.insert(broker.node, probe);
         }
@@ -112,7 +112,7 @@ impl Report {
             }
         }
         let reached = self.brokers.values().filter(|probe| probe.failure().is_none()).count();
-        // Every further question would go to one of these addresses.
+        // Every further request would go to one of these addresses.
         if reached == 0 {
             self.overview = Some(overview);
             return Ok(());
@@ -121,7 +121,7 @@ impl Report {
         self.disks(session, &overview).await;
         self.findings.extend(health::examine(session, &overview, time_limit).await);
         self.findings.extend(internal_topics::examine(session, &overview).await);
-        // What cannot be asked while brokers are away is no finding of its own.
+        // A request that fails while brokers are down is not a separate finding.
         if let Ok(health) = Health::of(session, &overview).await {
             self.health(&health);
             if reached == overview.brokers.len() {
@@ -157,14 +157,14 @@ impl Report {
         self.quorum = Some(quorum);
     }
 
-    /// Disks that fail or are nearly full, of the brokers that tell.
+    /// Reports offline and nearly full log directories of the brokers that respond.
     async fn disks(&mut self, session: &Session, overview: &Overview) {
-        let asked = overview
+        let requests = overview
             .brokers
             .iter()
             .map(|broker| session.with_short_timeout(session.client.log_dirs(broker.node, Some(vec![]))));
-        let answers = all(asked).await;
-        for (broker, directories) in overview.brokers.iter().zip(answers) {
+        let responses = all(requests).await;
+        for (broker, directories) in overview.brokers.iter().zip(responses) {
             for directory in directories.unwrap_or_default() {
                 let about = format!("broker {}", broker.node);
                 if !directory.error.is_ok() {
@@ -188,7 +188,7 @@ impl Report {
         }
     }
 
-    /// The leader says of itself when it answered, and of the others when it last heard of them.
+    /// Checks clock skew and lagging voters. The leader's own last fetch time is the time of its response.
     fn clocks(&mut self, quorum: &Quorum, before: Timestamp, after: Timestamp) {
         let leader = quorum.voters.iter().find(|voter| Some(voter.node) == quorum.leader);
         let Some((leader, now)) = leader.and_then(|leader| Some((leader.node, leader.last_fetch?))) else { return };
@@ -216,10 +216,10 @@ impl Report {
             (&health.under_min_isr, "are under min.insync.replicas and reject writes with acks=all"),
             (&health.under_replicated, "are under-replicated"),
         ];
-        for (spots, what) in checks {
-            if !spots.is_empty() {
-                let names = some(spots.iter().map(|spot: &Spot| name(spot)));
-                let what = format!("{} of {} {what}: {names}", spots.len(), health.partitions);
+        for (partitions, what) in checks {
+            if !partitions.is_empty() {
+                let names = some(partitions.iter().map(|partition: &TopicPartition| name(partition)));
+                let what = format!("{} of {} {what}: {names}", partitions.len(), health.partitions);
                 let fix = "run `vltava cluster describe` to find the brokers that are offline or lagging";
                 self.findings.push(Finding::problem("partitions", what).fix(fix));
             }
@@ -240,7 +240,7 @@ impl Report {
         json!({
             "healthy": self.problems() == 0,
             "cluster": cluster.map(ToString::to_string),
-            "bootstrap": self.asked.iter().map(Probe::json).collect::<Value>(),
+            "bootstrap": self.bootstrap_probes.iter().map(Probe::json).collect::<Value>(),
             "brokers": self.brokers.iter().map(broker).collect::<Value>(),
             "findings": self.findings.iter().map(Finding::json).collect::<Value>(),
         })
@@ -248,12 +248,12 @@ impl Report {
 
     fn text(&self) -> String {
         let mut table = Table::new("target, address, >dns, >connect, >response, result");
-        let rows = self.asked.iter().map(|probe| ("bootstrap".to_owned(), probe));
+        let rows = self.bootstrap_probes.iter().map(|probe| ("bootstrap".to_owned(), probe));
         let rows = rows.chain(self.brokers.iter().map(|(node, probe)| (format!("broker {node}"), probe)));
-        for (who, probe) in rows {
-            let [name, connect, answer] = probe.timings();
+        for (target, probe) in rows {
+            let [name, connect, response] = probe.timings();
             let result = probe.failure().map_or("ok", |failure| failure.label());
-            table.row(json!([who, probe.address(), name, connect, answer, result]));
+            table.row(json!([target, probe.address(), name, connect, response, result]));
         }
         let mut text = table.to_string();
         if let Some(cluster) = self.overview.as_ref().and_then(|overview| overview.cluster_id.as_ref()) {

@@ -14,13 +14,13 @@ pub struct Probe {
     pub host: String,
     pub port: u16,
     pub addresses: Vec<SocketAddr>,
-    /// Addresses of the name that did not take the connection, though another did or none.
+    /// The resolved addresses that did not accept a connection, whether or not another one did.
     pub dead: Vec<(SocketAddr, String)>,
     pub cluster_id: Option<String>,
-    /// Connected to this address alone.
+    /// A client that is connected only to this address.
     pub client: Option<Client>,
     failure: Option<Failure>,
-    /// Of the name, the port and the protocol, as far as it got.
+    /// The durations of the DNS lookup, the TCP connect and the first request, as far as they succeeded.
     took: [Option<Duration>; 3],
 }
 
@@ -101,7 +101,7 @@ impl Probe {
         self.handshake(via, expected, time_limit).await
     }
 
-    /// Tries every address of the name: clients differ in which they take.
+    /// Tries every resolved address, because clients differ in which one they use.
     async fn connect(&mut self, time_limit: Duration) -> Result<(), Failure> {
         let mut first = Failure::Name("the DNS lookup returned no address".to_owned());
         for address in self.addresses.clone() {
@@ -133,7 +133,7 @@ impl Probe {
     ) -> Result<(), Failure> {
         let started = Instant::now();
         let ms = u64::try_from(time_limit.as_millis()).unwrap_or(u64::MAX);
-        // Which address that was is said elsewhere.
+        // The finding already names the address.
         let own = format!("{}:{}: ", self.host, self.port);
         let protocol = |error: Error| match &error {
             Error::Unreachable { problems } => {
@@ -148,7 +148,7 @@ impl Probe {
         let overview = client.overview().await.map_err(protocol)?;
         self.cluster_id = overview.cluster_id.map(|id| id.to_string());
         if let Some(node) = expected
-            // Who may not ask for settings is not told who answers.
+            // The node id cannot be verified if the principal may not describe configs.
             && let Ok(Err(cause)) = client.is_node(node).await
         {
             return Err(Failure::OtherNode(cause));
@@ -169,28 +169,28 @@ impl Probe {
         }
     }
 
-    /// Whether only this machine gets there.
+    /// Whether all resolved addresses are loopback addresses.
     pub fn is_loopback(&self) -> bool {
         !self.addresses.is_empty() && self.addresses.iter().all(|address| address.ip().is_loopback())
     }
 
-    /// Whether it is no address to go to: `0.0.0.0` or `::`.
+    /// Whether the host is a wildcard address: `0.0.0.0` or `::`.
     pub fn is_unspecified(&self) -> bool {
         self.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
     }
 
-    /// For the table: the name, the port and the protocol.
+    /// The DNS, connect and response times for the table.
     pub fn timings(&self) -> [String; 3] {
         self.took.map(|took| took.map_or("-".to_owned(), |took| format!("{:.1} ms", took.as_secs_f64() * 1000.0)))
     }
 
     pub fn json(&self) -> Value {
-        let [name, connect, answer] = self.took.map(|took| took.map(|took| took.as_secs_f64() * 1000.0));
+        let [name, connect, response] = self.took.map(|took| took.map(|took| took.as_secs_f64() * 1000.0));
         let dead = |(address, cause): &(SocketAddr, String)| json!({ "address": address.to_string(), "error": cause });
         json!({ "host": self.host, "port": self.port,
             "addresses": self.addresses.iter().map(ToString::to_string).collect::<Value>(),
             "dead_addresses": self.dead.iter().map(dead).collect::<Value>(),
-            "name_ms": name, "connect_ms": connect, "answer_ms": answer, "cluster": self.cluster_id,
+            "name_ms": name, "connect_ms": connect, "answer_ms": response, "cluster": self.cluster_id,
             "result": self.failure.as_ref().map_or("ok", Failure::json_name),
             "error": self.failure.as_ref().map(Failure::cause) })
     }

@@ -16,7 +16,7 @@ pub use operations::group_offsets as offsets;
 use progress::Progress;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{ErrorCode, GroupDescription, GroupType, ListedGroup, OffsetAt, Spot, Text};
+use vltava_client::{ErrorCode, GroupDescription, GroupType, ListedGroup, OffsetAt, Text, TopicPartition};
 
 actions! {
     /// Manage consumer, share and streams groups.
@@ -143,9 +143,9 @@ async fn lags(session: &Session, groups: &[ListedGroup]) -> Result<Vec<Option<i6
     }
     let lag = |(group, positions): (&ListedGroup, &Positions)| {
         let is_share = GroupOffsets::of_listed(group).is_share;
-        let each = positions.iter().map(|(spot, position)| match is_share {
+        let each = positions.iter().map(|(partition, position)| match is_share {
             true => position.lag,
-            false => Some(ends.get(spot).copied().flatten()?.minus(position.offset?).max(0)),
+            false => Some(ends.get(partition).copied().flatten()?.minus(position.offset?).max(0)),
         });
         each.sum::<Option<i64>>().filter(|_| !positions.is_empty())
     };
@@ -158,9 +158,9 @@ impl Describe {
         if self.all {
             names = groups(session, &[], &[]).await?.into_iter().map(|group| group.id).collect();
         }
-        for (place, name) in names.iter().enumerate() {
+        for (index, name) in names.iter().enumerate() {
             let progress = Progress::of(session, group(session, name).await?).await?;
-            let gap = if place > 0 { "\n" } else { "" };
+            let gap = if index > 0 { "\n" } else { "" };
             session.print(|| progress.json(), || format!("{gap}{}", progress.text()))?;
         }
         Ok(())
@@ -178,11 +178,11 @@ impl DeleteOffsets {
             return Err(CliError::usage("the offsets of a share group can be deleted only for whole topics"));
         }
         let positions = group.read(session).await?;
-        let mut spots = spots(session, &self.scopes).await?;
-        spots.retain(|spot| positions.contains_key(spot));
-        let names: Vec<String> = spots.iter().map(name).collect();
-        if !self.mode.dry_run && !spots.is_empty() {
-            delete_offsets(session, group, spots).await?;
+        let mut partitions = spots(session, &self.scopes).await?;
+        partitions.retain(|partition| positions.contains_key(partition));
+        let names: Vec<String> = partitions.iter().map(name).collect();
+        if !self.mode.dry_run && !partitions.is_empty() {
+            delete_offsets(session, group, partitions).await?;
         }
         let what = format!("{} of group {}: {}", count(names.len(), "offset"), self.group, some(names.iter().cloned()));
         let json = json!({ "group": self.group, "partitions": names });
@@ -190,14 +190,21 @@ impl DeleteOffsets {
     }
 }
 
-async fn delete_offsets(session: &Session, group: GroupOffsets<'_>, spots: Vec<Spot>) -> Result<(), CliError> {
+async fn delete_offsets(
+    session: &Session,
+    group: GroupOffsets<'_>,
+    partitions: Vec<TopicPartition>,
+) -> Result<(), CliError> {
     let doing = format!("deleting offsets of group `{}`", group.id);
     let results = if group.is_share {
-        let topics = BTreeSet::from_iter(spots.iter().map(|(topic, _)| topic.clone())).into_iter().collect();
+        let topics = BTreeSet::from_iter(partitions.iter().map(|(topic, _)| topic.clone())).into_iter().collect();
         let results = session.request(doing, session.client.delete_share_offsets(group.id, topics)).await?;
-        spots.into_iter().filter_map(|spot| Some((spot.clone(), results.get(&spot.0)?.clone()))).collect()
+        partitions
+            .into_iter()
+            .filter_map(|partition| Some((partition.clone(), results.get(&partition.0)?.clone())))
+            .collect()
     } else {
-        session.request(doing, session.client.delete_offsets(group.id, spots)).await?
+        session.request(doing, session.client.delete_offsets(group.id, partitions)).await?
     };
     crate::error::all_done("failed to delete offsets", results).map(drop)
 }
@@ -236,8 +243,8 @@ impl RemoveMembers {
                 None => (text(&member.id), None),
             });
             let doing = format!("removing members of group `{}`", self.group);
-            let asked = session.client.remove_members(self.group.as_str(), removed.collect());
-            let failed = session.request(doing, asked).await?;
+            let request = session.client.remove_members(self.group.as_str(), removed.collect());
+            let failed = session.request(doing, request).await?;
             if !failed.is_empty() {
                 let names = some(failed.iter().map(|(name, why)| format!("{name} ({why})")));
                 return Err(CliError::failed(format!("failed to remove members: {names}")));
@@ -307,14 +314,14 @@ fn wrong_type(group: &str, group_type: &str) -> CliError {
     CliError::missing(format!("group `{group}` is a {group_type} group: see `vltava group list`"))
 }
 
-/// The error for a group that was not found, with the name that may have been meant.
+/// The error for a group that was not found, which suggests a similar name.
 async fn missing(session: &Session, group: &str) -> Result<CliError, CliError> {
     let groups = session.request("listing groups", session.client.groups()).await?;
     if let Some(other) = groups.iter().find(|other| other.id == group) {
         return Ok(wrong_type(group, type_name(other)));
     }
     let hint = match nearest(group, groups.iter().map(|known| known.id.as_str())) {
-        Some(meant) => format!("did you mean `{meant}`?"),
+        Some(suggestion) => format!("did you mean `{suggestion}`?"),
         None => "see `vltava group list`".to_owned(),
     };
     Ok(CliError::missing(format!("group `{group}` does not exist: {hint}")))

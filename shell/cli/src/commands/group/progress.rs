@@ -6,48 +6,51 @@ use crate::session::Session;
 use crate::table::{Table, printable};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{GroupDescription, GroupType, MemberDescription, NodeId, Offset, OffsetAt, Spot, Tasks, Text};
+use vltava_client::{
+    GroupDescription, GroupType, MemberDescription, NodeId, Offset, OffsetAt, Tasks, Text, TopicPartition,
+};
 
 /// A group with its positions and the end offsets of its partitions.
 pub struct Progress {
     pub group: GroupDescription,
     pub coordinator: NodeId,
     positions: Positions,
-    ends: BTreeMap<Spot, Option<Offset>>,
+    ends: BTreeMap<TopicPartition, Option<Offset>>,
 }
 
 impl Progress {
     pub async fn of(session: &Session, group: GroupDescription) -> Result<Progress, CliError> {
         let positions = GroupOffsets::new(&group.id, group.group_type).read(session).await?;
         let doing = || session.context(format!("computing the lag of group `{}`", group.id));
-        let spots = group.members.iter().flat_map(|member| member.assignment.clone()).chain(positions.keys().cloned());
-        let spots: BTreeSet<Spot> = spots.collect();
+        let partitions =
+            group.members.iter().flat_map(|member| member.assignment.clone()).chain(positions.keys().cloned());
+        let partitions: BTreeSet<TopicPartition> = partitions.collect();
         let topics = session.client.overview().await.map_err(doing())?.topics;
-        let is_led = |(name, index): &Spot| {
+        let is_led = |(name, index): &TopicPartition| {
             let topic = topics.iter().find(|topic| topic.name == *name);
             topic.and_then(|topic| topic.partition(*index)).is_some_and(|known| known.leader.is_some())
         };
-        let (led, other): (Vec<Spot>, Vec<Spot>) = spots.into_iter().partition(is_led);
+        let (led, other): (Vec<TopicPartition>, Vec<TopicPartition>) = partitions.into_iter().partition(is_led);
         let mut ends = session.client.list_offsets(led, OffsetAt::Latest).await.map_err(doing())?;
-        ends.extend(other.into_iter().map(|spot| (spot, None)));
+        ends.extend(other.into_iter().map(|partition| (partition, None)));
         let coordinator = session.client.coordinator(group.id.as_str()).await.map_err(doing())?;
         Ok(Progress { group, coordinator, positions, ends })
     }
 
     /// For each partition: the group's offset, the end offset and the lag, and the members that it is assigned to.
-    pub fn rows(&self) -> impl Iterator<Item = (&Spot, [Option<i64>; 3], Vec<&MemberDescription>)> {
-        let mut owners: BTreeMap<&Spot, Vec<&MemberDescription>> = BTreeMap::new();
+    pub fn rows(&self) -> impl Iterator<Item = (&TopicPartition, [Option<i64>; 3], Vec<&MemberDescription>)> {
+        let mut owners: BTreeMap<&TopicPartition, Vec<&MemberDescription>> = BTreeMap::new();
         for member in &self.group.members {
-            member.assignment.iter().for_each(|spot| owners.entry(spot).or_default().push(member));
+            member.assignment.iter().for_each(|partition| owners.entry(partition).or_default().push(member));
         }
-        self.ends.iter().map(move |(spot, end)| {
-            let position = self.positions.get(spot).copied().unwrap_or_default();
+        self.ends.iter().map(move |(partition, end)| {
+            let position = self.positions.get(partition).copied().unwrap_or_default();
             let lag = match self.is(GroupType::Share) {
                 true => position.lag,
                 false => position.offset.zip(*end).map(|(offset, end)| end.minus(offset).max(0)),
             };
             let numbers = [position.offset.map(|offset| offset.0), end.map(|end| end.0), lag];
-            (spot, numbers, owners.remove(spot).unwrap_or_default())
+            (partition, numbers, owners.remove(partition).unwrap_or_default())
         })
     }
 
@@ -98,7 +101,7 @@ impl Progress {
 
     fn cells_of_type(&self, member: &MemberDescription) -> Vec<Value> {
         let (epoch, count) = (json!(member.epoch), json!(member.assignment.len()));
-        let text = |partitions: &[Spot]| json!((!partitions.is_empty()).then(|| assignment_text(partitions)));
+        let text = |partitions: &[TopicPartition]| json!((!partitions.is_empty()).then(|| assignment_text(partitions)));
         match self.group.group_type {
             GroupType::Consumer => {
                 let protocol = member.is_classic.map(|is_classic| if is_classic { "classic" } else { "consumer" });
@@ -126,7 +129,7 @@ impl Progress {
         table
     }
 
-    /// `type` is the protocol type, as it has been since before there were group types.
+    /// `type` is the protocol type, not the group type, for compatibility with existing scripts.
     pub fn json(&self) -> Value {
         let group = &self.group;
         let mut json = json!({ "group": group.id, "state": group.state, "type": group.protocol_type,
@@ -167,7 +170,7 @@ impl Progress {
 }
 
 /// As `lakes:0;rivers:0,1`.
-pub fn assignment_text(partitions: &[Spot]) -> String {
+pub fn assignment_text(partitions: &[TopicPartition]) -> String {
     let mut topics: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
     for (topic, partition) in partitions {
         topics.entry(topic).or_default().insert(partition.0);
@@ -178,7 +181,7 @@ pub fn assignment_text(partitions: &[Spot]) -> String {
     Vec::from_iter(topics.into_iter().map(topic)).join(";")
 }
 
-fn partitions_json(partitions: &[Spot]) -> Value {
+fn partitions_json(partitions: &[TopicPartition]) -> Value {
     partitions.iter().map(|(topic, partition)| json!({ "topic": topic.as_str(), "partition": partition.0 })).collect()
 }
 

@@ -13,7 +13,7 @@ pub use operations::offset_reset::{Plan, execute};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use vltava_client::{ErrorCode, GroupType, Offset, PartitionIndex, Spot, Text, Timestamp};
+use vltava_client::{ErrorCode, GroupType, Offset, PartitionIndex, Text, Timestamp, TopicPartition};
 
 /// Reset the offsets of a group without active members.
 ///
@@ -85,7 +85,7 @@ pub struct Scenario {
     pub shift_by: Option<i64>,
     /// Reset one partition to an offset; may be repeated
     #[arg(long, help_heading = HEADING, value_name = "TOPIC:PARTITION=OFFSET", value_parser = place, conflicts_with_all = ["scopes", "all_topics"])]
-    pub to: Vec<(Spot, Offset)>,
+    pub to: Vec<(TopicPartition, Offset)>,
     /// Reset to the offsets in this CSV file
     #[arg(long, help_heading = HEADING, value_name = "FILE", conflicts_with_all = ["scopes", "all_topics"])]
     pub from_file: Option<PathBuf>,
@@ -93,14 +93,14 @@ pub struct Scenario {
 
 const HEADING: &str = "Scenario (exactly one)";
 
-/// Reads `rivers:0=1200`.
-fn place(text: &str) -> Result<(Spot, Offset), String> {
+/// Parses `rivers:0=1200`.
+fn place(text: &str) -> Result<(TopicPartition, Offset), String> {
     let read = || {
-        let (spot, offset) = text.rsplit_once('=')?;
-        let (topic, partition) = spot.rsplit_once(':')?;
+        let (topic_partition, offset) = text.rsplit_once('=')?;
+        let (topic, partition) = topic_partition.rsplit_once(':')?;
         let (partition, offset): (i32, i64) = (partition.parse().ok()?, offset.parse().ok()?);
-        let is_one = !topic.is_empty() && partition >= 0 && offset >= 0;
-        is_one.then(|| ((Text::from(topic), PartitionIndex(partition)), Offset(offset)))
+        let is_valid = !topic.is_empty() && partition >= 0 && offset >= 0;
+        is_valid.then(|| ((Text::from(topic), PartitionIndex(partition)), Offset(offset)))
     };
     read().ok_or_else(|| "expected TOPIC:PARTITION=OFFSET, such as rivers:0=1200".to_owned())
 }
@@ -112,8 +112,9 @@ impl Reset {
         let group = check_group(session, &self.group, is_share, &mut notes).await?;
         let plan = plan(session, group, selected(session, &self.scopes).await?, &self.scenario).await?;
         if let Some(file) = &self.backup {
-            let lines =
-                plan.iter().filter_map(|(spot, change)| Some(format!("{},{},{}\n", spot.0, spot.1, change.from?)));
+            let lines = plan
+                .iter()
+                .filter_map(|(partition, change)| Some(format!("{},{},{}\n", partition.0, partition.1, change.from?)));
             std::fs::write(file, lines.collect::<String>())
                 .map_err(|error| CliError::failed(format!("--backup {}: {error}", file.display())))?;
         }
@@ -164,9 +165,9 @@ pub async fn check_group<'a>(
         Ok(known) => Ok(GroupOffsets::new(id, known.group_type)),
         Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {
             let known = session.request("listing groups", session.client.groups()).await?;
-            let meant = nearest(id, known.iter().map(|known| known.id.as_str()));
-            let meant = meant.map_or(String::new(), |meant| format!("; did you mean `{meant}`?"));
-            notes.push(format!("group `{id}` does not exist; setting offsets creates it{meant}"));
+            let suggestion = nearest(id, known.iter().map(|known| known.id.as_str()));
+            let suggestion = suggestion.map_or(String::new(), |suggestion| format!("; did you mean `{suggestion}`?"));
+            notes.push(format!("group `{id}` does not exist; setting offsets creates it{suggestion}"));
             Ok(GroupOffsets { id, is_share: is_share.unwrap_or(false) })
         }
         Err(error) => Err(session.context(format!("describing group `{id}`"))(error)),
@@ -174,7 +175,10 @@ pub async fn check_group<'a>(
 }
 
 /// The partitions that were named, if any were.
-pub async fn selected(session: &Session, scopes: &[PartitionSelector]) -> Result<Option<Vec<Spot>>, CliError> {
+pub async fn selected(
+    session: &Session,
+    scopes: &[PartitionSelector],
+) -> Result<Option<Vec<TopicPartition>>, CliError> {
     if scopes.is_empty() { Ok(None) } else { spots(session, scopes).await.map(Some) }
 }
 
@@ -182,7 +186,7 @@ pub async fn selected(session: &Session, scopes: &[PartitionSelector]) -> Result
 pub async fn plan(
     session: &Session,
     group: GroupOffsets<'_>,
-    selected: Option<Vec<Spot>>,
+    selected: Option<Vec<TopicPartition>>,
     scenario: &Scenario,
 ) -> Result<Plan, CliError> {
     let target = match scenario {
@@ -202,7 +206,7 @@ pub async fn plan(
 }
 
 /// Skips the lines of other groups.
-fn read_file(file: &Path, group: &str) -> Result<BTreeMap<Spot, Offset>, CliError> {
+fn read_file(file: &Path, group: &str) -> Result<BTreeMap<TopicPartition, Offset>, CliError> {
     let offsets = offsets_csv::read(file, |text| offsets_csv::parse_group(text, group))
         .map_err(|why| CliError::usage(format!("--from-file {why}")))?;
     Ok(offsets.into_iter().collect())

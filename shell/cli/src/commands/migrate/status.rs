@@ -53,7 +53,7 @@ impl Status {
         loop {
             let report = self.report(target);
             let outcome = report.as_ref().map_err(CliError::clone).and_then(Report::outcome);
-            // A node that was just started is unreachable or unregistered, but rejected credentials do not improve.
+            // A node that was just started is unreachable or unregistered, but a retry cannot fix rejected credentials.
             let is_transient =
                 |problem: &CliError| report.is_ok() || matches!(problem.kind, Kind::Unreachable | Kind::Missing);
             match &outcome {

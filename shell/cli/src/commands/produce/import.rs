@@ -22,7 +22,7 @@ impl Target {
         limit.min(options.buffer_bytes).max(options.request_bytes_max)
     }
 
-    /// Says so if the topic discards the imported timestamps, or records as old as `oldest`.
+    /// A warning if the topic discards the imported timestamps, or records as old as `oldest`.
     pub fn timestamp_warning(&self, oldest: Timestamp, now: Timestamp) -> Option<String> {
         if self.get("message.timestamp.type")? == "LogAppendTime" {
             return Some("has message.timestamp.type=LogAppendTime, which replaces the imported timestamps".to_owned());

@@ -16,12 +16,12 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use vltava_client::Bytes;
 
-/// Longest line: above what any broker takes, and less than would exhaust memory.
+/// The maximum line length: above any broker's limit, but too small to exhaust memory.
 const LINE_BYTES_MAX: usize = 256 << 20;
-/// What is read at once, and how much of that ahead.
+/// The size of each read, and the number of blocks that are read ahead.
 const BLOCK_BYTES: usize = 256 << 10;
 const BLOCKS_MAX: usize = 16;
-/// How long a line that was just ended may take from the keyboard to here.
+/// How long to wait for a line that was entered just before the stop.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// Which bytes are stripped from the input.
@@ -31,7 +31,7 @@ pub enum Normalization {
     Exact,
     /// A byte-order mark, carriage returns before the ends of lines, and empty lines at the end.
     TextFile,
-    /// As kafka-console-producer reads: a carriage return before any end of a line.
+    /// As in kafka-console-producer: a carriage return before any line ending.
     Kafka,
 }
 
@@ -45,15 +45,15 @@ pub enum Source {
 pub struct Input {
     pub source: Source,
     pub normalization: Normalization,
-    /// How many bytes there are, where that is known.
+    /// The input size in bytes, if it is known.
     pub total: Option<u64>,
     blocks: mpsc::Receiver<std::io::Result<Bytes>>,
     stop: Arc<AtomicBool>,
 }
 
 impl Input {
-    /// Begins to read, on a thread of its own: a terminal or a pipe may let a read wait for ever. Without a delimiter all
-    /// of it is one record.
+    /// Starts reading on a dedicated thread, because a read from a terminal or pipe may block indefinitely. Without a
+    /// delimiter, the whole input is one record.
     pub fn open(
         file: Option<&Path>,
         delimiter: Option<&str>,
@@ -95,11 +95,11 @@ impl Input {
             reader,
             end: delimiter.map(|delimiter| FinderRev::new(delimiter).into_owned()),
             stop: stop.clone(),
-            // Only who types sees where a line begins.
+            // Prompt only in an interactive session.
             prompts: source == Source::Terminal && std::io::stderr().is_terminal(),
         };
         std::thread::spawn(move || {
-            // Who no longer listens has failed and says so.
+            // If the receiver is gone, it has failed and reports its own error.
             if let Err(error) = reading.run(&sender) {
                 let _ = sender.blocking_send(Err(error));
             }
@@ -111,7 +111,7 @@ impl Input {
         self.blocks.recv().await
     }
 
-    /// What was read already, after nothing more is to be read: a file's lines can be read again, others cannot.
+    /// Stops reading, and returns the next block that was already read. None for a file, whose lines can be read again.
     pub async fn rest(&mut self) -> Option<std::io::Result<Bytes>> {
         self.stop.store(true, Ordering::Relaxed);
         if self.source == Source::File {
@@ -162,10 +162,10 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Behind the last record that has ended, of which nothing had before.
+    /// The position after the last delimiter. The first `before` bytes contain no complete one.
     fn last_end(&self, block: &[u8], before: usize) -> Option<usize> {
         let end = self.end.as_ref()?;
-        // An end that is cut in two begins in what was there before.
+        // A delimiter may start in the previously read bytes.
         let fresh = before.saturating_sub(end.needle().len() - 1);
         end.rfind(&block[fresh..]).map(|at| fresh + at + end.needle().len())
     }
@@ -193,13 +193,13 @@ fn plain_text(mut input: File) -> std::io::Result<(Box<dyn Read + Send>, bool)> 
     })
 }
 
-/// Text that Windows programs save as "Unicode", read as UTF-8.
+/// Converts UTF-16, which Windows programs save as "Unicode", to UTF-8.
 struct Utf16<R> {
     input: R,
     unit: fn([u8; 2]) -> u16,
-    /// Bytes of a letter that has not come whole.
+    /// The bytes of an incomplete character.
     begun: Vec<u8>,
-    /// In UTF-8, and how much of it was read.
+    /// The decoded UTF-8, and how much of it has been read.
     text: Vec<u8>,
     read: usize,
 }
@@ -209,7 +209,7 @@ impl<R: Read> Utf16<R> {
         Utf16 { input, unit, begun: Vec::new(), text: Vec::new(), read: 0 }
     }
 
-    /// Takes what letters there are; at the end also half of one.
+    /// Decodes the complete characters and, at the end of the input, also an unpaired surrogate.
     fn translate(&mut self, is_end: bool) {
         let (pairs, odd) = self.begun.as_chunks::<2>();
         let mut units: Vec<u16> = pairs.iter().map(|pair| (self.unit)(*pair)).collect();
@@ -250,10 +250,10 @@ impl<R: Read> Read for Utf16<R> {
 mod tests {
     use super::*;
 
-    /// Gives a byte at a time: everything is cut everywhere.
-    struct Drops(Vec<u8>);
+    /// Returns one byte per read, so that every character is split.
+    struct ByteByByte(Vec<u8>);
 
-    impl Read for Drops {
+    impl Read for ByteByByte {
         fn read(&mut self, out: &mut [u8]) -> std::io::Result<usize> {
             if self.0.is_empty() {
                 return Ok(0);
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn text_of_windows_is_read_in_pieces() {
+    fn utf16_is_decoded_across_split_reads() {
         let text = "Vltava\r\nČertovka 🌊\n";
         let bytes = |put: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(put).collect::<Vec<u8>>();
         for (bytes, unit) in [
@@ -272,11 +272,13 @@ mod tests {
             (bytes(u16::to_be_bytes), u16::from_be_bytes),
         ] {
             let mut read = String::new();
-            Utf16::new(Drops(bytes), unit).read_to_string(&mut read).expect("it is UTF-8");
+            Utf16::new(ByteByByte(bytes), unit).read_to_string(&mut read).expect("it is UTF-8");
             assert_eq!(read, text);
         }
         let mut half = Vec::new();
-        Utf16::new(Drops(vec![b'a', 0, 0x3c, 0xd8, b'x']), u16::from_le_bytes).read_to_end(&mut half).expect("it ends");
+        Utf16::new(ByteByByte(vec![b'a', 0, 0x3c, 0xd8, b'x']), u16::from_le_bytes)
+            .read_to_end(&mut half)
+            .expect("it ends");
         assert_eq!(half, "a\u{fffd}".as_bytes(), "what is cut off is said to be");
     }
 }

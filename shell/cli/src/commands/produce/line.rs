@@ -17,20 +17,20 @@ pub enum Json {
 }
 
 pub struct LineParser {
-    /// What ends a record; all that there is where there is none.
+    /// The record delimiter. Without one, the whole input is one record.
     pub end: Option<Finder<'static>>,
     pub key_end: Option<Finder<'static>>,
     pub headers_end: Option<Finder<'static>>,
     pub null_marker: Option<Bytes>,
     pub json: Option<Json>,
     pub normalization: Normalization,
-    /// Whether the first line, and so the file, ends its lines as Windows does.
+    /// Whether the first line, and so the file, has CRLF line endings.
     pub is_crlf: Option<bool>,
     pub template: ProducerRecord,
 }
 
 impl LineParser {
-    /// Cuts the first line off a block of whole ones, with how many bytes that takes of it.
+    /// The line at `start` in a block of complete lines, and the position of the next one.
     pub fn cut(&mut self, block: &Bytes, start: usize) -> (Bytes, usize) {
         let found = self.end.as_ref().and_then(|end| Some((end.find(&block[start..])?, end.needle().len())));
         let (end, next) = found.map_or((block.len(), block.len()), |(at, len)| (start + at, start + at + len));
@@ -38,7 +38,7 @@ impl LineParser {
         let is_new_line = self.end.as_ref().is_some_and(|end| end.needle() == b"\n");
         let strips = match self.normalization {
             Normalization::Exact => false,
-            // The last line of a file may have no end at all.
+            // The last line of a file may have no line ending.
             Normalization::TextFile => *self.is_crlf.get_or_insert(next > end && line.ends_with(b"\r")),
             Normalization::Kafka => true,
         };
@@ -81,7 +81,7 @@ impl LineParser {
     }
 }
 
-/// Takes what comes before the separator, and the separator, off the line.
+/// Removes the text up to and including the separator from the line, and returns it without the separator.
 fn split(line: &mut Bytes, separator: Option<&Finder<'_>>) -> Option<Bytes> {
     let separator = separator?;
     let at = separator.find(line)?;

@@ -24,9 +24,9 @@ use vltava_client::{
     Acks, Codec, PRODUCER, PartitionIndex, ProducerConfig, ProducerOptions, ProducerRecord, Resource, Text,
 };
 
-/// How long a record may be on its way: a broker may be starting again meanwhile.
+/// The default delivery timeout, which allows for a broker restart.
 const DELIVERY_SECONDS: u64 = 30;
-/// What one batch holds, before compression.
+/// The batch size before compression.
 const BATCH_BYTES: usize = 256 << 10;
 
 /// Produce one record per line of a file or standard input.
@@ -110,7 +110,7 @@ pub struct Produce {
     connection: Connection,
 }
 
-/// Reads a text in which `\t`, `\n`, `\r`, `\0` and `\\` stand for one letter.
+/// Unescapes `\t`, `\n`, `\r`, `\0` and `\\`.
 pub fn escaped(text: &str) -> Result<String, String> {
     let plain = [("\\\\", "\u{1}"), ("\\t", "\t"), ("\\n", "\n"), ("\\r", "\r"), ("\\0", "\0"), ("\u{1}", "\\")];
     let text = plain.into_iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to));
@@ -130,7 +130,7 @@ pub enum AcksOption {
     None,
 }
 
-/// Reads a codec by the name that `compression.type` has for it.
+/// Parses a codec by its `compression.type` name.
 pub fn codec() -> impl TypedValueParser<Value = Codec> {
     let named = |name: String| Codec::ALL.into_iter().find(|codec| codec.name() == name).unwrap_or_default();
     PossibleValuesParser::new(Codec::ALL.map(Codec::name)).map(named)
@@ -143,7 +143,7 @@ impl Produce {
 
     async fn produce(&self, session: &Session) -> Result<(), CliError> {
         match session.topic(&self.topic).await {
-            // The first record that is sent makes it; another connection may not see it at once.
+            // The first record auto-creates the topic, which another connection may not see immediately.
             Err(problem) if self.create && problem.kind == Kind::Missing => {}
             found => {
                 let partitions = self.partition.iter().map(|number| (*number, *number)).collect();
@@ -181,7 +181,7 @@ impl Produce {
         let report = sender.report;
         match sent {
             Ok(()) => {}
-            // That is how typing ends, and what never does.
+            // A signal is the normal way to end terminal input or an endless pipe.
             Err(Failure::Stopped) if input.source != Source::File && report.unknown == 0 => {}
             Err(failure) => {
                 let doing = session.context(format!("sending to topic `{}`", self.topic));
@@ -216,7 +216,7 @@ impl Produce {
         )
     }
 
-    /// What is stored after a failure, and how to go on.
+    /// Describes what was stored before a failure, and how to resume.
     fn resume_hint(&self, report: &DeliveryReport, source: Source, is_ambiguous: bool) -> String {
         let verb = if matches!(self.acks, AcksOption::None) {
             "sent"
@@ -276,16 +276,17 @@ fn record_count(records: u64) -> String {
     format!("{} {}", grouped(records), if records == 1 { "record" } else { "records" })
 }
 
-/// The words of a command line without where it began.
+/// The command line without `--from-line`.
 fn without_from_line(words: &[String]) -> Vec<String> {
-    let is_it = |place: usize| words.get(place).is_some_and(|word| word == "--from-line");
-    let kept = words.iter().enumerate().filter(|(place, word)| {
-        !(is_it(*place) || place.checked_sub(1).is_some_and(is_it) || word.starts_with("--from-line="))
+    let is_flag = |index: usize| words.get(index).is_some_and(|word| word == "--from-line");
+    let kept = words.iter().enumerate().filter(|(index, word)| {
+        !(is_flag(*index) || index.checked_sub(1).is_some_and(is_flag) || word.starts_with("--from-line="))
     });
     kept.map(|(_, word)| word.clone()).collect()
 }
 
-/// Files come as fast as they can be read: larger batches than Kafka's default, as far as the topic takes them.
+/// The producer options. Input can arrive at disk speed, so batches are larger than Kafka's default, up to the topic's
+/// limit.
 pub async fn options(
     session: &Session,
     topic: &str,
@@ -305,7 +306,7 @@ pub async fn options(
         configs.iter().find(|config| config.name == "max.message.bytes").and_then(|config| config.value.as_ref());
     let limit = limit.and_then(|value| value.parse().ok()).unwrap_or(ProducerOptions::default().batch_bytes);
     let mut options = given.options;
-    // What is said by Kafka's name is meant.
+    // Explicit client properties take precedence over the flags.
     if !connection.given("acks") {
         options.acks = acks;
         options.idempotent &= acks == Acks::All;

@@ -6,9 +6,9 @@ use crate::error::CliError;
 use crate::signal::stopped;
 use indicatif::ProgressBar;
 use std::collections::VecDeque;
-use vltava_client::{Bytes, Error, Producer, Sending, Timestamp};
+use vltava_client::{Bytes, DeliveryFuture, Error, Producer, Timestamp};
 
-/// Records whose delivery is open before the first of them is waited for.
+/// The most unacknowledged records before sending waits for the oldest.
 const IN_FLIGHT_MAX: usize = 100_000;
 
 /// Why sending stopped early.
@@ -25,9 +25,9 @@ pub enum Failure {
 
 /// A record that awaits its acknowledgement.
 struct InFlight {
-    sending: Sending,
+    sending: DeliveryFuture,
     line: u64,
-    /// How far it takes the bar, and how large its key and value are.
+    /// Its increment of the progress bar, and the size of its key and value.
     step: u64,
     bytes: u64,
 }
@@ -36,17 +36,17 @@ pub struct LineSender {
     pub producer: Producer,
     pub parser: LineParser,
     pub bar: ProgressBar,
-    /// Whether the bar counts bytes of a file, and not records.
+    /// Whether the progress bar counts the bytes of a file instead of records.
     pub is_sized: bool,
-    /// The first line that is to be sent.
+    /// The first line to send.
     pub from_line: u64,
     pub report: DeliveryReport,
     /// The earliest timestamp that the input specified.
     pub oldest: Option<Timestamp>,
     open: VecDeque<InFlight>,
-    /// Lines without anything in them that may be the last ones.
+    /// Empty lines that are held back, because they may be trailing ones.
     empty: VecDeque<(u64, u64)>,
-    /// What is being sent, and how far it is.
+    /// The block that is being sent, and the position in it.
     block: Bytes,
     start: usize,
 }
@@ -54,21 +54,21 @@ pub struct LineSender {
 /// Which input lines have been delivered.
 #[derive(Debug, Default)]
 pub struct DeliveryReport {
-    /// Delivered, with keys and values of so many bytes.
+    /// The delivered records, and the total size of their keys and values.
     pub records: u64,
     pub bytes: u64,
     /// The next line to be read, from 1.
     pub next_line: u64,
-    /// The first of those that are not stored though they were sent, and how many behind it are stored.
+    /// The first line that was sent but not stored, and the number of later lines that were stored.
     pub gap: Option<(u64, u64)>,
-    /// Nobody knows what became of so many.
+    /// The number of records whose outcome is unknown.
     pub unknown: u64,
-    /// Empty lines at the end, which are no records.
+    /// Trailing empty lines, which are not sent.
     pub skipped: u64,
 }
 
 impl DeliveryReport {
-    /// The line to go on from so that nothing is missing.
+    /// The line to resume from so that no record is lost.
     pub fn resume(&self) -> u64 {
         self.gap.map_or(self.next_line, |(line, _)| line)
     }
@@ -93,8 +93,8 @@ impl LineSender {
         }
     }
 
-    /// Sends all records and waits for their deliveries. After a failure nothing more is sent, and what was sent is waited
-    /// for all the same, so that the account is right.
+    /// Sends all records and awaits their deliveries. After a failure it stops sending, but still awaits the records in
+    /// flight, so that the report is accurate.
     pub async fn run(&mut self, input: &mut Input) -> Result<(), Failure> {
         let mut stop = std::pin::pin!(stopped());
         let mut done = tokio::select! {
@@ -112,16 +112,16 @@ impl LineSender {
         let mut stop = std::pin::pin!(stopped());
         let settled = tokio::select! {
             settled = self.settle() => settled,
-            // Who asks again does not want to wait.
+            // A second signal stops the wait.
             () = &mut stop => Ok(()),
         };
         self.report.unknown = self.open.len() as u64;
         let held_back = if done.is_err() { self.empty.front().map(|(line, _)| *line) } else { None };
         if let Some(line) = self.open.front().map(|open| open.line).or(held_back) {
-            // Whoever goes on must begin there, though more was read.
+            // A resumed run must start at this line, although later ones were read.
             self.report.gap.get_or_insert((line, 0));
         }
-        // What happened first says most.
+        // The first failure is the most informative.
         match (done, settled) {
             (Ok(()) | Err(Failure::Stopped), Err(failure)) => Err(failure),
             (Ok(()), Ok(())) if self.report.unknown > 0 => Err(Failure::Stopped),
@@ -131,7 +131,7 @@ impl LineSender {
 
     async fn read(&mut self, input: &mut Input) -> Result<(), Failure> {
         loop {
-            // Whoever types slowly wants to know at once that a record was refused.
+            // Report a rejected record immediately, even while waiting for slow input.
             let block = tokio::select! {
                 block = input.next() => block,
                 settled = self.settle_first() => {
@@ -158,7 +158,7 @@ impl LineSender {
         Ok(())
     }
 
-    /// May be dropped wherever it waits, and called again: it goes on with the line that is not sent.
+    /// Cancellation safe: the next call resumes at the first unsent line.
     async fn send_block(&mut self) -> Result<(), Failure> {
         while self.start < self.block.len() {
             if self.open.len() > IN_FLIGHT_MAX {
@@ -196,8 +196,7 @@ impl LineSender {
         Ok(())
     }
 
-    /// Waits for all records that are on their way, whatever becomes of them. Fails with what happened to the first that
-    /// is not stored.
+    /// Awaits all records in flight, and returns the first failure.
     async fn settle(&mut self) -> Result<(), Failure> {
         self.producer.flush().await;
         let mut first = Ok(());
@@ -208,7 +207,7 @@ impl LineSender {
         first
     }
 
-    /// Waits for the oldest record that is on its way; for ever where none is.
+    /// Awaits the oldest record in flight. Never completes if there is none.
     async fn settle_first(&mut self) -> Result<(), Failure> {
         let Some(first) = self.open.front_mut() else { return std::future::pending().await };
         let result = (&mut first.sending).await;
@@ -235,7 +234,7 @@ impl Failure {
             || matches!(error, Error::Refused(refused) if refused.is_retriable())
     }
 
-    /// What went wrong, for people.
+    /// The error to show to the user.
     pub fn problem(self, doing: impl FnOnce(Error) -> CliError, next_line: u64) -> CliError {
         match self {
             Failure::Line { number, problem } => CliError::usage(format!("line {number}: {problem}")),

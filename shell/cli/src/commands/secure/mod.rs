@@ -267,7 +267,7 @@ impl Secure {
     }
 }
 
-/// About the authorization settings that the node had before.
+/// Warnings about the node's previous authorization settings.
 fn warnings(config: &Config, generated: &Properties) -> String {
     const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
     let kept = generated.get(SUPER_USERS).unwrap_or_default();

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use vltava_client::{
-    Config, ConfigSource, NodeId, Offset, OffsetAt, Partition, PartitionIndex, ReplicaSize, Resource, Spot,
-    Topic as Known,
+    Config, ConfigSource, NodeId, Offset, OffsetAt, Partition, PartitionIndex, ReplicaSize, Resource, Topic as Known,
+    TopicPartition,
 };
 
 /// Show partitions, leaders, ISRs, sizes and configuration overrides.
@@ -35,8 +35,8 @@ pub struct Describe {
 
 impl Describe {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
-        for (place, name) in self.topics.iter().enumerate() {
-            if place > 0 && !session.connection.json {
+        for (index, name) in self.topics.iter().enumerate() {
+            if index > 0 && !session.connection.json {
                 crate::output::write_out("\n")?;
             }
             self.describe(session, name).await?;
@@ -50,7 +50,7 @@ impl Describe {
         let configs = session.client.configs(Resource::Topic(topic.name.clone())).await.map_err(doing())?;
         let configs = configs.into_iter().filter(|config| self.all_configs || config.source == ConfigSource::Topic);
         let configs: Vec<Config> = configs.collect();
-        // A broker may be down: the rest is shown all the same.
+        // A broker may be down, so show whatever is available.
         let (starts, ends, sizes) = tokio::join!(
             known_offsets(session, &topic, OffsetAt::Earliest),
             known_offsets(session, &topic, OffsetAt::Latest),
@@ -61,26 +61,26 @@ impl Describe {
     }
 }
 
-/// How large the replicas are, of the brokers that tell it soon.
+/// The replica sizes from the brokers that respond in time.
 async fn replica_sizes(session: &Session, topic: &Known) -> Vec<(NodeId, ReplicaSize)> {
     let holders: BTreeSet<NodeId> = topic.partitions.iter().flat_map(|known| known.replicas.iter().copied()).collect();
-    let spots: Vec<Spot> = topic.partitions.iter().map(|known| spot(topic, known)).collect();
-    let asked =
-        holders.iter().map(|node| session.with_short_timeout(session.client.log_dirs(*node, Some(spots.clone()))));
-    let answers = holders.iter().zip(all(asked).await);
-    let told = answers.flat_map(|(node, dirs)| {
+    let partitions: Vec<TopicPartition> = topic.partitions.iter().map(|known| spot(topic, known)).collect();
+    let requests =
+        holders.iter().map(|node| session.with_short_timeout(session.client.log_dirs(*node, Some(partitions.clone()))));
+    let responses = holders.iter().zip(all(requests).await);
+    let sizes = responses.flat_map(|(node, dirs)| {
         let replicas = dirs.unwrap_or_default().into_iter().flat_map(|dir| dir.replicas);
         replicas.filter(|replica| !replica.is_future).map(|replica| (*node, replica))
     });
-    told.collect()
+    sizes.collect()
 }
 
-/// All that is shown of a topic.
+/// Everything that is shown about a topic.
 struct Detail<'a> {
     topic: &'a Known,
     configs: &'a [Config],
-    starts: BTreeMap<Spot, Option<Offset>>,
-    ends: BTreeMap<Spot, Option<Offset>>,
+    starts: BTreeMap<TopicPartition, Option<Offset>>,
+    ends: BTreeMap<TopicPartition, Option<Offset>>,
     sizes: &'a [(NodeId, ReplicaSize)],
 }
 
@@ -91,7 +91,7 @@ impl Detail<'_> {
     }
 
     fn offsets(&self, partition: &Partition) -> (Option<i64>, Option<i64>) {
-        let at = |offsets: &BTreeMap<Spot, Option<Offset>>| {
+        let at = |offsets: &BTreeMap<TopicPartition, Option<Offset>>| {
             offsets.get(&spot(self.topic, partition)).copied().flatten().map(|offset| offset.0)
         };
         (at(&self.starts), at(&self.ends))

@@ -14,7 +14,8 @@ use operations::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use serde_json::json;
 use std::collections::BTreeMap;
 use vltava_client::{
-    ConfigChange, ErrorCode, NewTopic, NodeId, Offset, OffsetAt, Partition, Resource, Spot, Text, Topic as Known,
+    ConfigChange, ErrorCode, NewTopic, NodeId, Offset, OffsetAt, Partition, Resource, Text, Topic as Known,
+    TopicPartition,
 };
 
 actions! {
@@ -65,7 +66,7 @@ struct Create {
 /// The brokers of each partition.
 type Assignment = std::sync::Arc<Vec<Vec<NodeId>>>;
 
-/// Reads `1:2,2:3`.
+/// Parses a replica assignment such as `1:2,2:3`.
 pub fn assignment(text: &str) -> Result<Assignment, String> {
     let node = |id: &str| {
         id.trim()
@@ -129,14 +130,14 @@ impl Create {
                 configs: texts(&self.config),
                 assignment: self.replica_assignment.as_ref().map_or(vec![], |nodes| nodes.to_vec()),
             };
-            let made = match self.mode.dry_run {
+            let result = match self.mode.dry_run {
                 true => session.client.try_create_topic(topic, true).await,
                 false => session.client.create_topic(topic).await,
             };
-            let is_there = made.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS));
-            let created = !(is_there && self.if_not_exists);
+            let exists = result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS));
+            let created = !(exists && self.if_not_exists);
             if created {
-                made.map_err(session.context(format!("creating topic `{name}`")))?;
+                result.map_err(session.context(format!("creating topic `{name}`")))?;
             }
             if created && self.mode.dry_run {
                 session.report_change(
@@ -175,16 +176,17 @@ impl List {
     }
 }
 
-/// The offsets that the partitions' leaders tell soon.
-pub async fn known_offsets(session: &Session, topic: &Known, at: OffsetAt) -> BTreeMap<Spot, Option<Offset>> {
-    let mut led: BTreeMap<NodeId, Vec<Spot>> = BTreeMap::new();
+/// The offsets from the partition leaders that respond in time.
+pub async fn known_offsets(session: &Session, topic: &Known, at: OffsetAt) -> BTreeMap<TopicPartition, Option<Offset>> {
+    let mut led: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
     for known in &topic.partitions {
         if let Some(leader) = known.leader {
             led.entry(leader).or_default().push(spot(topic, known));
         }
     }
-    let asked = led.into_values().map(|spots| session.with_short_timeout(session.client.list_offsets(spots, at)));
-    all(asked).await.into_iter().flatten().flatten().collect()
+    let requests =
+        led.into_values().map(|partitions| session.with_short_timeout(session.client.list_offsets(partitions, at)));
+    all(requests).await.into_iter().flatten().flatten().collect()
 }
 
 impl Alter {
@@ -195,7 +197,7 @@ impl Alter {
         let topic = session.topic(&self.topic).await?;
         let doing = || session.context(format!("altering topic `{}`", self.topic));
         let is_dry_run = self.mode.dry_run;
-        // The settings first: they are refused as a whole, while partitions cannot be taken away again.
+        // Alter the settings first: they are rejected atomically, whereas added partitions cannot be removed.
         if !self.config.is_empty() || !self.delete_config.is_empty() {
             let set = texts(&self.config).into_iter().map(|(name, value)| (name, ConfigChange::Set(value)));
             let delete = self.delete_config.iter().map(|name| (Text::from(name.as_str()), ConfigChange::Delete));
@@ -235,7 +237,7 @@ impl Delete {
             let is_missing =
                 done.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
             if is_missing && !self.if_exists {
-                // Names the one that may have been meant.
+                // Fails with an error that suggests a similar name.
                 session.topic(name).await?;
             }
             if !is_missing {
@@ -267,7 +269,7 @@ fn internal_state(topic: &str) -> &'static str {
     }
 }
 
-fn spot(topic: &Known, partition: &Partition) -> Spot {
+fn spot(topic: &Known, partition: &Partition) -> TopicPartition {
     (topic.name.clone(), partition.index)
 }
 

@@ -6,7 +6,7 @@ use crate::session::{DryRun, Session};
 use crate::table::Table;
 use clap::Args;
 use serde_json::json;
-use vltava_client::{Offset, OffsetAt, Spot};
+use vltava_client::{Offset, OffsetAt, TopicPartition};
 
 /// Show the latest or earliest offsets, or those at a timestamp.
 #[derive(Debug, Args)]
@@ -51,7 +51,7 @@ pub struct Producers {
     scopes: Vec<PartitionSelector>,
 }
 
-/// Reads a word for a place in a partition.
+/// Parses a named offset or a time.
 pub fn offset_at(text: &str) -> Result<OffsetAt, String> {
     Ok(match text {
         "earliest" | "-2" => OffsetAt::Earliest,
@@ -65,8 +65,8 @@ pub fn offset_at(text: &str) -> Result<OffsetAt, String> {
 
 impl Offsets {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let spots = spots(session, &self.scopes).await?;
-        let found = session.request("listing offsets", session.client.list_offsets(spots, self.time)).await?;
+        let partitions = spots(session, &self.scopes).await?;
+        let found = session.request("listing offsets", session.client.list_offsets(partitions, self.time)).await?;
         let mut table = Table::new("topic, >partition, >offset");
         for ((topic, partition), offset) in &found {
             table.row(json!([topic.as_str(), partition.0, offset.map(|offset| offset.0)]));
@@ -77,34 +77,37 @@ impl Offsets {
 
 impl DeleteRecords {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let spots = spots(session, &self.scopes).await?;
+        let partitions = spots(session, &self.scopes).await?;
         let doing = || session.context("deleting records");
-        let starts = session.client.list_offsets(spots.clone(), OffsetAt::Earliest).await.map_err(doing())?;
-        let mut after = session.client.list_offsets(spots, OffsetAt::Latest).await.map_err(doing())?;
+        let starts = session.client.list_offsets(partitions.clone(), OffsetAt::Earliest).await.map_err(doing())?;
+        let mut after = session.client.list_offsets(partitions, OffsetAt::Latest).await.map_err(doing())?;
         if let Some(before) = self.before.map(Offset) {
-            let short = after.iter().find_map(|(spot, end)| Some((spot, end.filter(|end| *end < before)?)));
-            if let Some((spot, end)) = short {
-                let name = crate::output::name(spot);
+            let short = after.iter().find_map(|(partition, end)| Some((partition, end.filter(|end| *end < before)?)));
+            if let Some((partition, end)) = short {
+                let name = crate::output::name(partition);
                 return Err(CliError::failed(format!(
                     "--before {before} is out of range: the end offset of {name} is {end}"
                 )));
             }
-            let left = |(spot, start): (&Spot, &Option<Offset>)| (spot.clone(), start.map(|start| start.max(before)));
+            let left = |(partition, start): (&TopicPartition, &Option<Offset>)| {
+                (partition.clone(), start.map(|start| start.max(before)))
+            };
             after = starts.iter().map(left).collect();
         }
         if !self.mode.dry_run {
             // Explicit offsets make the request safe to repeat.
-            let before = after.iter().map(|(spot, end)| (spot.clone(), self.before.map(Offset).or(*end))).collect();
-            let each = session.client.delete_records(before).await.map_err(doing())?;
-            let done = crate::error::all_done("failed to delete records", each)?;
-            after = done.into_iter().map(|(spot, start)| (spot, Some(start))).collect();
+            let before =
+                after.iter().map(|(partition, end)| (partition.clone(), self.before.map(Offset).or(*end))).collect();
+            let results = session.client.delete_records(before).await.map_err(doing())?;
+            let done = crate::error::all_done("failed to delete records", results)?;
+            after = done.into_iter().map(|(partition, start)| (partition, Some(start))).collect();
         }
         let title = if self.mode.dry_run { "WOULD DELETE" } else { "DELETED" };
         let mut table = Table::new(&format!("topic, >partition, >start_offset=START, >offsets={title}, -deleted"));
-        for (spot, start) in &starts {
+        for (partition, start) in &starts {
             let start = start.unwrap_or(Offset(0));
-            let now = after.get(spot).copied().flatten().unwrap_or(start);
-            table.row(json!([spot.0.as_str(), spot.1.0, now.0, now.minus(start), !self.mode.dry_run]));
+            let now = after.get(partition).copied().flatten().unwrap_or(start);
+            table.row(json!([partition.0.as_str(), partition.1.0, now.0, now.minus(start), !self.mode.dry_run]));
         }
         session.show(&table, "no partitions found")
     }
@@ -112,14 +115,15 @@ impl DeleteRecords {
 
 impl Producers {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let spots = spots(session, &self.scopes).await?;
-        let each = session.request("describing producers", session.client.producers(spots)).await?;
-        let each = crate::error::all_done("failed to describe producers", each)?;
+        let partitions = spots(session, &self.scopes).await?;
+        let results = session.request("describing producers", session.client.producers(partitions)).await?;
+        let results = crate::error::all_done("failed to describe producers", results)?;
         let mut table = Table::new(
             "topic, >partition, >producer_id=PRODUCER, >epoch, >last_sequence=SEQUENCE, \
              -last_timestamp, +LAST WRITE, >transaction_start=TRANSACTION",
         );
-        for ((topic, partition), producer) in each.iter().flat_map(|(spot, all)| all.iter().map(move |one| (spot, one)))
+        for ((topic, partition), producer) in
+            results.iter().flat_map(|(topic_partition, all)| all.iter().map(move |one| (topic_partition, one)))
         {
             let (since, at) = (producer.transaction_start.map(|offset| offset.0), producer.last_timestamp.0);
             let (topic, id, epoch) = (topic.as_str(), producer.id, producer.epoch);

@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use vltava_client::{ConfigChange, NodeId, Resource, Spot, Text, Topic};
+use vltava_client::{ConfigChange, NodeId, Resource, Text, Topic, TopicPartition};
 
 const ENABLE: &str = "remote.storage.enable";
 const RECALL: &str = "vltava.remote.recall.on.disable";
@@ -49,7 +49,7 @@ impl Recall {
         }
         if !self.mode.dry_run {
             wait_until_local(session, &topics).await?;
-            // It has kept the objects in the bucket until now, and Kafka does not know it.
+            // This config has kept the objects in the bucket until now, and Kafka does not know it.
             for name in &tiered {
                 let changes = vec![(Text::from_static(RECALL), ConfigChange::Delete)];
                 let altered = session.client.alter_configs(Resource::Topic(name.clone()), changes, false);
@@ -89,7 +89,7 @@ impl Recall {
 }
 
 async fn wait_until_local(session: &Session, topics: &[Topic]) -> Result<(), CliError> {
-    let mut hosted: BTreeMap<NodeId, Vec<Spot>> = BTreeMap::new();
+    let mut hosted: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
     for (topic, partition) in
         topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
     {
@@ -98,9 +98,9 @@ async fn wait_until_local(session: &Session, topics: &[Topic]) -> Result<(), Cli
             .iter()
             .for_each(|node| hosted.entry(*node).or_default().push((topic.name.clone(), partition.index)));
     }
-    for (node, spots) in &hosted {
+    for (node, partitions) in &hosted {
         for poll in 0.. {
-            match remaining(session, *node, spots).await? {
+            match remaining(session, *node, partitions).await? {
                 None => break,
                 Some(what) if poll % POLLS_PER_REPORT == 1 && !session.connection.json => {
                     eprintln!("waiting: broker {node} {what}")
@@ -114,9 +114,9 @@ async fn wait_until_local(session: &Session, topics: &[Topic]) -> Result<(), Cli
 }
 
 /// What a broker still lacks. A replica of a topic without tiering reports its remote records as lag.
-async fn remaining(session: &Session, node: NodeId, spots: &[Spot]) -> Result<Option<String>, CliError> {
+async fn remaining(session: &Session, node: NodeId, partitions: &[TopicPartition]) -> Result<Option<String>, CliError> {
     let doing = || format!("checking the replicas of broker {node}, which must be running");
-    let names: BTreeSet<&Text> = spots.iter().map(|(topic, _)| topic).collect();
+    let names: BTreeSet<&Text> = partitions.iter().map(|(topic, _)| topic).collect();
     for name in names {
         let configs =
             session.request(doing(), session.client.configs_from(node, Resource::Topic(name.clone()))).await?;
@@ -124,11 +124,11 @@ async fn remaining(session: &Session, node: NodeId, spots: &[Spot]) -> Result<Op
             return Ok(Some(format!("has not seen the change of topic {name} yet")));
         }
     }
-    let directories = session.request(doing(), session.client.log_dirs(node, Some(spots.to_vec()))).await?;
+    let directories = session.request(doing(), session.client.log_dirs(node, Some(partitions.to_vec()))).await?;
     let replicas = directories.iter().flat_map(|directory| &directory.replicas).filter(|replica| !replica.is_future);
     let (count, records) = replicas
         .fold((0, 0), |(count, records), replica| (count + 1, records + replica.offset_lag.max(0).unsigned_abs()));
-    Ok(match (spots.len().saturating_sub(count), records) {
+    Ok(match (partitions.len().saturating_sub(count), records) {
         (0, 0) => None,
         (0, _) => Some(format!("has {} records left to download", grouped(records))),
         (missing, _) => Some(format!("has {missing} replicas that are offline or still loading")),

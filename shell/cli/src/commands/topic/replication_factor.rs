@@ -39,7 +39,7 @@ impl SetReplicationFactor {
         let refuse = |reason: String| Err(CliError::failed(format!("cannot {title}: {reason}")));
         let snapshot = ClusterSnapshot::take(session).await?;
         let leaderless: Vec<String> =
-            snapshot.leaderless().iter().filter(|spot| spot.0 == topic.name).map(name).collect();
+            snapshot.leaderless().iter().filter(|topic_partition| topic_partition.0 == topic.name).map(name).collect();
         if !leaderless.is_empty() {
             return refuse(format!("no leader for {}. Start their brokers first", some(leaderless.into_iter())));
         }

@@ -124,17 +124,28 @@ async fn offsets(session: &Session, group: GroupDescription, is_verbose: bool) -
     }
     let progress = Progress::of(session, group).await?;
     let mut partitions: Vec<_> =
-        progress.rows().map(|(spot, numbers, owners)| (spot, numbers, owners.first().copied())).collect();
+        progress.rows().map(|(partition, numbers, owners)| (partition, numbers, owners.first().copied())).collect();
     // By member, the busiest first, and unassigned partitions last.
     partitions
         .sort_by_key(|(_, _, member)| std::cmp::Reverse(member.map(|member| (member.assignment.len(), &member.id))));
     let mut rows = Vec::new();
-    for (spot, [committed, end, _], member) in partitions {
+    for (partition, [committed, end, _], member) in partitions {
         let lag = end.zip(committed).map(|(end, committed)| end.saturating_sub(committed));
-        let numbers = [epochs.get(spot).map(|epoch| i64::from(epoch.0)), committed, end, lag];
+        let numbers = [epochs.get(partition).map(|epoch| i64::from(epoch.0)), committed, end, lag];
         let [epoch, committed, end, lag] = numbers.map(or_dash);
         let [id, host, client] = member.map_or(["-"; 3], |member| [&member.id, &member.host, &member.client_id]);
-        rows.push(row([&progress.group.id, &spot.0, &spot.1, &epoch, &committed, &end, &lag, &id, &host, &client]));
+        rows.push(row([
+            &progress.group.id,
+            &partition.0,
+            &partition.1,
+            &epoch,
+            &committed,
+            &end,
+            &lag,
+            &id,
+            &host,
+            &client,
+        ]));
     }
     let layout = [
         ("GROUP", Some(15)),

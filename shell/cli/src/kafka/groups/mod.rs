@@ -16,7 +16,7 @@ use crate::selectors::PartitionSelector;
 use crate::session::Session;
 use crate::table::printable;
 use std::collections::BTreeSet;
-use vltava_client::{ADMIN, GroupDescription, GroupType, ListedGroup, Spot};
+use vltava_client::{ADMIN, GroupDescription, GroupType, ListedGroup, TopicPartition};
 
 pub const TOOL: Tool = Tool {
     name: "kafka-groups",
@@ -184,9 +184,9 @@ async fn delete_group(session: &Session, name: &str) -> Result<(), CliError> {
 }
 
 /// `--delete-offsets` for consumer and streams groups.
-async fn delete_offsets(session: &Session, name: &str, spots: Vec<Spot>) -> Result<(), CliError> {
+async fn delete_offsets(session: &Session, name: &str, partitions: Vec<TopicPartition>) -> Result<(), CliError> {
     let results = session
-        .request(format!("deleting offsets of group `{name}`"), session.client.delete_offsets(name, spots))
+        .request(format!("deleting offsets of group `{name}`"), session.client.delete_offsets(name, partitions))
         .await?;
     let failed = results.iter().filter(|(_, result)| result.is_err()).count();
     match failed {

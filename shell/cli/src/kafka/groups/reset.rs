@@ -24,7 +24,7 @@ pub(super) async fn run(
     let invalid = |option: &str, why: String| given.usage(format!("--{option}: {why}"));
     let scenario = Scenario {
         to_earliest: given.has("to-earliest"),
-        // With --to-current, the end stands in where nothing is committed.
+        // With --to-current, a partition without a committed offset uses its end offset.
         to_latest: given.has("to-latest") || given.has("to-current"),
         to_offset: given.number("to-offset")?,
         to_datetime: given.one("to-datetime").map(moment).transpose().map_err(|why| invalid("to-datetime", why))?,
@@ -79,14 +79,14 @@ async fn reset(
     }
     let is_share = family.types == [GroupType::Share];
     let group = check_group(session, id, Some(is_share), &mut Vec::new()).await?;
-    let (spots, topics) = match family.types == [GroupType::Streams] {
+    let (partitions, topics) = match family.types == [GroupType::Streams] {
         true => (
             Some(streams::reset_scope(given, session, id).await?),
             streams::topics_to_delete(given, session, id).await?,
         ),
         false => (selected(session, &scopes(given)?).await?, Vec::new()),
     };
-    let mut plan = plan(session, group, spots, scenario).await?;
+    let mut plan = plan(session, group, partitions, scenario).await?;
     if given.has("to-current") {
         plan.values_mut().for_each(|change| change.to = change.from.unwrap_or(change.to));
     }
@@ -94,5 +94,5 @@ async fn reset(
         execute(session, group, &plan).await?;
         streams::delete_topics(session, topics).await?;
     }
-    Ok(plan.into_iter().map(|(spot, change)| (spot, change.to)).collect())
+    Ok(plan.into_iter().map(|(partition, change)| (partition, change.to)).collect())
 }

@@ -116,14 +116,14 @@ fn members(mut group: GroupDescription, is_verbose: bool) -> String {
 async fn offsets(session: &Session, group: &str, is_verbose: bool) -> Result<String, CliError> {
     let doing = format!("fetching the offsets of group `{group}`");
     let mut rows = Vec::new();
-    for (spot, result) in session.request(doing, session.client.share_offsets(group)).await? {
+    for (partition, result) in session.request(doing, session.client.share_offsets(group)).await? {
         match result {
             Ok(offset) => {
                 let offset = if offset.start_offset.is_some() { offset } else { Default::default() };
                 let (epoch, start) = (or_dash(offset.leader_epoch), or_dash(offset.start_offset));
-                rows.push(row([&group, &spot.0, &spot.1, &epoch, &start, &or_dash(offset.lag)]));
+                rows.push(row([&group, &partition.0, &partition.1, &epoch, &start, &or_dash(offset.lag)]));
             }
-            Err(why) => notice!("warning: {}", printable(&format!("skipping {}: {why}", name(&spot)))),
+            Err(why) => notice!("warning: {}", printable(&format!("skipping {}: {why}", name(&partition)))),
         }
     }
     if rows.is_empty() {

@@ -13,7 +13,7 @@ use crate::selectors::spots;
 use crate::session::Session;
 use crate::table::printable;
 use std::collections::BTreeSet;
-use vltava_client::{ErrorCode, GroupDescription, OffsetAt, Spot, Subtopology, Tasks, Text};
+use vltava_client::{ErrorCode, GroupDescription, OffsetAt, Subtopology, Tasks, Text, TopicPartition};
 
 pub const TOOL: Tool = Tool {
     name: "kafka-streams-groups",
@@ -60,11 +60,11 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
         }
         _ => {
             let name = only_group(given)?;
-            let spots = match given.has("all-input-topics") {
+            let partitions = match given.has("all-input-topics") {
                 true => committed_inputs(session, name).await?,
                 false => spots(session, &scopes(given)?).await?,
             };
-            delete_offsets(session, name, spots).await
+            delete_offsets(session, name, partitions).await
         }
     }
 }
@@ -144,14 +144,23 @@ async fn offsets(session: &Session, group: GroupDescription, is_verbose: bool) -
     let progress = Progress::of(session, group).await?;
     let assigned: Vec<_> = progress.rows().filter(|(.., owners)| !owners.is_empty()).collect();
     let uncommitted = assigned.iter().filter(|(_, [committed, end, _], _)| committed.is_none() && end.is_some());
-    let starts = session.client.list_offsets(uncommitted.map(|(spot, ..)| (*spot).clone()), OffsetAt::Earliest);
+    let starts =
+        session.client.list_offsets(uncommitted.map(|(partition, ..)| (*partition).clone()), OffsetAt::Earliest);
     let starts = session.request("listing offsets", starts).await?;
     let mut rows = Vec::new();
-    for (spot, [committed, end, _], _) in assigned {
-        let from = committed.or_else(|| Some((*starts.get(spot)?)?.0));
+    for (partition, [committed, end, _], _) in assigned {
+        let from = committed.or_else(|| Some((*starts.get(partition)?)?.0));
         let [committed, end, lag] =
             [committed, end, end.zip(from).map(|(end, from)| end.saturating_sub(from))].map(or_dash);
-        rows.push(row([&progress.group.id, &spot.0, &spot.1, &committed, &or_dash(epochs.get(spot)), &end, &lag]));
+        rows.push(row([
+            &progress.group.id,
+            &partition.0,
+            &partition.1,
+            &committed,
+            &or_dash(epochs.get(partition)),
+            &end,
+            &lag,
+        ]));
     }
     let layout = [
         ("GROUP", Some(15)),
@@ -198,21 +207,27 @@ fn input_topics(group: &GroupDescription) -> BTreeSet<&Text> {
 }
 
 /// The partitions of the application's input topics for which the group has committed offsets.
-async fn committed_inputs(session: &Session, name: &str) -> Result<Vec<Spot>, CliError> {
+async fn committed_inputs(session: &Session, name: &str) -> Result<Vec<TopicPartition>, CliError> {
     let group = STREAMS.describe(session, name).await?;
     let (inputs, committed) = (input_topics(&group), GroupOffsets::new(name, group.group_type).read(session).await?);
     Ok(committed.into_keys().filter(|(topic, _)| inputs.contains(topic)).collect())
 }
 
 /// The partitions that `--reset-offsets` may change, all of which have committed offsets.
-pub(super) async fn reset_scope(given: &Arguments, session: &Session, group: &str) -> Result<Vec<Spot>, CliError> {
+pub(super) async fn reset_scope(
+    given: &Arguments,
+    session: &Session,
+    group: &str,
+) -> Result<Vec<TopicPartition>, CliError> {
     if given.has("all-input-topics") {
         return committed_inputs(session, group).await;
     }
     let named = spots(session, &scopes(given)?).await?;
     let committed = GroupOffsets { id: group, is_share: false }.read(session).await?;
-    match named.iter().find(|spot| !committed.contains_key(spot)) {
-        Some(spot) => Err(CliError::failed(format!("group `{group}` has no committed offset for {}", name(spot)))),
+    match named.iter().find(|partition| !committed.contains_key(partition)) {
+        Some(partition) => {
+            Err(CliError::failed(format!("group `{group}` has no committed offset for {}", name(partition))))
+        }
         None => Ok(named),
     }
 }

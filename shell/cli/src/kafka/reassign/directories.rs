@@ -7,12 +7,12 @@ use crate::output::name;
 use crate::session::Session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use vltava_client::{ErrorCode, NodeId, Spot};
+use vltava_client::{ErrorCode, NodeId, TopicPartition};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The log directory of each replica.
-pub type Placement = BTreeMap<(NodeId, Spot), String>;
+pub type Placement = BTreeMap<(NodeId, TopicPartition), String>;
 
 #[derive(Default)]
 pub struct Directories {
@@ -21,7 +21,7 @@ pub struct Directories {
 }
 
 impl Directories {
-    /// Of those of the brokers that are live.
+    /// Describes the log directories of those of `brokers` that are live.
     pub async fn describe(
         session: &Session,
         snapshot: &ClusterSnapshot,
@@ -40,7 +40,7 @@ impl Directories {
         Ok(found)
     }
 
-    /// The moves that cancel those of the targets that are running.
+    /// The moves that cancel the running moves among `targets`.
     pub fn undo(&self, targets: &Placement) -> Placement {
         let running = targets.keys().filter(|replica| self.future.contains_key(replica));
         running.filter_map(|replica| Some((replica.clone(), self.current.get(replica)?.clone()))).collect()
@@ -73,14 +73,14 @@ pub async fn start_moves(session: &Session, mut pending: Placement, timeout: Dur
             let own = pending.iter().filter(|((holder, _), _)| *holder == node);
             let request = session
                 .client
-                .alter_log_dirs(node, own.map(|((_, spot), path)| (spot.clone(), path.clone())).collect());
-            for (spot, result) in session.request(format!("moving replicas on broker {node}"), request).await? {
-                let name = name(&spot);
+                .alter_log_dirs(node, own.map(|((_, partition), path)| (partition.clone(), path.clone())).collect());
+            for (partition, result) in session.request(format!("moving replicas on broker {node}"), request).await? {
+                let name = name(&partition);
                 match result {
                     Err(why) if why.code == ErrorCode::REPLICA_NOT_AVAILABLE => {}
                     Err(why) => return Err(CliError::failed(format!("Failed to alter dir for {name}-{node}: {why}"))),
                     Ok(()) => {
-                        let path = pending.remove(&(node, spot)).unwrap_or_default();
+                        let path = pending.remove(&(node, partition)).unwrap_or_default();
                         say(format!(
                             "Successfully started moving log directory to {path} for replica {name} with broker {node} "
                         ))?;
@@ -92,7 +92,7 @@ pub async fn start_moves(session: &Session, mut pending: Placement, timeout: Dur
             return Ok(());
         }
         if started.elapsed() >= timeout {
-            let names = joined(pending.keys().map(|(node, spot)| format!("{}-{node}", name(spot))), ",");
+            let names = joined(pending.keys().map(|(node, partition)| format!("{}-{node}", name(partition))), ",");
             return Err(CliError::failed(format!(
                 "Timed out before log directory moves could be started for: {names}"
             )));

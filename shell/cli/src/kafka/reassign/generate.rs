@@ -20,8 +20,10 @@ pub async fn run(given: &Arguments, session: &Session, snapshot: &ClusterSnapsho
     for topic in &topics {
         session.topic(topic).await?;
     }
-    for spot in snapshot.leaderless().iter().filter(|spot| topics.contains(spot.0.as_str())) {
-        notice!("warning: {} has no leader to copy from and is left out", name(spot));
+    for topic_partition in
+        snapshot.leaderless().iter().filter(|topic_partition| topics.contains(topic_partition.0.as_str()))
+    {
+        notice!("warning: {} has no leader to copy from and is left out", name(topic_partition));
     }
     let mut cluster = snapshot.planner_input();
     cluster.partitions.retain(|partition| topics.contains(&partition.topic));
@@ -34,7 +36,8 @@ pub async fn run(given: &Arguments, session: &Session, snapshot: &ClusterSnapsho
     {
         proposed.replicas.insert((Text::from(topic), PartitionIndex(index)), ids.into_iter().map(NodeId).collect());
     }
-    let current = Plan::current(session, snapshot, |spot| topics.contains(spot.0.as_str())).await?;
+    let current =
+        Plan::current(session, snapshot, |topic_partition| topics.contains(topic_partition.0.as_str())).await?;
     write_out(format!("Current partition replica assignment\n{}\n\n", current.to_json()))?;
     write_out(format!("Proposed partition reassignment configuration\n{}\n", proposed.to_json()))
 }

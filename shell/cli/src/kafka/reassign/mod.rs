@@ -18,7 +18,7 @@ use directories::{Directories, Placement};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use vltava_client::{ADMIN, NodeId, Reassignment, Spot};
+use vltava_client::{ADMIN, NodeId, Reassignment, TopicPartition};
 
 pub const TOOL: Tool = Tool {
     name: "kafka-reassign-partitions",
@@ -43,8 +43,8 @@ pub const TOOL: Tool = Tool {
     },
 };
 
-type Assignment = BTreeMap<Spot, Vec<NodeId>>;
-type Ongoing = BTreeMap<Spot, Reassignment>;
+type Assignment = BTreeMap<TopicPartition, Vec<NodeId>>;
+type Ongoing = BTreeMap<TopicPartition, Reassignment>;
 
 /// The content of a reassignment file.
 #[derive(Default)]
@@ -68,10 +68,10 @@ impl Plan {
             Ok((replicas, paths.unwrap_or_default()))
         })?;
         let mut plan = Plan::default();
-        for (spot, (replicas, paths)) in entries {
+        for (partition, (replicas, paths)) in entries {
             let placed = replicas.iter().zip(paths).filter(|(_, path)| path != "any");
-            plan.directories.extend(placed.map(|(node, path)| ((*node, spot.clone()), path)));
-            plan.replicas.insert(spot, replicas);
+            plan.directories.extend(placed.map(|(node, path)| ((*node, partition.clone()), path)));
+            plan.replicas.insert(partition, replicas);
         }
         Ok(plan)
     }
@@ -80,19 +80,20 @@ impl Plan {
     async fn current(
         session: &Session,
         snapshot: &ClusterSnapshot,
-        is_wanted: impl Fn(&Spot) -> bool,
+        is_wanted: impl Fn(&TopicPartition) -> bool,
     ) -> Result<Plan, CliError> {
-        let wanted = snapshot.partitions().filter(|(spot, ..)| is_wanted(spot));
-        let replicas: Assignment = wanted.map(|(spot, _, partition)| (spot, partition.replicas.clone())).collect();
+        let wanted = snapshot.partitions().filter(|(topic_partition, ..)| is_wanted(topic_partition));
+        let replicas: Assignment =
+            wanted.map(|(topic_partition, _, partition)| (topic_partition, partition.replicas.clone())).collect();
         let directories = Directories::describe(session, snapshot, replicas.values().flatten()).await?.current;
         Ok(Plan { replicas, directories })
     }
 
     fn to_json(&self) -> String {
-        let entry = |(spot, nodes): (&Spot, &Vec<NodeId>)| {
-            let path = |node: &NodeId| self.directories.get(&(*node, spot.clone())).map_or("any", String::as_str);
-            let (topic, paths) = (json!(spot.0.as_str()), json!(nodes.iter().map(path).collect::<Vec<_>>()));
-            format!(r#"{{"topic":{topic},"partition":{},"replicas":[{}],"log_dirs":{paths}}}"#, spot.1, ids(nodes))
+        let entry = |(partition, nodes): (&TopicPartition, &Vec<NodeId>)| {
+            let path = |node: &NodeId| self.directories.get(&(*node, partition.clone())).map_or("any", String::as_str);
+            let (topic, paths) = (json!(partition.0.as_str()), json!(nodes.iter().map(path).collect::<Vec<_>>()));
+            format!(r#"{{"topic":{topic},"partition":{},"replicas":[{}],"log_dirs":{paths}}}"#, partition.1, ids(nodes))
         };
         format!(r#"{{"version":1,"partitions":[{}]}}"#, joined(self.replicas.iter().map(entry), ","))
     }
@@ -141,11 +142,11 @@ fn plural(count: usize) -> &'static str {
 
 fn list(ongoing: &Ongoing) -> Result<(), CliError> {
     say(if ongoing.is_empty() { "No partition reassignments found." } else { "Current partition reassignments:" })?;
-    for (spot, moving) in ongoing {
+    for (partition, moving) in ongoing {
         let parts = [("replicas", &moving.replicas), ("adding", &moving.adding), ("removing", &moving.removing)];
         let parts =
             parts.iter().filter(|(_, nodes)| !nodes.is_empty()).map(|(part, nodes)| format!("{part}: {}.", ids(nodes)));
-        say(format!("{}: {}", name(spot), joined(parts, " ")))?;
+        say(format!("{}: {}", name(partition), joined(parts, " ")))?;
     }
     Ok(())
 }
@@ -172,20 +173,25 @@ async fn execute(
             joined(&live, ",")
         )));
     }
-    let current = Plan::current(session, snapshot, |spot| plan.replicas.contains_key(spot)).await?;
-    if let Some(spot) = plan.replicas.keys().find(|spot| !current.replicas.contains_key(spot)) {
-        return Err(CliError::missing(format!("Unable to find partition: {}", name(spot))));
+    let current = Plan::current(session, snapshot, |partition| plan.replicas.contains_key(partition)).await?;
+    if let Some(partition) = plan.replicas.keys().find(|partition| !current.replicas.contains_key(partition)) {
+        return Err(CliError::missing(format!("Unable to find partition: {}", name(partition))));
     }
     write_out(format!("Current partition replica assignment\n\n{}\n\n", current.to_json()))?;
     say("Save this to use as the --reassignment-json-file option during rollback")?;
     throttles::set(given, session, throttles::copies(snapshot, plan, &current.replicas), plan).await?;
     let (mut targets, mut errors) = (BTreeMap::new(), Vec::new());
-    for (spot, nodes) in &plan.replicas {
-        let factor = snapshot.moving.get(spot).map_or(current.replicas[spot].len(), |moving| moving.target().len());
+    for (partition, nodes) in &plan.replicas {
+        let factor =
+            snapshot.moving.get(partition).map_or(current.replicas[partition].len(), |moving| moving.target().len());
         if given.has("disallow-replication-factor-change") && factor != nodes.len() {
-            errors.push(format!("{}: The replication factor is changed from {factor} to {}", name(spot), nodes.len()));
+            errors.push(format!(
+                "{}: The replication factor is changed from {factor} to {}",
+                name(partition),
+                nodes.len()
+            ));
         } else {
-            targets.insert(spot.clone(), Some(nodes.clone()));
+            targets.insert(partition.clone(), Some(nodes.clone()));
         }
     }
     alter(session, "reassigning partition(s)", targets, errors).await?;
@@ -196,11 +202,11 @@ async fn execute(
 async fn alter(
     session: &Session,
     doing: &str,
-    targets: BTreeMap<Spot, Option<Vec<NodeId>>>,
+    targets: BTreeMap<TopicPartition, Option<Vec<NodeId>>>,
     mut errors: Vec<String>,
 ) -> Result<(), CliError> {
     let refused = session.request(doing, session.client.reassign(targets)).await?;
-    errors.extend(refused.iter().map(|(spot, why)| format!("{}: {why}", name(spot))));
+    errors.extend(refused.iter().map(|(partition, why)| format!("{}: {why}", name(partition))));
     if errors.is_empty() { Ok(()) } else { Err(CliError::failed(format!("Error {doing}:\n{}", errors.join("\n")))) }
 }
 
@@ -214,8 +220,8 @@ async fn cancel_on_controller(given: &Arguments, session: &Session, ongoing: &On
 }
 
 async fn cancel(session: &Session, ongoing: &Ongoing, plan: &Plan) -> Result<(), CliError> {
-    let active = plan.replicas.keys().filter(|spot| ongoing.contains_key(spot));
-    let targets: BTreeMap<_, _> = active.map(|spot| (spot.clone(), None)).collect();
+    let active = plan.replicas.keys().filter(|partition| ongoing.contains_key(partition));
+    let targets: BTreeMap<_, _> = active.map(|partition| (partition.clone(), None)).collect();
     if targets.is_empty() {
         return say("None of the specified partition reassignments are active.");
     }
@@ -225,12 +231,15 @@ async fn cancel(session: &Session, ongoing: &Ongoing, plan: &Plan) -> Result<(),
 }
 
 fn verify(snapshot: &ClusterSnapshot, plan: &Plan) -> Result<(), CliError> {
-    let current: BTreeMap<_, _> =
-        snapshot.partitions().map(|(spot, _, partition)| (spot, ids(&partition.replicas))).collect();
+    let current: BTreeMap<_, _> = snapshot
+        .partitions()
+        .map(|(topic_partition, _, partition)| (topic_partition, ids(&partition.replicas)))
+        .collect();
     say("Status of partition reassignment:")?;
-    for (spot, nodes) in &plan.replicas {
-        let (name, now, target) = (name(spot), current.get(spot).map_or("", String::as_str), ids(nodes));
-        say(if snapshot.moving.contains_key(spot) {
+    for (topic_partition, nodes) in &plan.replicas {
+        let (name, now, target) =
+            (name(topic_partition), current.get(topic_partition).map_or("", String::as_str), ids(nodes));
+        say(if snapshot.moving.contains_key(topic_partition) {
             format!("Reassignment of partition {name} is still in progress.")
         } else if now == target {
             format!("Reassignment of partition {name} is completed.")

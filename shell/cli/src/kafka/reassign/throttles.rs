@@ -8,22 +8,23 @@ use crate::kafka::output::{joined, say};
 use crate::session::Session;
 use crate::throttle::{FOLLOWERS, LEADERS, RATES, rate};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{ConfigChange, NodeId, Resource, Spot, Text};
+use vltava_client::{ConfigChange, NodeId, Resource, Text, TopicPartition};
 
 const LOG_DIR_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
 /// The source and the destination brokers of each partition.
-pub type Copies = BTreeMap<Spot, [Vec<NodeId>; 2]>;
+pub type Copies = BTreeMap<TopicPartition, [Vec<NodeId>; 2]>;
 
-/// Of the plan and of the running reassignments, which must stay throttled.
+/// The sources and destinations of the plan and of the running reassignments, which must stay throttled.
 pub fn copies(snapshot: &ClusterSnapshot, plan: &Plan, current: &Assignment) -> Copies {
     let without = |all: &[NodeId], some: &[NodeId]| all.iter().copied().filter(|node| !some.contains(node)).collect();
     let mut copies = Copies::new();
-    for (spot, moving) in &snapshot.moving {
-        copies.insert(spot.clone(), [without(&moving.replicas, &moving.adding), moving.adding.clone()]);
+    for (partition, moving) in &snapshot.moving {
+        copies.insert(partition.clone(), [without(&moving.replicas, &moving.adding), moving.adding.clone()]);
     }
-    for (spot, target) in &plan.replicas {
-        let [sources, destinations] = copies.entry(spot.clone()).or_insert_with(|| [current[spot].clone(), Vec::new()]);
+    for (partition, target) in &plan.replicas {
+        let [sources, destinations] =
+            copies.entry(partition.clone()).or_insert_with(|| [current[partition].clone(), Vec::new()]);
         *destinations = without(target, sources);
     }
     copies

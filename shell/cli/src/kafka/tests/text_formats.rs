@@ -9,9 +9,9 @@ use crate::table::printable;
 use base64ct::{Base64, Encoding};
 use serde_json::json;
 use std::collections::BTreeMap;
-use vltava_client::{Bytes, Offset, PartitionIndex, Spot, Text};
+use vltava_client::{Bytes, Offset, PartitionIndex, Text, TopicPartition};
 
-fn partition(random: &mut Generator) -> Spot {
+fn partition(random: &mut Generator) -> TopicPartition {
     (Text::from(format!("t{}", random.text("ab._-1"))), PartitionIndex(random.number(31).try_into().expect("31 bits")))
 }
 
@@ -89,7 +89,7 @@ fn json_partition_lists() {
     for_each_seed(|random| {
         let offsets: BTreeMap<_, _> =
             (0..=random.below(4)).map(|_| (partition(random), random.number(63) - 1)).collect();
-        let entry = |(spot, offset): (&Spot, &i64)| json!({ "topic": spot.0.as_str(), "partition": spot.1.0, "offset": offset });
+        let entry = |(topic_partition, offset): (&TopicPartition, &i64)| json!({ "topic": topic_partition.0.as_str(), "partition": topic_partition.1.0, "offset": offset });
         let mut file = json!({ "version": 1, "partitions": offsets.iter().map(entry).collect::<Vec<_>>() });
         let text = if random.0.one_in(2) { format!("{file}") } else { format!("{file:#}") };
         assert_eq!(parse(&text).as_ref(), Ok(&offsets));
@@ -117,13 +117,20 @@ fn offset_reset_csv() {
             if only_group.is_none() || random.0.one_in(2) {
                 text += &(offsets_csv::quoted(&group) + ",");
             }
-            let (spot, offset) = (partition(random), Offset(random.number(63)));
-            text += &format!("{},{},{offset}{}", spot.0, spot.1, random.pick(&["\n", "\r\n", "\n\n"]));
-            expected.entry(printable(&group)).or_default().push((spot, offset));
+            let (topic_partition, offset) = (partition(random), Offset(random.number(63)));
+            text += &format!(
+                "{},{},{offset}{}",
+                topic_partition.0,
+                topic_partition.1,
+                random.pick(&["\n", "\r\n", "\n\n"])
+            );
+            expected.entry(printable(&group)).or_default().push((topic_partition, offset));
         }
         assert_eq!(offsets_csv::parse(&text, only_group), Ok(expected), "{text:?}");
         match offsets_csv::parse(&random.mutate_text(&text), only_group) {
-            Ok(groups) => assert!(groups.values().flatten().all(|(spot, offset)| spot.1.0 >= 0 && offset.0 >= 0)),
+            Ok(groups) => assert!(
+                groups.values().flatten().all(|(topic_partition, offset)| topic_partition.1.0 >= 0 && offset.0 >= 0)
+            ),
             Err(why) => assert!(why.starts_with("line "), "{why}"),
         }
         let (bad, cause) = random.pick(&[("g,t,0,-1", "OFFSET"), ("g,t,x,0", "PARTITION"), ("0,0", "too few")]);
