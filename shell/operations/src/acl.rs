@@ -43,7 +43,7 @@ pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<
         }
         listed => listed.map_err(session.context("listing ACLs"))?,
     };
-    let (authorizer, is_told) = authorizer(session).await?;
+    let (authorizer, has_super_users) = authorizer(session).await?;
     let rules: Rules = (0_u128..).zip(&listed).map(|(number, rule)| known(number, rule)).collect();
     let principal = principal(access.user);
     let host = access.host.unwrap_or("an address that no rule names");
@@ -53,30 +53,30 @@ pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<
         let number = usize::try_from(u128::from_be_bytes(id.0)).ok();
         number.and_then(|number| listed.get(number))
     };
-    let said = |id| {
+    let describe = |id| {
         rule(id).map_or_else(String::new, |rule| {
-            let who = if rule.principal == *acl::EVERYBODY { "everybody" } else { rule.principal.as_str() };
+            let subject = if rule.principal == *acl::EVERYBODY { "everybody" } else { rule.principal.as_str() };
             let from = if rule.host == *acl::ANY { String::new() } else { format!(" from {}", rule.host) };
             let verb = if rule.permission == AclPermission::Allow { "allows" } else { "denies" };
-            format!("an ACL {verb} {who} {} on {}{from}", rule.operation.name(), resource_label(rule))
+            format!("an ACL {verb} {subject} {} on {}{from}", rule.operation.name(), resource_label(rule))
         })
     };
     let mut why = match verdict {
         Verdict::SuperUser => "the principal is in super.users".to_owned(),
-        Verdict::Allowed(id) | Verdict::Denied(id) => said(id),
+        Verdict::Allowed(id) | Verdict::Denied(id) => describe(id),
         Verdict::NotAllowed => "the resource has ACLs, but none allows this operation for the principal".to_owned(),
         Verdict::Unnamed { allowed: true } => {
             "no ACL matches the resource, and allow.everyone.if.no.acl.found is true".to_owned()
         }
         Verdict::Unnamed { allowed: false } => "no ACL matches the resource".to_owned(),
     };
-    if !is_told && matches!(verdict, Verdict::NotAllowed | Verdict::Unnamed { .. }) {
+    if !has_super_users && matches!(verdict, Verdict::NotAllowed | Verdict::Unnamed { .. }) {
         why.push_str("; super.users was not checked, because the broker does not report it");
     }
     if access.host.is_none() {
         let hosts = BTreeSet::from_iter(listed.iter().map(|rule| rule.host.as_str()).filter(|host| *host != acl::ANY));
         let differs = |host: &&str| {
-            // A range is tested at the address that it is written with.
+            // A CIDR range is tested with the address that it is written with.
             let address = host.split('/').next().unwrap_or_default();
             authorizer.decide(&rules, &Question { host: address, ..question }).is_allowed() != verdict.is_allowed()
         };
@@ -90,7 +90,7 @@ pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<
     Ok(Explanation { allowed: verdict.is_allowed(), why, rule, has_authorizer: true })
 }
 
-/// What the brokers were told beside the rules, where one says so.
+/// The authorizer as the first broker configures it, and whether that broker reports `super.users`.
 async fn authorizer(session: &dyn AdminSession) -> Result<(Authorizer, bool), OperationError> {
     let overview = session.request("describing the cluster", session.client().overview()).await?;
     let mut known: Vec<Config> = Vec::new();
@@ -99,11 +99,11 @@ async fn authorizer(session: &dyn AdminSession) -> Result<(Authorizer, bool), Op
         known = session.client().configs(broker).await.unwrap_or_default();
     }
     let value = |name: &str| known.iter().find(|known| known.name == name)?.value.clone();
-    let is_told = value("super.users").is_some();
+    let has_super_users = value("super.users").is_some();
     let users = value("super.users").unwrap_or_default();
     let super_users = users.split(';').map(str::trim).filter(|user| !user.is_empty()).map(Text::from).collect();
     let allows_unnamed = value("allow.everyone.if.no.acl.found").is_some_and(|value| value == "true");
-    Ok((Authorizer { super_users, allows_unnamed }, is_told))
+    Ok((Authorizer { super_users, allows_unnamed }, has_super_users))
 }
 
 fn rule_of(verdict: Verdict) -> Option<Uuid> {
@@ -113,7 +113,7 @@ fn rule_of(verdict: Verdict) -> Option<Uuid> {
     }
 }
 
-/// A rule as the broker decides by it, with its place in the list for an id.
+/// Converts an ACL to the broker's type, with its index in the list as its id.
 fn known(number: u128, rule: &Rule) -> acl::Acl {
     acl::Acl {
         id: Uuid(number.to_be_bytes()),
@@ -128,7 +128,7 @@ fn known(number: u128, rule: &Rule) -> acl::Acl {
     }
 }
 
-/// An address as rules must have it: Java's brokers compare the text.
+/// Normalizes an address to Java's format, because Kafka's brokers compare ACL hosts as text.
 pub fn host(text: &str) -> Result<Text, String> {
     match text.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
         Ok(IpAddr::V4(ip)) => Ok(Text::from(ip.to_string())),
@@ -156,7 +156,7 @@ pub fn principal(user: &str) -> Text {
     if user.contains(':') { Text::from(user) } else { Text::from(format!("User:{user}")) }
 }
 
-/// What a rule is about, as people say it.
+/// Formats an ACL's resource for display.
 pub fn resource_label(rule: &Rule) -> String {
     let kind = rule.resource.name().to_lowercase().replace('_', " ");
     match (rule.resource, rule.pattern, rule.name.as_str()) {

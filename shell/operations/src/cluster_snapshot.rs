@@ -4,16 +4,16 @@ use crate::error::OperationError;
 use crate::plan;
 use crate::session::{AdminSession, all};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Error, NodeId, Overview, Partition, Reassignment, Registered, Roster, Spot, Topic};
+use vltava_client::{Error, NodeId, Overview, Partition, Reassignment, Registered, Roster, Topic, TopicPartition};
 
 #[derive(Debug)]
 pub struct ClusterSnapshot {
     pub roster: Roster,
     pub overview: Overview,
     /// Ongoing reassignments.
-    pub moving: BTreeMap<Spot, Reassignment>,
+    pub moving: BTreeMap<TopicPartition, Reassignment>,
     /// The size of each replica on the brokers that responded.
-    pub sizes: BTreeMap<(Spot, NodeId), u64>,
+    pub sizes: BTreeMap<(TopicPartition, NodeId), u64>,
     /// Live brokers that did not report their replica sizes.
     pub unresponsive: Vec<NodeId>,
 }
@@ -53,10 +53,10 @@ impl ClusterSnapshot {
         let mut snapshot =
             ClusterSnapshot { roster, overview, moving, sizes: BTreeMap::new(), unresponsive: Vec::new() };
         let live_brokers: Vec<NodeId> = snapshot.live_brokers().into_iter().collect();
-        let asked = live_brokers.iter().map(|node| session.with_short_timeout(session.client().broker_sizes(*node)));
-        let answers = all(asked).await;
-        for (node, answer) in live_brokers.into_iter().zip(answers) {
-            match answer {
+        let requests = live_brokers.iter().map(|node| session.with_short_timeout(session.client().broker_sizes(*node)));
+        let responses = all(requests).await;
+        for (node, response) in live_brokers.into_iter().zip(responses) {
+            match response {
                 Ok(found) => snapshot.sizes.extend(found.into_iter().map(|size| ((size.spot, node), size.size_bytes))),
                 Err(_) => snapshot.unresponsive.push(node),
             }
@@ -78,8 +78,8 @@ impl ClusterSnapshot {
         registered.chain(self.partitions().flat_map(|(_, _, known)| known.replicas.iter().copied())).collect()
     }
 
-    /// Every partition of which the cluster knows.
-    pub fn partitions(&self) -> impl Iterator<Item = (Spot, &Topic, &Partition)> {
+    /// All partitions in the cluster.
+    pub fn partitions(&self) -> impl Iterator<Item = (TopicPartition, &Topic, &Partition)> {
         let topics = self.overview.topics.iter().filter(|topic| topic.error.is_ok());
         topics.flat_map(|topic| {
             topic.partitions.iter().map(move |known| ((topic.name.clone(), known.index), topic, known))
@@ -104,8 +104,8 @@ impl ClusterSnapshot {
     }
 
     /// Offline partitions, which have no leader to copy from.
-    pub fn leaderless(&self) -> Vec<Spot> {
-        self.partitions().filter(|(_, _, known)| known.leader.is_none()).map(|(spot, _, _)| spot).collect()
+    pub fn leaderless(&self) -> Vec<TopicPartition> {
+        self.partitions().filter(|(_, _, known)| known.leader.is_none()).map(|(partition, _, _)| partition).collect()
     }
 
     /// The planner's input: assignments as they will be after the ongoing reassignments, without offline partitions.
@@ -114,13 +114,13 @@ impl ClusterSnapshot {
         let brokers = self.overview.brokers.iter().filter(|broker| live_brokers.contains(&broker.node));
         let brokers = brokers.map(|broker| (broker.node.0, broker.rack.as_ref().map(ToString::to_string))).collect();
         let led = self.partitions().filter(|(_, _, known)| known.leader.is_some());
-        let partitions = led.map(|(spot, topic, known)| {
-            let replicas = match self.moving.get(&spot) {
+        let partitions = led.map(|(partition, topic, known)| {
+            let replicas = match self.moving.get(&partition) {
                 Some(moving) => moving.target(),
                 None => known.replicas.clone(),
             };
-            // A replica that is behind, or is being made, is smaller than what there is to copy.
-            let size = |node: &NodeId| self.sizes.get(&(spot.clone(), *node)).copied().unwrap_or(0);
+            // A replica that lags or is still being created is smaller than what must be copied.
+            let size = |node: &NodeId| self.sizes.get(&(partition.clone(), *node)).copied().unwrap_or(0);
             plan::Partition {
                 topic: topic.name.to_string(),
                 index: known.index.0,

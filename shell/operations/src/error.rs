@@ -3,7 +3,7 @@
 use crate::text::{name, some};
 use crate::text::{printable, printable_lines};
 use std::process::ExitCode;
-use vltava_client::{Each, Error, ErrorCode, Spot};
+use vltava_client::{Error, ErrorCode, PartitionResults, TopicPartition};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -61,7 +61,7 @@ impl OperationError {
                 message: format!(
                     "cannot connect to a broker at {bootstrap} ({}): check the address and security.protocol, or start a \
                      broker with `vltava serve`",
-                    // One that stands alone need not name its address again.
+                    // A single problem need not repeat the address.
                     problems.join("; ").trim_start_matches(&format!("{bootstrap}: "))
                 ),
             },
@@ -74,7 +74,7 @@ impl OperationError {
                 OperationError { kind, message: format!("{doing}: {refused}{hint}") }
             }
             Error::BadOption(problem) => OperationError::usage(problem),
-            // Whatever else there is says itself what to do.
+            // The messages of the other errors already say what to do.
             _ => OperationError::failed(format!("{doing}: {error}")),
         };
         OperationError { message: printable(&problem.message), ..problem }
@@ -87,15 +87,15 @@ impl From<std::io::Error> for OperationError {
     }
 }
 
-/// What became of partitions, where all went well; else the problem names those that were refused.
-pub fn all_done<T>(failed: &str, each: Each<T>) -> Result<Vec<(Spot, T)>, OperationError> {
+/// The value of each partition if all succeeded, and otherwise an error that names the failed ones.
+pub fn all_done<T>(failed: &str, results: PartitionResults<T>) -> Result<Vec<(TopicPartition, T)>, OperationError> {
     let (mut done, mut refused) = (Vec::new(), Vec::new());
-    for (spot, result) in each {
+    for (partition, result) in results {
         match result {
-            Ok(value) => done.push((spot, value)),
+            Ok(value) => done.push((partition, value)),
             Err(why) => {
                 let hint = hint(why.code, why.message.is_some());
-                refused.push(format!("{} ({why}{hint})", name(&spot)));
+                refused.push(format!("{} ({why}{hint})", name(&partition)));
             }
         }
     }
@@ -117,14 +117,14 @@ pub fn is_denial(code: ErrorCode) -> bool {
     )
 }
 
-/// What to do, where the broker's own words do not say it.
-fn hint(code: ErrorCode, has_words: bool) -> String {
+/// A suggested fix, for errors whose broker message has none.
+fn hint(code: ErrorCode, has_message: bool) -> String {
     let hint = match code {
         ErrorCode::TOPIC_ALREADY_EXISTS => "use --if-not-exists to skip existing topics",
         ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => "the group is subscribed to the topic: stop its consumers first",
         ErrorCode::UNKNOWN_MEMBER_ID => "the group has members: stop its consumers first",
         ErrorCode::NON_EMPTY_GROUP => "stop its consumers first",
-        ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE if !has_words => {
+        ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE if !has_message => {
             "raise the topic's `max.message.bytes`, for example with `vltava topic alter TOPIC --config max.message.bytes=N`"
         }
         ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
@@ -138,7 +138,7 @@ fn hint(code: ErrorCode, has_words: bool) -> String {
     format!("; {hint}")
 }
 
-/// The known name that is most like the given one, where one is so like it that it may be meant.
+/// The known name that is most similar to the given one, if it is close enough to be a typo.
 pub fn nearest<'a>(given: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let plain = given.to_lowercase();
     let limit = (given.chars().count() / 3).max(1);
@@ -155,16 +155,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_are_meant_are_found() {
+    fn similar_names_are_suggested() {
         let known = ["rivers", "lakes", "__consumer_offsets"];
-        for (given, meant) in [
+        for (given, expected) in [
             ("rivrs", Some("rivers")),
             ("River", Some("rivers")),
             ("lake", Some("lakes")),
             ("riv", Some("rivers")),
             ("x", None),
         ] {
-            assert_eq!(nearest(given, known.into_iter()), meant, "{given}");
+            assert_eq!(nearest(given, known.into_iter()), expected, "{given}");
         }
         assert_eq!(nearest("x", std::iter::empty()), None);
     }

@@ -4,7 +4,7 @@ use crate::error::{OperationError, all_done};
 use crate::session::{AdminSession, all};
 use crate::text::{name, some};
 use std::collections::BTreeMap;
-use vltava_client::{Error, ErrorCode, GroupType, ListedGroup, Offset, Spot};
+use vltava_client::{Error, ErrorCode, GroupType, ListedGroup, Offset, TopicPartition};
 
 /// Groups whose offsets are requested concurrently.
 const GROUPS_AT_ONCE: usize = 50;
@@ -18,7 +18,7 @@ pub struct Position {
     pub lag: Option<i64>,
 }
 
-pub type Positions = BTreeMap<Spot, Position>;
+pub type Positions = BTreeMap<TopicPartition, Position>;
 
 /// A group, and where its position is stored.
 #[derive(Clone, Copy, Debug)]
@@ -48,12 +48,13 @@ impl<'a> GroupOffsets<'a> {
                 result => result?,
             };
             let position = |offset| Position { offset: Some(offset), lag: None };
-            return Ok(committed.into_iter().map(|(spot, offset)| (spot, position(offset))).collect());
+            return Ok(committed.into_iter().map(|(partition, offset)| (partition, position(offset))).collect());
         }
         let (mut positions, mut failures) = (Positions::new(), Vec::new());
-        for (spot, result) in session.client().share_offsets(self.id).await? {
-            let share = result.inspect_err(|why| failures.push(format!("{} ({why})", name(&spot)))).unwrap_or_default();
-            positions.insert(spot, Position { offset: share.start_offset, lag: share.lag });
+        for (partition, result) in session.client().share_offsets(self.id).await? {
+            let share =
+                result.inspect_err(|why| failures.push(format!("{} ({why})", name(&partition)))).unwrap_or_default();
+            positions.insert(partition, Position { offset: share.start_offset, lag: share.lag });
         }
         if !failures.is_empty() {
             let warning = format!("cannot read the state of group `{}` in {}", self.id, some(failures.into_iter()));
@@ -66,7 +67,7 @@ impl<'a> GroupOffsets<'a> {
     pub async fn write(
         self,
         session: &dyn AdminSession,
-        offsets: BTreeMap<Spot, Offset>,
+        offsets: BTreeMap<TopicPartition, Offset>,
         doing: &str,
     ) -> Result<(), OperationError> {
         if !self.is_share {

@@ -5,13 +5,14 @@ use crate::session::AdminSession;
 use crate::text::name;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use vltava_client::{Overview, PartitionIndex, Spot, Text};
+use vltava_client::{Overview, PartitionIndex, Text, TopicPartition};
 
 const MIN_ISR: &str = "min.insync.replicas";
-/// A disk should have this share of it free, and a large one so many bytes, or retention may come too late.
+/// A disk is nearly full below 1/20 free space, or below `FREE_MIN_BYTES` if that is less. Retention may then be too
+/// late.
 const FREE_MIN_SHARE: u64 = 20;
 const FREE_MIN_BYTES: u64 = 10 << 30;
-/// A voter that has not been heard of for longer is not there.
+/// A voter that has not fetched for longer counts as down.
 pub const SILENCE_MS_MAX: i64 = 3_000;
 
 pub fn is_nearly_full(free_bytes: u64, total_bytes: u64) -> bool {
@@ -21,12 +22,12 @@ pub fn is_nearly_full(free_bytes: u64, total_bytes: u64) -> bool {
 #[derive(Debug, Default)]
 pub struct Health {
     pub partitions: usize,
-    /// A replica is missing from those in sync.
-    pub under_replicated: Vec<Spot>,
-    /// Fewer are in sync than producers with acks=all need.
-    pub under_min_isr: Vec<Spot>,
-    /// Nobody can read or write them.
-    pub leaderless: Vec<Spot>,
+    /// Partitions with a replica outside the ISR.
+    pub under_replicated: Vec<TopicPartition>,
+    /// Partitions whose ISR is below `min.insync.replicas`, which reject `acks=all`.
+    pub under_min_isr: Vec<TopicPartition>,
+    /// Offline partitions.
+    pub leaderless: Vec<TopicPartition>,
 }
 
 impl Health {
@@ -78,7 +79,7 @@ impl Health {
     }
 
     pub fn json(&self) -> Value {
-        let names = |spots: &[Spot]| spots.iter().map(name).collect::<Value>();
+        let names = |partitions: &[TopicPartition]| partitions.iter().map(name).collect::<Value>();
         json!({ "partitions": self.partitions, "under_replicated": names(&self.under_replicated),
             "under_min_isr": names(&self.under_min_isr), "without_leader": names(&self.leaderless) })
     }

@@ -2,7 +2,7 @@
 
 pub use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE, is_internal};
 
-/// Kafka's names of the limits: the last is for addresses, the others for users and clients.
+/// Kafka's quota names. The last is for IP addresses, and the others are for users and clients.
 pub const QUOTA_LIMITS: [&str; 5] = [
     "producer_byte_rate",
     "consumer_byte_rate",
@@ -14,5 +14,5 @@ pub const QUOTA_LIMITS: [&str; 5] = [
 /// Kafka's names of the mechanisms.
 pub const SCRAM_MECHANISMS: [&str; 2] = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
 
-/// Kafka's words for what has begun and is not completed.
+/// Kafka's names for the states of a transaction that has begun and not completed.
 pub const OPEN_TRANSACTION_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];

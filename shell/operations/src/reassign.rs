@@ -9,14 +9,14 @@ use crate::throttle::{self, Rate};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::{Pin, pin};
 use std::time::Duration;
-use vltava_client::{Error, ErrorCode, NodeId, PartitionIndex, Reassignment, Refused, Spot, Text};
+use vltava_client::{Error, ErrorCode, NodeId, PartitionIndex, Reassignment, Refused, Text, TopicPartition};
 
-/// Partitions that move at the same time: enough to keep brokers busy, few enough that stopping leaves little under way.
+/// The most concurrent moves: enough to keep brokers busy, and few enough that stopping leaves little in progress.
 const MOVING_MAX: usize = 32;
 const POLL: Duration = Duration::from_millis(500);
-/// Between two looks at how much has been copied, in polls.
+/// The number of polls between checks of how much has been copied.
 const SIZES_EVERY: u32 = 4;
-/// A broker that restarts is waited for.
+/// Enough retries to wait for a broker restart.
 const TRIES_MAX: u32 = 30;
 const TRY_WAIT: Duration = Duration::from_secs(1);
 
@@ -24,13 +24,12 @@ pub struct Executor<'a> {
     pub session: &'a dyn AdminSession,
     pub moves: Vec<Move>,
     pub throttle: Option<Rate>,
-    /// The brokers that are alive.
     pub live_brokers: BTreeSet<NodeId>,
-    /// Moves that were under way before: waited for, and not begun again.
-    pub ongoing: BTreeMap<Spot, Reassignment>,
-    /// Partitions that are to elect their preferred leader besides those that move.
-    pub elect: Vec<Spot>,
-    /// The command that goes on where this one was stopped.
+    /// Reassignments that were already in progress. They are awaited and not submitted again.
+    pub ongoing: BTreeMap<TopicPartition, Reassignment>,
+    /// Partitions that need a preferred leader election in addition to those that move.
+    pub elect: Vec<TopicPartition>,
+    /// The command that resumes an interrupted run.
     pub resume_command: String,
 }
 
@@ -38,40 +37,41 @@ pub struct Executor<'a> {
 #[derive(Debug, Default)]
 pub struct Outcome {
     pub moved: usize,
-    /// Moves that were under way before, and have come to their end.
+    /// The reassignments that were already in progress and have completed.
     pub awaited: usize,
-    /// What people should know though all was moved.
+    /// Problems that did not prevent the moves.
     pub warnings: Vec<String>,
 }
 
 impl Executor<'_> {
-    /// Moves, waits until all is moved, and elects the preferred leaders.
+    /// Submits the moves, waits for them to complete, and elects the preferred leaders.
     pub async fn run(self) -> Result<Outcome, OperationError> {
         let mut outcome = Outcome::default();
-        // From here on stopping is not just ending: what was set is to be told of.
+        // From here on, a stop must be handled, so that the user learns what was left in place.
         let mut stop = pin!(self.session.stopped());
         let all: Vec<Move> = self.ongoing.iter().map(as_move).chain(self.moves.iter().cloned()).collect();
         let throttle = self.throttle.filter(|_| all.iter().any(|known| known.adding().next().is_some()));
         if let Some(rate) = throttle {
             let refused = throttle::set(self.session, rate, &self.live_brokers, &all).await;
-            let words =
-                |said: String| format!("failed to set a throttle, so replication may have run at full speed: {said}");
-            outcome.warnings.extend(refused.into_iter().map(words));
+            let warning = |reason: String| {
+                format!("failed to set a throttle, so replication may have run at full speed: {reason}")
+            };
+            outcome.warnings.extend(refused.into_iter().map(warning));
         }
         let failed = match self.moves(&mut stop, &mut outcome).await {
-            // The throttle stays: what is under way goes on.
+            // The throttle stays, because the moves in progress continue.
             Err(Stopped { is_stopped: true, problem }) => return Err(problem),
             Err(stopped) => Some(stopped.problem),
             Ok(()) => None,
         };
         if self.throttle.is_some() || !self.ongoing.is_empty() {
-            // What was under way may have been throttled by a command that was stopped.
+            // An interrupted command may have throttled the earlier reassignments.
             let mut topics = throttle::leftovers(self.session).await;
             topics.extend(all.into_iter().map(|known| known.topic));
             let refused = throttle::clear(self.session, &self.live_brokers, &topics).await;
             if throttle.is_some() && outcome.warnings.is_empty() {
-                let words = |said| format!("failed to remove a throttle: {said}");
-                outcome.warnings.extend(refused.into_iter().map(words));
+                let warning = |reason| format!("failed to remove a throttle: {reason}");
+                outcome.warnings.extend(refused.into_iter().map(warning));
             }
         }
         if let Some(problem) = failed {
@@ -83,7 +83,7 @@ impl Executor<'_> {
 
     async fn moves(&self, stop: &mut Pin<&mut impl Future<Output = ()>>, outcome: &mut Outcome) -> Result<(), Stopped> {
         let mut waiting: VecDeque<&Move> = self.moves.iter().collect();
-        let mut in_flight: BTreeMap<Spot, &Move> = BTreeMap::new();
+        let mut in_flight: BTreeMap<TopicPartition, &Move> = BTreeMap::new();
         let mut before = self.ongoing.clone();
         let mut refused = Vec::new();
         let progress = Progress::new(self);
@@ -100,9 +100,10 @@ impl Executor<'_> {
             }
             let moving = with_retries(async || self.session.client().reassignments().await).await;
             let moving = moving.map_err(self.session.context("listing reassignments"))?;
-            before.retain(|spot, _| moving.contains_key(spot));
-            let done: Vec<Spot> = in_flight.keys().filter(|spot| !moving.contains_key(*spot)).cloned().collect();
-            for known in done.iter().filter_map(|spot| in_flight.remove(spot)) {
+            before.retain(|partition, _| moving.contains_key(partition));
+            let done: Vec<TopicPartition> =
+                in_flight.keys().filter(|partition| !moving.contains_key(*partition)).cloned().collect();
+            for known in done.iter().filter_map(|partition| in_flight.remove(partition)) {
                 outcome.moved += 1;
                 progress.finished(known);
             }
@@ -112,27 +113,27 @@ impl Executor<'_> {
         self.verify(&refused).await
     }
 
-    /// Starts moves; returns those that were refused, in words.
+    /// Submits moves, and returns a message for each rejected one.
     async fn submit<'m>(
         &self,
         moves: Vec<&'m Move>,
-        in_flight: &mut BTreeMap<Spot, &'m Move>,
+        in_flight: &mut BTreeMap<TopicPartition, &'m Move>,
     ) -> Result<Vec<String>, OperationError> {
         if moves.is_empty() {
             return Ok(Vec::new());
         }
         let nodes = |known: &Move| Some(known.to.iter().copied().map(NodeId).collect::<Vec<_>>());
-        let targets: BTreeMap<Spot, _> = moves.iter().map(|known| (spot(known), nodes(known))).collect();
+        let targets: BTreeMap<TopicPartition, _> = moves.iter().map(|known| (spot(known), nodes(known))).collect();
         in_flight.extend(moves.iter().map(|known| (spot(known), *known)));
         let refused = with_retries(async || self.session.client().reassign(targets.clone()).await).await;
         let refused = refused.map_err(self.session.context("moving replicas"))?;
-        let said = refused.into_iter().filter_map(|(spot, refused)| {
-            in_flight.remove(&spot);
+        let messages = refused.into_iter().filter_map(|(partition, refused)| {
+            in_flight.remove(&partition);
             // A topic that was deleted meanwhile needs no move.
-            let is_gone = refused.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-            (!is_gone).then(|| format!("{}: {refused}", name(&spot)))
+            let is_deleted = refused.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+            (!is_deleted).then(|| format!("{}: {refused}", name(&partition)))
         });
-        Ok(said.collect())
+        Ok(messages.collect())
     }
 
     fn stopped(&self, moved: usize, in_flight: usize) -> Stopped {
@@ -152,16 +153,16 @@ impl Executor<'_> {
         Stopped { is_stopped: true, problem }
     }
 
-    /// A move that is no longer under way may have been taken back by somebody else.
+    /// A move that is no longer in progress may have been cancelled by someone else.
     async fn verify(&self, refused: &[String]) -> Result<(), Stopped> {
-        let mut wrong = refused.to_vec();
-        if wrong.is_empty() {
-            wrong = self.missed().await?;
+        let mut unmoved = refused.to_vec();
+        if unmoved.is_empty() {
+            unmoved = self.missed().await?;
         }
-        if wrong.is_empty() {
+        if unmoved.is_empty() {
             return Ok(());
         }
-        let (count, names) = (wrong.len(), some(wrong.into_iter()));
+        let (count, names) = (unmoved.len(), some(unmoved.into_iter()));
         let remedy = match self.session.frontend() {
             Frontend::CommandLine => format!("run `{}`", self.resume_command),
             Frontend::Console => "start it again".to_owned(),
@@ -169,22 +170,21 @@ impl Executor<'_> {
         Err(OperationError::failed(format!("{count} partitions were not moved: {names}; {remedy} to retry")).into())
     }
 
-    /// Partitions that do not lie as planned, once brokers have had the time to learn of it.
+    /// The partitions whose replicas differ from the plan, after allowing time for the metadata to propagate.
     async fn missed(&self) -> Result<Vec<String>, OperationError> {
         let mut missed = Vec::new();
         for _ in 0..20 {
             let overview = with_retries(async || self.session.client().overview().await).await;
             let overview = overview.map_err(self.session.context("verifying the reassignments"))?;
-            let lies_as_planned = |known: &Move| {
+            let matches_plan = |known: &Move| {
                 let topic = overview.topics.iter().find(|topic| topic.name == *known.topic.as_str());
                 let partition = topic.and_then(|topic| topic.partition(PartitionIndex(known.index)));
                 partition.is_none_or(|partition| {
-                    let here: BTreeSet<i32> = partition.replicas.iter().map(|node| node.0).collect();
-                    here == known.to.iter().copied().collect()
+                    let actual: BTreeSet<i32> = partition.replicas.iter().map(|node| node.0).collect();
+                    actual == known.to.iter().copied().collect()
                 })
             };
-            missed =
-                self.moves.iter().filter(|known| !lies_as_planned(known)).map(|known| name(&spot(known))).collect();
+            missed = self.moves.iter().filter(|known| !matches_plan(known)).map(|known| name(&spot(known))).collect();
             if missed.is_empty() {
                 break;
             }
@@ -194,8 +194,9 @@ impl Executor<'_> {
     }
 
     async fn elect(&self, outcome: &mut Outcome) -> Result<(), OperationError> {
-        let mut left: BTreeSet<Spot> = self.moves.iter().map(spot).chain(self.elect.iter().cloned()).collect();
-        let mut failed: Vec<(Spot, Refused)> = Vec::new();
+        let mut left: BTreeSet<TopicPartition> =
+            self.moves.iter().map(spot).chain(self.elect.iter().cloned()).collect();
+        let mut failed: Vec<(TopicPartition, Refused)> = Vec::new();
         for _ in 0..10 {
             if left.is_empty() {
                 return Ok(());
@@ -210,22 +211,22 @@ impl Executor<'_> {
             .into_iter()
             .filter_map(|(spot, result)| Some((spot, result.err()?)))
             .collect();
-            // A leader that leads already is what was wanted, and a topic that was deleted meanwhile needs none.
+            // The preferred leader may already lead, and a topic that was deleted meanwhile needs none.
             failed.retain(|(_, refused)| {
                 !matches!(refused.code, ErrorCode::ELECTION_NOT_NEEDED | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
             });
             left = failed.iter().map(|(spot, _)| spot.clone()).collect();
             tokio::time::sleep(POLL).await;
         }
-        let said = failed.iter().map(|(spot, refused)| format!("{} ({refused})", name(spot)));
-        outcome.warnings.push(format!("preferred leader election failed: {}", some(said)));
+        let messages = failed.iter().map(|(spot, refused)| format!("{} ({refused})", name(spot)));
+        outcome.warnings.push(format!("preferred leader election failed: {}", some(messages)));
         Ok(())
     }
 }
 
-/// Why there is no going on.
+/// Why the run ended early.
 struct Stopped {
-    /// A person asked for it.
+    /// The user interrupted it.
     is_stopped: bool,
     problem: OperationError,
 }
@@ -237,10 +238,10 @@ impl From<OperationError> for Stopped {
 }
 
 /// Retries an idempotent request while the broker is unreachable.
-async fn with_retries<T>(ask: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
+async fn with_retries<T>(request: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
     let mut tries = 0;
     loop {
-        match ask().await {
+        match request().await {
             Err(Error::TimedOut { .. } | Error::Disconnected { .. }) if tries < TRIES_MAX => {
                 tries += 1;
                 tokio::time::sleep(TRY_WAIT).await;
@@ -250,18 +251,18 @@ async fn with_retries<T>(ask: impl AsyncFn() -> Result<T, Error>) -> Result<T, E
     }
 }
 
-fn as_move(((topic, index), moving): (&Spot, &Reassignment)) -> Move {
+fn as_move(((topic, index), moving): (&TopicPartition, &Reassignment)) -> Move {
     let target = moving.target();
     let from = target.iter().chain(&moving.removing).filter(|node| !moving.adding.contains(node));
     let (from, to) = (from.map(|node| node.0).collect(), target.iter().map(|node| node.0).collect());
     Move { topic: topic.to_string(), index: index.0, from, to, bytes: 0 }
 }
 
-fn spot(known: &Move) -> Spot {
+fn spot(known: &Move) -> TopicPartition {
     (Text::from(known.topic.as_str()), PartitionIndex(known.index))
 }
 
-/// The bar: bytes where there are any to copy, else partitions.
+/// The progress bar. It counts bytes if there are any to copy, and otherwise partitions.
 struct Progress {
     bar: Box<dyn session::Progress>,
     finished_bytes: std::cell::Cell<u64>,
@@ -281,7 +282,13 @@ impl Progress {
         self.finished_bytes.set(self.finished_bytes.get().saturating_add(known.bytes_copied()));
     }
 
-    async fn show(&self, executor: &Executor<'_>, moved: usize, in_flight: &BTreeMap<Spot, &Move>, round: u32) {
+    async fn show(
+        &self,
+        executor: &Executor<'_>,
+        moved: usize,
+        in_flight: &BTreeMap<TopicPartition, &Move>,
+        round: u32,
+    ) {
         if !self.bar.is_visible() {
             return;
         }
@@ -296,11 +303,11 @@ impl Progress {
     }
 }
 
-/// How much of what is under way has been copied; a broker that does not say counts for nothing.
-async fn copied(session: &dyn AdminSession, in_flight: &BTreeMap<Spot, &Move>) -> u64 {
-    let takers: BTreeSet<i32> = in_flight.values().flat_map(|known| known.adding()).collect();
+/// The bytes copied for the moves in progress. A broker that does not respond counts as 0.
+async fn copied(session: &dyn AdminSession, in_flight: &BTreeMap<TopicPartition, &Move>) -> u64 {
+    let destinations: BTreeSet<i32> = in_flight.values().flat_map(|known| known.adding()).collect();
     let mut sum = 0_u64;
-    for taker in takers {
+    for taker in destinations {
         for size in session.client().broker_sizes(NodeId(taker)).await.unwrap_or_default() {
             if let Some(known) = in_flight.get(&size.spot).filter(|known| known.adding().any(|id| id == taker)) {
                 sum = sum.saturating_add(size.size_bytes.min(known.bytes));

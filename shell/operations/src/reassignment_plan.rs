@@ -8,20 +8,20 @@ use crate::session::{AdminSession, Frontend};
 use crate::text::{name, some};
 use crate::throttle::{self, Rate};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{NodeId, Reassignment, Spot};
+use vltava_client::{NodeId, Reassignment, TopicPartition};
 
-/// What is assumed of a broker where no throttle says it: one gigabit link.
+/// The assumed rate of a broker without a throttle: a gigabit link.
 pub const USUAL_RATE: Rate = Rate(100_000_000);
 
 /// Planned reassignments and elections, with notes for the user.
 pub struct Plan {
-    /// What it is for, such as `drain broker 3`.
+    /// The plan's purpose, such as `drain broker 3`.
     pub title: String,
     pub moves: Vec<Move>,
-    /// Partitions that may need another leader besides.
-    pub elect: Vec<Spot>,
+    /// Further partitions that may need a preferred leader election.
+    pub elect: Vec<TopicPartition>,
     pub notes: Vec<String>,
-    /// The command that goes on where this one was stopped.
+    /// The command that resumes an interrupted run.
     pub resume_command: String,
 }
 
@@ -68,10 +68,10 @@ impl Plan {
         let moves = balance(&planner_input);
         let mut notes = notes(snapshot);
         let live_brokers: BTreeSet<i32> = planner_input.brokers.keys().copied().collect();
-        let away: BTreeSet<i32> =
+        let offline: BTreeSet<i32> =
             snapshot.known().into_iter().map(|node| node.0).filter(|id| !live_brokers.contains(id)).collect();
-        if !away.is_empty() {
-            let names = some(away.iter().map(i32::to_string));
+        if !offline.is_empty() {
+            let names = some(offline.iter().map(i32::to_string));
             notes.push(format!(
                 "skipping offline brokers {names}; use `vltava broker drain` to reassign their replicas"
             ));
@@ -111,7 +111,7 @@ impl Plan {
     }
 }
 
-/// What every plan should say about the state of the cluster.
+/// The notes about the state of the cluster that every plan includes.
 pub fn notes(snapshot: &ClusterSnapshot) -> Vec<String> {
     let mut notes = Vec::new();
     if !snapshot.moving.is_empty() {
@@ -129,26 +129,27 @@ pub fn notes(snapshot: &ClusterSnapshot) -> Vec<String> {
     notes
 }
 
-/// Partitions that do not move and are led by another than the first of their replicas, though that one is in sync.
-fn elections(snapshot: &ClusterSnapshot, planner_input: &PlannerInput, moves: &[Move]) -> Vec<Spot> {
+/// The partitions that do not move and whose preferred leader is in sync but not leading.
+fn elections(snapshot: &ClusterSnapshot, planner_input: &PlannerInput, moves: &[Move]) -> Vec<TopicPartition> {
     let moved: BTreeSet<(&str, i32)> = moves.iter().map(|known| (known.topic.as_str(), known.index)).collect();
-    let waits = snapshot.partitions().filter(|(spot, _, known)| {
+    let waits = snapshot.partitions().filter(|(partition, _, known)| {
         let first = known.replicas.first();
         let can_lead =
             first.is_some_and(|first| known.isr.contains(first) && planner_input.brokers.contains_key(&first.0));
-        can_lead && known.leader != first.copied() && !moved.contains(&(&*spot.0, spot.1.0))
+        can_lead && known.leader != first.copied() && !moved.contains(&(&*partition.0, partition.1.0))
     });
-    waits.map(|(spot, _, _)| spot).collect()
+    waits.map(|(partition, _, _)| partition).collect()
 }
 
-/// A replica less is kept only once all that stay are in sync: else it might be one of the few copies that there are.
+/// A note if replicas must wait for offline brokers. A replica is dropped only once all remaining ones are in sync,
+/// because it might otherwise be one of the few copies.
 fn awaited(snapshot: &ClusterSnapshot, unplaceable: &[Unplaceable]) -> Option<String> {
     let live_brokers = snapshot.live_brokers();
-    let is_away = |id: &i32| !live_brokers.contains(&NodeId(*id));
-    let away: BTreeSet<i32> = unplaceable.iter().flat_map(|known| &known.left).copied().filter(is_away).collect();
-    let count = unplaceable.iter().filter(|known| known.left.iter().any(is_away)).count();
+    let is_offline = |id: &i32| !live_brokers.contains(&NodeId(*id));
+    let offline: BTreeSet<i32> = unplaceable.iter().flat_map(|known| &known.left).copied().filter(is_offline).collect();
+    let count = unplaceable.iter().filter(|known| known.left.iter().any(is_offline)).count();
     (count > 0).then(|| {
-        let names = some(away.iter().map(ToString::to_string));
+        let names = some(offline.iter().map(ToString::to_string));
         format!(
             "{count} of these partitions keep their replica until the following offline brokers rejoin the ISR: \
              {names}"
@@ -156,7 +157,7 @@ fn awaited(snapshot: &ClusterSnapshot, unplaceable: &[Unplaceable]) -> Option<St
     })
 }
 
-/// Refuses a broker of which nobody knows.
+/// Fails if the broker is neither registered nor has a replica.
 pub fn check_known(snapshot: &ClusterSnapshot, node: NodeId) -> Result<(), OperationError> {
     let known = snapshot.known();
     if known.contains(&node) {
@@ -170,9 +171,9 @@ pub fn check_known(snapshot: &ClusterSnapshot, node: NodeId) -> Result<(), Opera
 pub async fn check_drained(session: &dyn AdminSession, leaving: NodeId) -> Result<Option<String>, OperationError> {
     let snapshot = ClusterSnapshot::take(session).await?;
 
-    let here = snapshot.partitions().filter(|(_, _, known)| known.replicas.contains(&leaving));
-    let here: Vec<String> = here.map(|(spot, _, _)| name(&spot)).collect();
-    if here.is_empty() {
+    let remaining = snapshot.partitions().filter(|(_, _, known)| known.replicas.contains(&leaving));
+    let remaining: Vec<String> = remaining.map(|(partition, _, _)| name(&partition)).collect();
+    if remaining.is_empty() {
         let votes = session
             .client()
             .quorum()
@@ -189,28 +190,28 @@ pub async fn check_drained(session: &dyn AdminSession, leaving: NodeId) -> Resul
         Frontend::CommandLine => "run the command again",
         Frontend::Console => "drain it again",
     };
-    let why = if snapshot.leaderless().iter().any(|spot| here.contains(&name(spot))) {
+    let why = if snapshot.leaderless().iter().any(|partition| remaining.contains(&name(partition))) {
         format!("offline partitions cannot be copied: start broker {leaving} and {retry}")
     } else {
         retry.to_owned()
     };
-    let (count, names) = (here.len(), some(here.into_iter()));
+    let (count, names) = (remaining.len(), some(remaining.into_iter()));
     Err(OperationError::failed(format!("broker {leaving} still has {count} replicas: {names}; {why}")))
 }
 
 /// Cancels these reassignments, and removes all replication throttles.
 pub async fn cancel_moves(
     session: &dyn AdminSession,
-    moving: &BTreeMap<Spot, Reassignment>,
+    moving: &BTreeMap<TopicPartition, Reassignment>,
 ) -> Result<(), OperationError> {
     let mut refused = Vec::new();
     if !moving.is_empty() {
-        let targets = moving.keys().map(|spot| (spot.clone(), None)).collect();
+        let targets = moving.keys().map(|partition| (partition.clone(), None)).collect();
         refused = session.request("cancelling reassignments", session.client().reassign(targets)).await?;
-        // What came to its end meanwhile cannot be taken back, and need not be.
+        // A reassignment that has completed meanwhile needs no cancelling.
         refused.retain(|(_, why)| why.code != vltava_client::ErrorCode::NO_REASSIGNMENT_IN_PROGRESS);
     }
-    // Who was throttled is not known any more: a topic or broker without the settings is not changed by this.
+    // It is unknown which topics and brokers were throttled, and clearing the others has no effect.
     let snapshot = ClusterSnapshot::take(session).await?;
     let topics = snapshot.overview.topics.iter().map(|topic| topic.name.to_string()).collect();
     let kept = throttle::clear(session, &snapshot.live_brokers(), &topics).await;
@@ -218,7 +219,7 @@ pub async fn cancel_moves(
         session.warn(&format!("failed to remove a throttle: {why}"));
     }
     if !refused.is_empty() {
-        let names = some(refused.iter().map(|(spot, why)| format!("{} ({why})", name(spot))));
+        let names = some(refused.iter().map(|(partition, why)| format!("{} ({why})", name(partition))));
         return Err(OperationError::failed(format!("failed to cancel reassignments: {names}")));
     }
     Ok(())

@@ -5,16 +5,16 @@ use crate::session::Frontend;
 use base64ct::{Base64, Base64Unpadded, Encoding};
 use serde_json::{Map, Value, json};
 use std::io::Write;
-use vltava_client::{Bytes, ConsumedRecord, PartitionIndex, ProducerRecord, Spot, Text, Timestamp};
+use vltava_client::{Bytes, ConsumedRecord, PartitionIndex, ProducerRecord, Text, Timestamp, TopicPartition};
 
 /// Appends a record as one line of JSON.
-pub fn json_line(partition: &Spot, record: &ConsumedRecord, out: &mut Vec<u8>) {
+pub fn json_line(partition: &TopicPartition, record: &ConsumedRecord, out: &mut Vec<u8>) {
     // Writing to a vector cannot fail.
     let _ = writeln!(out, "{}", json(partition, record));
 }
 
 /// A record as a JSON object. Bytes that are not UTF-8 are in base64, in a field whose name ends with `_base64`.
-pub fn json((topic, partition): &Spot, record: &ConsumedRecord) -> Value {
+pub fn json((topic, partition): &TopicPartition, record: &ConsumedRecord) -> Value {
     let (offset, timestamp) = (record.offset.0, record.timestamp.0);
     let mut line =
         json!({ "topic": topic.as_str(), "partition": partition.0, "offset": offset, "timestamp": timestamp });
@@ -51,7 +51,7 @@ const FIELDS: [&str; 10] = [
     "delivery_count",
 ];
 
-/// Reads what `json_line` prints; what is left out is as in the given record.
+/// Parses what `json_line` prints. Omitted fields keep their values from `record`.
 pub fn from_json(line: &[u8], mut record: ProducerRecord, frontend: Frontend) -> Result<ProducerRecord, String> {
     let (as_value, as_line) = match frontend {
         Frontend::CommandLine => {
@@ -76,7 +76,7 @@ pub fn from_json(line: &[u8], mut record: ProducerRecord, frontend: Frontend) ->
     };
     if let Some(other) = fields.keys().find(|name| !FIELDS.contains(&name.as_str())) {
         let hint = match nearest(other, FIELDS.into_iter()) {
-            Some(meant) => format!("did you mean `{meant}`?"),
+            Some(suggestion) => format!("did you mean `{suggestion}`?"),
             None => "expected key, value, headers, partition or timestamp.".to_owned(),
         };
         return Err(format!("unknown field `{other}`: {hint}{as_line}"));
@@ -137,7 +137,7 @@ fn take_bytes(fields: &Map<String, Value>, name: &str) -> Result<Option<Bytes>, 
         },
         (None | Some(Value::Null), None) => Ok(None),
         (Some(Value::String(text)), None) => Ok(Some(text.clone().into())),
-        // Values that are JSON themselves need not be put in quotes.
+        // A value that is itself JSON needs no quotes.
         (Some(other), None) => Ok(Some(other.to_string().into())),
     }
 }
@@ -164,7 +164,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn json_keeps_bytes_that_are_no_text() {
+    fn json_preserves_binary_data() {
         for (value, shown) in [(&b"x"[..], r#""value":"x""#), (b"\xff\xfe", r#""value_base64":"//4=""#)] {
             let mut out = Vec::new();
             json_line(&("t".into(), PartitionIndex(1)), &record(value), &mut out);

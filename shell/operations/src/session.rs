@@ -73,17 +73,17 @@ impl dyn AdminSession + '_ {
     }
 }
 
-/// Waits for all of them at once.
-pub async fn all<T>(asked: impl Iterator<Item = impl Future<Output = T>>) -> Vec<T> {
-    let mut asked: Vec<_> = asked.map(|asked| (Box::pin(asked), None)).collect();
+/// Awaits all futures concurrently.
+pub async fn all<T>(futures: impl Iterator<Item = impl Future<Output = T>>) -> Vec<T> {
+    let mut futures: Vec<_> = futures.map(|future| (Box::pin(future), None)).collect();
     poll_fn(|context| {
-        for (asked, answer) in asked.iter_mut().filter(|(_, answer)| answer.is_none()) {
-            if let Poll::Ready(answered) = asked.as_mut().poll(context) {
-                *answer = Some(answered);
+        for (future, output) in futures.iter_mut().filter(|(_, output)| output.is_none()) {
+            if let Poll::Ready(value) = future.as_mut().poll(context) {
+                *output = Some(value);
             }
         }
-        if asked.iter().all(|(_, answer)| answer.is_some()) { Poll::Ready(()) } else { Poll::Pending }
+        if futures.iter().all(|(_, output)| output.is_some()) { Poll::Ready(()) } else { Poll::Pending }
     })
     .await;
-    asked.into_iter().filter_map(|(_, answer)| answer).collect()
+    futures.into_iter().filter_map(|(_, output)| output).collect()
 }

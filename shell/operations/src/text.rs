@@ -1,6 +1,6 @@
 //! Formats names, counts and sizes for messages.
 
-use vltava_client::Spot;
+use vltava_client::TopicPartition;
 
 /// A value that another client chose, such as a group id, on one line and without control characters.
 pub fn printable(text: &str) -> String {
@@ -36,8 +36,8 @@ pub fn size(bytes: u64) -> String {
 }
 
 /// As `topic-3`.
-pub fn name(spot: &Spot) -> String {
-    format!("{}-{}", spot.0, spot.1)
+pub fn name(partition: &TopicPartition) -> String {
+    format!("{}-{}", partition.0, partition.1)
 }
 
 /// The first few, and how many more there are.

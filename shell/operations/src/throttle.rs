@@ -10,7 +10,7 @@ pub const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.rep
 pub const LEADERS: &str = "leader.replication.throttled.replicas";
 pub const FOLLOWERS: &str = "follower.replication.throttled.replicas";
 
-/// Bytes in a second.
+/// Bytes per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate(pub u64);
 
@@ -25,7 +25,7 @@ impl fmt::Display for Rate {
     }
 }
 
-/// Reads `50MB/s`, `50M`, `64MiB/s` or a number of bytes.
+/// Parses `50MB/s`, `50M`, `64MiB/s` or a number of bytes.
 pub fn rate(text: &str) -> Result<Rate, String> {
     const WANTED: &str = "expected a positive rate such as 50MB/s, 64MiB/s or a number of bytes per second";
     let plain = text.trim().trim_end_matches("/s");
@@ -49,7 +49,7 @@ pub fn rate(text: &str) -> Result<Rate, String> {
         .ok_or(WANTED.to_owned())
 }
 
-/// Limits the copying of these moves. Returns what was refused, in words; the moves are possible without it.
+/// Throttles the replication of these moves. Returns the error messages; the moves can proceed without a throttle.
 pub async fn set(session: &dyn AdminSession, rate: Rate, brokers: &BTreeSet<NodeId>, moves: &[Move]) -> Vec<String> {
     let mut refused = Refusals::default();
     for broker in brokers {
@@ -60,10 +60,10 @@ pub async fn set(session: &dyn AdminSession, rate: Rate, brokers: &BTreeSet<Node
         let set = sets([(LEADERS, leaders), (FOLLOWERS, followers)]);
         refused.note(session.client().alter_configs(Resource::Topic(text(topic)), set, false).await);
     }
-    refused.said
+    refused.messages
 }
 
-/// Takes the limits of these topics and brokers away. Returns what was refused, in words.
+/// Removes the throttles of these topics and brokers. Returns the error messages.
 pub async fn clear(session: &dyn AdminSession, brokers: &BTreeSet<NodeId>, topics: &BTreeSet<String>) -> Vec<String> {
     let mut refused = Refusals::default();
     let deletes = |names: [&'static str; 2]| {
@@ -76,17 +76,17 @@ pub async fn clear(session: &dyn AdminSession, brokers: &BTreeSet<NodeId>, topic
     for broker in brokers {
         refused.note(session.client().alter_configs(resource(*broker), deletes(RATES), false).await);
     }
-    refused.said
+    refused.messages
 }
 
-/// Topics that list throttled replicas although nothing of them moves: an interrupted command left the lists behind. A list of
-/// `*` was set by the operator and does not count.
+/// The topics that list throttled replicas although none of their partitions is moving, as an interrupted command
+/// leaves them. A list of `*` was set by the operator and does not count.
 pub async fn leftovers(session: &dyn AdminSession) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let (Ok(overview), Ok(moving)) = (session.client().overview().await, session.client().reassignments().await) else {
         return found;
     };
-    for topic in overview.topics.iter().filter(|topic| !moving.keys().any(|spot| spot.0 == topic.name)) {
+    for topic in overview.topics.iter().filter(|topic| !moving.keys().any(|partition| partition.0 == topic.name)) {
         let configs = session.client().configs(Resource::Topic(topic.name.clone())).await.unwrap_or_default();
         let mut lists = configs.iter().filter(|config| config.name == LEADERS || config.name == FOLLOWERS);
         if lists.any(|list| list.value.as_deref().is_some_and(|replicas| replicas.contains(':'))) {
@@ -96,24 +96,24 @@ pub async fn leftovers(session: &dyn AdminSession) -> BTreeSet<String> {
     found
 }
 
-/// Each cause once: all brokers refuse for the same one.
+/// Distinct error messages, since all brokers tend to fail for the same reason.
 #[derive(Default)]
 struct Refusals {
-    said: Vec<String>,
+    messages: Vec<String>,
 }
 
 impl Refusals {
     fn note(&mut self, done: Result<(), vltava_client::Error>) {
         if let Err(error) = done {
-            let words = error.to_string();
-            if !self.said.contains(&words) {
-                self.said.push(words);
+            let message = error.to_string();
+            if !self.messages.contains(&message) {
+                self.messages.push(message);
             }
         }
     }
 }
 
-/// Who sends and who copies, as Kafka's settings of a topic list them: `0:1,0:2,1:3`.
+/// Each topic's throttled leader and follower replicas, in the format of its configs: `0:1,0:2,1:3`.
 fn replicas(moves: &[Move]) -> BTreeMap<&str, (String, String)> {
     let mut lists: BTreeMap<&str, (Vec<String>, Vec<String>)> = BTreeMap::new();
     for known in moves.iter().filter(|known| known.adding().next().is_some()) {
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rates_are_read() {
+    fn parses_rates() {
         for (given, wanted) in
             [("50MB/s", 50_000_000), ("1MiB/s", 1 << 20), ("64kib", 64 << 10), ("2G", 2_000_000_000), ("1000", 1000)]
         {
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_copies_is_limited() {
+    fn only_replicas_that_copy_are_throttled() {
         let known = |index, from: &[i32], to: &[i32]| Move {
             topic: "a".to_owned(),
             index,

@@ -1,6 +1,6 @@
 //! Reads the error headers of a dead letter (KIP-1191), and restores the record that failed.
 
-use vltava_client::{Bytes, ConsumedRecord, Offset, PartitionIndex, Spot, Text, TopicId};
+use vltava_client::{Bytes, ConsumedRecord, Offset, PartitionIndex, Text, TopicId, TopicPartition};
 
 const PREFIX: &str = "__dlq.errors.";
 /// Kafka does not write this header, nor did earlier releases of Vltava.
@@ -9,7 +9,7 @@ const TOPIC_ID: &str = "__vltava.dlq.topic.id";
 /// What the broker recorded about a failed record.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Failure {
-    pub source: Spot,
+    pub source: TopicPartition,
     pub offset: Offset,
     pub delivery_count: Option<i64>,
     pub message: Option<String>,

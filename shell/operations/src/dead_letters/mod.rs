@@ -12,7 +12,7 @@ use crate::text::name;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
-use vltava_client::{ErrorCode, Offset, OffsetAt, Resource, Spot, Text};
+use vltava_client::{ErrorCode, Offset, OffsetAt, Resource, Text, TopicPartition};
 
 /// With a share group's id, names the consumer group whose committed offsets say which letters were sent back.
 pub const POSITION_GROUP_PREFIX: &str = "vltava-redrive.";
@@ -27,7 +27,7 @@ pub struct Queue<'a> {
     pub topic: Text,
     pub position_group: String,
     /// Each partition's offsets from its log start to its end. Empty if the topic has not been created yet.
-    pub retained: BTreeMap<Spot, Range<Offset>>,
+    pub retained: BTreeMap<TopicPartition, Range<Offset>>,
 }
 
 impl<'a> Queue<'a> {
@@ -47,23 +47,31 @@ impl<'a> Queue<'a> {
         };
         warn_of_invalid_target(session, &topic, !partitions.is_empty()).await;
         let list = async |at| {
-            let spots = partitions.iter().map(|partition| (topic.clone(), partition.index));
+            let topic_partitions = partitions.iter().map(|partition| (topic.clone(), partition.index));
             session
-                .request(format!("listing the offsets of topic `{topic}`"), session.client().list_offsets(spots, at))
+                .request(
+                    format!("listing the offsets of topic `{topic}`"),
+                    session.client().list_offsets(topic_partitions, at),
+                )
                 .await
         };
         let (starts, ends) = (list(OffsetAt::Earliest).await?, list(OffsetAt::Latest).await?);
-        let range = |(spot, end): (Spot, Option<Offset>)| Some((spot.clone(), (*starts.get(&spot)?)?..end?));
+        let range = |(topic_partition, end): (TopicPartition, Option<Offset>)| {
+            Some((topic_partition.clone(), (*starts.get(&topic_partition)?)?..end?))
+        };
         let retained = ends.into_iter().filter_map(range).collect();
         Ok(Queue { group, topic, position_group: format!("{POSITION_GROUP_PREFIX}{group}"), retained })
     }
 
     /// The offsets that no redrive has processed, in the partitions that have any.
-    pub async fn pending(&self, session: &dyn AdminSession) -> Result<BTreeMap<Spot, Range<Offset>>, OperationError> {
+    pub async fn pending(
+        &self,
+        session: &dyn AdminSession,
+    ) -> Result<BTreeMap<TopicPartition, Range<Offset>>, OperationError> {
         let positions = GroupOffsets { id: &self.position_group, is_share: false }.read(session).await?;
-        let pending = self.retained.iter().map(|(spot, range)| {
-            let position = positions.get(spot).and_then(|position| position.offset);
-            (spot.clone(), position.map_or(range.start, |position| position.max(range.start))..range.end)
+        let pending = self.retained.iter().map(|(partition, range)| {
+            let position = positions.get(partition).and_then(|position| position.offset);
+            (partition.clone(), position.map_or(range.start, |position| position.max(range.start))..range.end)
         });
         Ok(pending.filter(|(_, range)| !range.is_empty()).collect())
     }
@@ -87,6 +95,6 @@ async fn warn_of_invalid_target(session: &dyn AdminSession, topic: &Text, exists
 }
 
 /// As `jobs-2@17`.
-pub fn location(spot: &Spot, offset: Offset) -> String {
-    format!("{}@{offset}", name(spot))
+pub fn location(partition: &TopicPartition, offset: Offset) -> String {
+    format!("{}@{offset}", name(partition))
 }

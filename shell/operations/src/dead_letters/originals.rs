@@ -7,7 +7,7 @@ use crate::session::AdminSession;
 use std::collections::BTreeMap;
 use std::time::Instant;
 use vltava_client::{
-    ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, Reset, Resource, Spot, Text, TopicId,
+    ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, Reset, Resource, Text, TopicId, TopicPartition,
 };
 
 /// The partitions whose last poll is kept. Each holds about one fetch, 1 MiB.
@@ -21,7 +21,7 @@ pub struct Originals<'a> {
     session: &'a dyn AdminSession,
     consumer: Consumer,
     /// Failures tend to come in runs, so the next one is often in the same poll.
-    cached: BTreeMap<Spot, Polled>,
+    cached: BTreeMap<TopicPartition, Polled>,
     /// The `AHEAD_CONFIG` that was read last, and its topic.
     ahead_ms_max: Option<(Text, i64)>,
 }
@@ -91,7 +91,7 @@ impl<'a> Originals<'a> {
     }
 
     /// The id is read last, so that the records of a recreated topic never get the id of its predecessor.
-    async fn fetch_with_id(&self, source: &Spot, offset: Offset) -> Result<Polled, Error> {
+    async fn fetch_with_id(&self, source: &TopicPartition, offset: Offset) -> Result<Polled, Error> {
         let records = self.fetch(source, offset).await?;
         if records.is_empty() {
             return Ok(Polled::default());
@@ -100,7 +100,7 @@ impl<'a> Originals<'a> {
     }
 
     /// The first records at or after an offset.
-    async fn fetch(&self, source: &Spot, offset: Offset) -> Result<Vec<ConsumedRecord>, Error> {
+    async fn fetch(&self, source: &TopicPartition, offset: Offset) -> Result<Vec<ConsumedRecord>, Error> {
         let ends = self.consumer.end_offsets(vec![source.clone()]).await?;
         if ends.get(source).is_none_or(|end| *end <= offset) {
             return Ok(Vec::new());

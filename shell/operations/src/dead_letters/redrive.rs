@@ -16,8 +16,8 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use vltava_client::{
-    Consumer, ConsumerOptions, ErrorCode, GroupOptions, Offset, Producer, ProducerOptions, ProducerRecord, Reset, Spot,
-    Text, Topic,
+    Consumer, ConsumerOptions, ErrorCode, GroupOptions, Offset, Producer, ProducerOptions, ProducerRecord, Reset, Text,
+    Topic, TopicPartition,
 };
 
 /// How long the partitions of a killed run stay assigned to it.
@@ -100,7 +100,7 @@ struct Redrive<'a, 'b> {
     producer: Producer,
     originals: Originals<'a>,
     /// What this run has committed.
-    committed: BTreeMap<Spot, Offset>,
+    committed: BTreeMap<TopicPartition, Offset>,
 }
 
 impl<'a, 'b> Redrive<'a, 'b> {
@@ -144,10 +144,10 @@ impl<'a, 'b> Redrive<'a, 'b> {
         while !pending.is_empty() {
             check_signal().await?;
             let records = self.consumer.poll(POLL_WAIT).await.map_err(&failed)?;
-            for (spot, letter) in records.iter().filter(|(_, letter)| is_of_group(letter, queue.group)) {
-                if queue.retained.get(spot).is_some_and(|range| letter.offset < range.end) {
+            for (partition, letter) in records.iter().filter(|(_, letter)| is_of_group(letter, queue.group)) {
+                if queue.retained.get(partition).is_some_and(|range| letter.offset < range.end) {
                     check_signal().await?;
-                    let entry = Entry::read(spot.clone(), letter.clone(), &mut self.originals).await?;
+                    let entry = Entry::read(partition.clone(), letter.clone(), &mut self.originals).await?;
                     self.send(&entry).await?;
                     if self.tally.is_full() {
                         return Ok(());
@@ -185,16 +185,16 @@ impl<'a, 'b> Redrive<'a, 'b> {
     /// Moves past other groups' letters, transaction markers and gaps, up to the end that the topic had at the start.
     async fn commit_positions(
         &mut self,
-        pending: &BTreeMap<Spot, std::ops::Range<Offset>>,
+        pending: &BTreeMap<TopicPartition, std::ops::Range<Offset>>,
     ) -> Result<(), OperationError> {
         let (session, queue) = (self.tally.session, self.tally.queue);
         let positions = session.request("reading the consumer's positions", self.consumer.positions()).await?;
         let mut offsets = BTreeMap::new();
-        for (spot, position) in positions {
-            let Some(range) = pending.get(&spot) else { continue };
+        for (partition, position) in positions {
+            let Some(range) = pending.get(&partition) else { continue };
             let offset = position.min(range.end);
-            if offset > range.start && Some(&offset) > self.committed.get(&spot) {
-                offsets.insert(spot, offset);
+            if offset > range.start && Some(&offset) > self.committed.get(&partition) {
+                offsets.insert(partition, offset);
             }
         }
         if offsets.is_empty() {
@@ -202,11 +202,11 @@ impl<'a, 'b> Redrive<'a, 'b> {
         }
         // Before a rebalance, a run that started later may have committed beyond this run's end.
         let still_pending = queue.pending(session).await?;
-        offsets.retain(|spot, _| still_pending.contains_key(spot));
+        offsets.retain(|partition, _| still_pending.contains_key(partition));
         if offsets.is_empty() { Ok(()) } else { self.commit(offsets).await }
     }
 
-    async fn commit(&mut self, offsets: BTreeMap<Spot, Offset>) -> Result<(), OperationError> {
+    async fn commit(&mut self, offsets: BTreeMap<TopicPartition, Offset>) -> Result<(), OperationError> {
         let group = &self.tally.queue.position_group;
         let doing = format!("committing the position as group `{group}` (the next run may repeat the last letter)");
         self.tally.session.request(doing, self.consumer.commit(offsets.clone())).await?;

@@ -8,11 +8,11 @@ use crate::session::AdminSession;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Instant;
-use vltava_client::{ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, Reset, Spot};
+use vltava_client::{ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, Reset, TopicPartition};
 
 /// A dead letter and the record that it stands for.
 pub struct Entry {
-    pub spot: Spot,
+    pub spot: TopicPartition,
     pub letter: ConsumedRecord,
     /// `None` if the error headers are invalid.
     pub failure: Option<Failure>,
@@ -22,7 +22,7 @@ pub struct Entry {
 
 impl Entry {
     pub(super) async fn read(
-        spot: Spot,
+        spot: TopicPartition,
         letter: ConsumedRecord,
         originals: &mut Originals<'_>,
     ) -> Result<Entry, OperationError> {
@@ -35,7 +35,7 @@ impl Entry {
     }
 
     /// `processed`, `invalid`, `gone` or `pending`.
-    pub fn status(&self, pending: &BTreeMap<Spot, Range<Offset>>) -> &'static str {
+    pub fn status(&self, pending: &BTreeMap<TopicPartition, Range<Offset>>) -> &'static str {
         match self {
             _ if pending.get(&self.spot).is_none_or(|range| self.letter.offset < range.start) => "processed",
             Entry { failure: None, .. } => "invalid",
@@ -52,15 +52,15 @@ pub struct Scan<'a> {
     consumer: Consumer,
     originals: Originals<'a>,
     /// What has not been polled yet.
-    ranges: BTreeMap<Spot, Range<Offset>>,
-    polled: VecDeque<(Spot, ConsumedRecord)>,
+    ranges: BTreeMap<TopicPartition, Range<Offset>>,
+    polled: VecDeque<(TopicPartition, ConsumedRecord)>,
 }
 
 impl<'a> Scan<'a> {
     pub fn new(
         session: &'a dyn AdminSession,
         queue: &'a Queue<'a>,
-        mut ranges: BTreeMap<Spot, Range<Offset>>,
+        mut ranges: BTreeMap<TopicPartition, Range<Offset>>,
     ) -> Scan<'a> {
         ranges.retain(|_, range| !range.is_empty());
         let options = ConsumerOptions { reset: Reset::Earliest, fetch_wait_ms: 10, ..ConsumerOptions::default() };
@@ -70,30 +70,30 @@ impl<'a> Scan<'a> {
 
     pub async fn next(&mut self) -> Result<Option<Entry>, OperationError> {
         loop {
-            if let Some((spot, letter)) = self.polled.pop_front() {
-                return Entry::read(spot, letter, &mut self.originals).await.map(Some);
+            if let Some((partition, letter)) = self.polled.pop_front() {
+                return Entry::read(partition, letter, &mut self.originals).await.map(Some);
             }
-            let Some((spot, range)) = self.ranges.pop_first() else { return Ok(None) };
-            let failed = self.session.context(format!("reading {}", location(&spot, range.start)));
-            let position = self.poll(&spot, &range).await.map_err(failed)?;
+            let Some((partition, range)) = self.ranges.pop_first() else { return Ok(None) };
+            let failed = self.session.context(format!("reading {}", location(&partition, range.start)));
+            let position = self.poll(&partition, &range).await.map_err(failed)?;
             if position < range.end {
-                self.ranges.insert(spot, position..range.end);
+                self.ranges.insert(partition, position..range.end);
             }
         }
     }
 
     /// Polls until the position advances, and returns it.
-    async fn poll(&mut self, spot: &Spot, range: &Range<Offset>) -> Result<Offset, Error> {
-        if !self.consumer.assignment()?.contains(spot) {
-            self.consumer.assign([(spot.clone(), Some(range.start))]).await?;
+    async fn poll(&mut self, partition: &TopicPartition, range: &Range<Offset>) -> Result<Offset, Error> {
+        if !self.consumer.assignment()?.contains(partition) {
+            self.consumer.assign([(partition.clone(), Some(range.start))]).await?;
         }
         let started = Instant::now();
         while started.elapsed() < self.session.stall_limit() {
             let records = self.consumer.poll(POLL_WAIT).await?;
             let letters =
                 records.iter().filter(|(_, record)| record.offset < range.end && is_of_group(record, self.queue.group));
-            self.polled.extend(letters.map(|(spot, record)| (spot.clone(), record.clone())));
-            if let Some(position) = self.consumer.position(spot)?.filter(|position| *position > range.start) {
+            self.polled.extend(letters.map(|(partition, record)| (partition.clone(), record.clone())));
+            if let Some(position) = self.consumer.position(partition)?.filter(|position| *position > range.start) {
                 return Ok(position);
             }
         }

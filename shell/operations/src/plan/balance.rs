@@ -4,8 +4,8 @@
 use super::{Cluster, Id, Layout, Move, leaders};
 use std::cmp::Reverse;
 
-/// Moves no more replicas than it takes to make the living brokers even, then leaders, which costs no copying. What lies
-/// on brokers that are not alive stays there: to empty those is a drain.
+/// Moves as few replicas as needed to even out the live brokers, then balances leaders, which copies nothing. Replicas
+/// on offline brokers stay: moving those is a drain.
 pub fn balance(cluster: &Cluster) -> Vec<Move> {
     let mut layout = Layout::new(cluster);
     while let Some((at, from, to)) = next(&layout) {
@@ -15,7 +15,7 @@ pub fn balance(cluster: &Cluster) -> Vec<Move> {
     layout.moves()
 }
 
-/// The best single move: from the fullest broker that can give to the emptiest that can take.
+/// The best single move: from the most loaded broker that can give a replica to the least loaded one that can take it.
 fn next(layout: &Layout<'_>) -> Option<(usize, Id, Id)> {
     let mut order: Vec<(usize, Id)> = layout.load.iter().map(|(id, (count, _))| (*count, *id)).collect();
     order.sort_by_key(|(count, id)| (Reverse(*count), *id));
@@ -30,8 +30,8 @@ fn next(layout: &Layout<'_>) -> Option<(usize, Id, Id)> {
     None
 }
 
-/// The partition that may go with the most gain: of a topic of which the one has more than the other, in more racks than
-/// before, small.
+/// The best partition to move without reducing its rack count. Prefers a topic of which `from` has more replicas than
+/// `to`, then more racks, then a small size.
 fn choose(layout: &Layout<'_>, from: Id, to: Id) -> Option<usize> {
     let may_go = |at: &usize| {
         let replicas = &layout.replicas[*at];

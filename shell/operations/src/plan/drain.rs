@@ -9,18 +9,18 @@ use std::collections::BTreeSet;
 pub struct Unplaceable {
     pub topic: String,
     pub index: i32,
-    /// The brokers that stay.
+    /// The brokers that keep their replicas.
     pub left: Vec<Id>,
 }
 
-/// Moves all replicas of `leaving` to other living brokers. Those that fit nowhere are named; their partitions have a
-/// replica less in the plan, where one is left.
+/// Moves all replicas of `leaving` to other live brokers. Also returns the partitions that no broker can take, which
+/// lose that replica in the plan unless it is their only one.
 pub fn drain(cluster: &Cluster, leaving: Id) -> (Vec<Move>, Vec<Unplaceable>) {
     let mut layout = Layout::new(cluster);
     let mut unplaceable = Vec::new();
     let mut touched: Vec<usize> =
         (0..layout.replicas.len()).filter(|at| layout.replicas[*at].contains(&leaving)).collect();
-    // The large ones first, so that the small ones even out what they left.
+    // Largest first, so that the small ones even out the remaining imbalance.
     touched.sort_by_key(|at| (Reverse(cluster.partitions[*at].bytes), *at));
     for at in &touched {
         let best = candidates(&layout, *at, leaving).min_by_key(|id| {

@@ -3,8 +3,8 @@
 use super::{Id, Layout};
 use std::collections::{BTreeMap, VecDeque};
 
-/// Makes the living brokers lead as many partitions as each other, as far as their replicas allow it. Only partitions that
-/// `may_change` get another order, and nothing is handed to the one that is leaving.
+/// Evens out the preferred leaders among the live brokers, as far as the replicas allow. Reorders only the partitions
+/// that `may_change`, and gives no leadership to `leaving`.
 pub fn even(layout: &mut Layout<'_>, may_change: impl Fn(usize) -> bool, leaving: Option<Id>) {
     revive(layout, &may_change);
     while let Some(path) = path(layout, &may_change, leaving) {
@@ -14,7 +14,7 @@ pub fn even(layout: &mut Layout<'_>, may_change: impl Fn(usize) -> bool, leaving
     }
 }
 
-/// Who is not alive leads nothing: the first that is alive is put first.
+/// Replaces each offline preferred leader with the first live replica.
 fn revive(layout: &mut Layout<'_>, may_change: &impl Fn(usize) -> bool) {
     for at in (0..layout.replicas.len()).filter(|at| may_change(*at)) {
         let alive = layout.replicas[at].iter().copied().find(|id| layout.load.contains_key(id));
@@ -24,15 +24,15 @@ fn revive(layout: &mut Layout<'_>, may_change: &impl Fn(usize) -> bool) {
     }
 }
 
-/// Puts one of the replicas first and leaves the others in their order.
+/// Moves one replica to the front, and keeps the order of the others.
 fn lead(replicas: &mut [Id], first: Id) {
     if let Some(place) = replicas.iter().position(|id| *id == first) {
         replicas[..=place].rotate_right(1);
     }
 }
 
-/// A chain of hand-overs, each a partition and who is to lead it, from a broker that leads many to one that leads at least
-/// two fewer; those between lead as many as before.
+/// A chain of leadership transfers, each a partition and its new leader, from a broker to one that leads at least two
+/// fewer partitions. The brokers in between keep their counts.
 fn path(layout: &Layout<'_>, may_change: &impl Fn(usize) -> bool, leaving: Option<Id>) -> Option<Vec<(usize, Id)>> {
     let mut counts: BTreeMap<Id, usize> = layout.load.keys().map(|id| (*id, 0)).collect();
     let mut led: BTreeMap<Id, Vec<usize>> = BTreeMap::new();
@@ -55,7 +55,7 @@ fn path(layout: &Layout<'_>, may_change: &impl Fn(usize) -> bool, leaving: Optio
     })
 }
 
-/// Whom hand-overs can reach from one broker, and the last of them: the partition and who led it.
+/// The brokers that transfers can reach from `from`, each with the last step: the partition and its previous leader.
 fn reach(
     layout: &Layout<'_>,
     led: &BTreeMap<Id, Vec<usize>>,

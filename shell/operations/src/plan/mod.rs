@@ -22,9 +22,9 @@ pub type Id = i32;
 /// The planner's input.
 #[derive(Clone, Debug, Default)]
 pub struct Cluster {
-    /// The living brokers and their racks.
+    /// The live brokers and their racks.
     pub brokers: BTreeMap<Id, Option<String>>,
-    /// In the order of topic and number.
+    /// Sorted by topic and partition.
     pub partitions: Vec<Partition>,
 }
 
@@ -32,9 +32,9 @@ pub struct Cluster {
 pub struct Partition {
     pub topic: String,
     pub index: i32,
-    /// Where it is to lie, the preferred leader first.
+    /// The assignment, with the preferred leader first.
     pub replicas: Vec<Id>,
-    /// What a new replica has to copy.
+    /// The size that a new replica must copy.
     pub bytes: u64,
 }
 
@@ -45,7 +45,7 @@ pub struct Move {
     pub index: i32,
     pub from: Vec<Id>,
     pub to: Vec<Id>,
-    /// Of one replica.
+    /// The size of one replica.
     pub bytes: u64,
 }
 
@@ -55,14 +55,14 @@ impl Move {
         self.to.iter().copied().filter(|id| !self.from.contains(id))
     }
 
-    /// What goes over the network for it.
+    /// The bytes that this move copies over the network.
     pub fn bytes_copied(&self) -> u64 {
         self.adding().map(|_| self.bytes).fold(0, u64::saturating_add)
     }
 }
 
-/// The most bytes that one broker has to send or to take in for these moves: what bounds their time under a throttle. The
-/// first of the replicas is taken for the sender.
+/// The most bytes that one broker sends or receives for these moves, which bounds their duration under a throttle. The
+/// first replica is assumed to be the sender.
 pub fn busiest_bytes(moves: &[Move]) -> u64 {
     let mut busy: BTreeMap<(Id, bool), u64> = BTreeMap::new();
     let mut add = |id, is_sender, bytes: u64| {
@@ -81,11 +81,11 @@ pub fn busiest_bytes(moves: &[Move]) -> u64 {
 /// The working assignment during planning.
 struct Layout<'a> {
     cluster: &'a Cluster,
-    /// By the place of the partition in `cluster.partitions`.
+    /// Indexed like `cluster.partitions`.
     replicas: Vec<Vec<Id>>,
-    /// Replicas and their bytes of each living broker.
+    /// The replica count and total size of each live broker.
     load: BTreeMap<Id, (usize, u64)>,
-    /// Replicas of each topic on each living broker.
+    /// The replica count of each topic on each live broker.
     topics: BTreeMap<(&'a str, Id), usize>,
 }
 
@@ -104,7 +104,7 @@ impl<'a> Layout<'a> {
     }
 
     fn count(&mut self, partition: &'a Partition, id: Id, comes: bool) {
-        // Who is not alive is not compared with others.
+        // The load of offline brokers is not tracked.
         let Some((count, bytes)) = self.load.get_mut(&id) else { return };
         let of_topic = self.topics.entry((partition.topic.as_str(), id)).or_default();
         if comes {
@@ -116,7 +116,7 @@ impl<'a> Layout<'a> {
         }
     }
 
-    /// Puts one broker's replica, with its place in the order, on another.
+    /// Replaces `from` with `to` at the same position in a partition's replicas.
     fn swap(&mut self, at: usize, from: Id, to: Id) {
         let partition = &self.cluster.partitions[at];
         if let Some(place) = self.replicas[at].iter().position(|id| *id == from) {
@@ -126,7 +126,7 @@ impl<'a> Layout<'a> {
         }
     }
 
-    /// Takes a replica away without putting it elsewhere.
+    /// Removes a replica without replacing it.
     fn drop(&mut self, at: usize, id: Id) {
         self.replicas[at].retain(|known| *known != id);
         self.count(&self.cluster.partitions[at], id, false);
@@ -136,7 +136,7 @@ impl<'a> Layout<'a> {
         self.topics.get(&(self.cluster.partitions[at].topic.as_str(), id)).copied().unwrap_or(0)
     }
 
-    /// In how many racks these brokers stand; one without a rack stands alone.
+    /// The number of racks that these brokers span. A broker without a rack counts as its own.
     fn racks(&self, ids: impl Iterator<Item = Id>) -> usize {
         let rack = |id: Id| match self.cluster.brokers.get(&id).and_then(Option::as_deref) {
             Some(rack) => (Some(rack), 0),
@@ -145,12 +145,12 @@ impl<'a> Layout<'a> {
         ids.map(rack).collect::<BTreeSet<_>>().len()
     }
 
-    /// In how many racks a partition would stand with one broker in another's stead.
+    /// The number of racks that a partition would span with `to` in place of `from`.
     fn racks_after(&self, at: usize, from: Id, to: Id) -> usize {
         self.racks(self.replicas[at].iter().map(|id| if *id == from { to } else { *id }))
     }
 
-    /// What is different now.
+    /// The partitions whose assignment has changed.
     fn moves(self) -> Vec<Move> {
         let changed = self.cluster.partitions.iter().zip(self.replicas).filter(|(known, to)| known.replicas != *to);
         let changed = changed.map(|(known, to)| Move {

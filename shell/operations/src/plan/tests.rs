@@ -15,7 +15,7 @@ fn cluster(text: &str) -> Cluster {
             continue;
         }
         let mut words = line.split_whitespace();
-        let (topic, indexes) = words.next().and_then(|spot| spot.split_once('/')).expect("topic/number");
+        let (topic, indexes) = words.next().and_then(|partition| partition.split_once('/')).expect("topic/number");
         let (mut replicas, mut bytes) = (Vec::new(), 0);
         for word in words {
             match word.split_once('=').expect("key=value") {
@@ -24,7 +24,7 @@ fn cluster(text: &str) -> Cluster {
                 (key, _) => panic!("{key}"),
             }
         }
-        // `0-3` are partitions alike.
+        // `0-3` stands for four identical partitions.
         let (first, last) = indexes.split_once('-').unwrap_or((indexes, indexes));
         let (first, last): (i32, i32) = (first.parse().expect("a number"), last.parse().expect("a number"));
         for index in first..=last {
@@ -124,7 +124,7 @@ fn a_dead_broker_is_drained() {
 }
 
 #[test]
-fn where_nobody_is_left_a_replica_less_is_planned_and_said() {
+fn drain_reduces_and_reports_partitions_that_no_broker_can_take() {
     check_drain(
         "brokers 1 2 3
         a/0 replicas=1,2,3 bytes=10
@@ -151,7 +151,7 @@ fn where_nobody_is_left_a_replica_less_is_planned_and_said() {
 }
 
 #[test]
-fn a_drain_keeps_racks_apart() {
+fn drain_preserves_rack_spread() {
     check_drain(
         "brokers 1@x 2@x 3@y 4@y
         a/0 replicas=3,1 bytes=10
@@ -189,7 +189,7 @@ fn a_new_broker_gets_its_share() {
 }
 
 #[test]
-fn what_is_even_stays() {
+fn balanced_cluster_needs_no_moves() {
     check_balance(
         "brokers 1 2 3\na/0 replicas=1,2\na/1 replicas=2,3\na/2 replicas=3,1",
         expect![[r#"
@@ -211,7 +211,7 @@ fn what_is_even_stays() {
 }
 
 #[test]
-fn leaders_alone_cost_no_copying() {
+fn balancing_only_leaders_copies_nothing() {
     check_balance(
         "brokers 1 2 3\na/0-5 replicas=1,2,3 bytes=10",
         expect![[r#"
@@ -222,7 +222,7 @@ fn leaders_alone_cost_no_copying() {
         replicas 1:6 2:6 3:6, leaders 1:2 2:2 3:2, copied 0, busiest 0
     "#]],
     );
-    // From 1 to 3 only by way of 2; the racks keep every replica where it is.
+    // Leadership moves from 1 to 3 only through 2, and the racks keep every replica in place.
     check_balance(
         "brokers 1@x 2@y 3@x\na/0-3 replicas=1,2 bytes=9\na/4-6 replicas=2,3 bytes=9",
         expect![[r#"
@@ -236,8 +236,8 @@ fn leaders_alone_cost_no_copying() {
 }
 
 #[test]
-fn a_balance_keeps_racks_apart() {
-    // Rack y has one broker, which therefore has twice as much.
+fn balance_preserves_rack_spread() {
+    // Rack y has one broker, which therefore has twice as many replicas.
     check_balance(
         "brokers 1@x 2@x 3@y\na/0-3 replicas=1,3 bytes=10",
         expect![[r#"
@@ -250,7 +250,7 @@ fn a_balance_keeps_racks_apart() {
 }
 
 #[test]
-fn what_lies_on_a_dead_broker_stays_there() {
+fn balance_leaves_replicas_on_offline_brokers() {
     check_balance(
         "brokers 1 2\na/0-3 replicas=3,1 bytes=10\na/4 replicas=2 bytes=1",
         expect![[r#"
@@ -264,7 +264,7 @@ fn what_lies_on_a_dead_broker_stays_there() {
 }
 
 #[test]
-fn a_large_cluster_becomes_even() {
+fn large_cluster_is_balanced() {
     let mut large =
         Cluster { brokers: (1..=6).map(|id| (id, Some(format!("r{}", id % 3)))).collect(), partitions: vec![] };
     for index in 0_i32..600 {
