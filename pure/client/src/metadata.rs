@@ -1,6 +1,6 @@
 //! The client's metadata cache: brokers, topics and partition leaders.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, PartitionIndex, Text, TopicId};
 
 /// How long brokers may keep reporting an older leader epoch than one already seen. After that, the topic is assumed to
@@ -98,8 +98,10 @@ impl Metadata {
         self.controller = Some(NodeId(response.controller_id)).filter(|node| node.0 >= 0);
         self.cluster_id.clone_from(&response.cluster_id);
         if is_all_topics {
-            self.topics.clear();
-            self.names.clear();
+            // The others stay, so that `update_topic` can compare their leader epochs.
+            let listed: BTreeSet<&Text> = response.topics.iter().filter_map(|topic| topic.name.as_ref()).collect();
+            self.topics.retain(|name, _| listed.contains(name));
+            self.names.retain(|_, name| listed.contains(name));
         }
         for topic in &response.topics {
             self.update_topic(now, topic);
@@ -159,5 +161,30 @@ fn partition(known: &wire::metadata_response::MetadataResponsePartition) -> Part
         replicas: nodes(&known.replica_nodes),
         isr: nodes(&known.isr_nodes),
         error: known.error_code,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use wire::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+
+    /// Each topic has one partition, whose leader's id is its epoch.
+    fn response(topics: &[(&'static str, i32)]) -> wire::MetadataResponse {
+        let topic = |&(name, epoch): &(&'static str, i32)| MetadataResponseTopic {
+            name: Some(Text::from_static(name)),
+            partitions: vec![MetadataResponsePartition { leader_id: epoch, leader_epoch: epoch, ..Default::default() }],
+            ..Default::default()
+        };
+        wire::MetadataResponse { topics: topics.iter().map(topic).collect(), ..Default::default() }
+    }
+
+    #[test]
+    fn a_response_for_all_topics_removes_topics_but_restores_no_older_leader() {
+        let mut metadata = Metadata::default();
+        metadata.update(Instant(0), &response(&[("kept", 2), ("deleted", 2)]), true);
+        metadata.update(Instant(1), &response(&[("kept", 1)]), true);
+        let leaders = metadata.topics().map(|topic| (topic.name.as_str(), topic.partitions[0].leader));
+        assert_eq!(leaders.collect::<Vec<_>>(), [("kept", Some(NodeId(2)))]);
     }
 }
