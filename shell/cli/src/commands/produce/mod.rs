@@ -112,8 +112,9 @@ pub struct Produce {
 
 /// Unescapes `\t`, `\n`, `\r`, `\0` and `\\`.
 pub fn escaped(text: &str) -> Result<String, String> {
-    let plain = [("\\\\", "\u{1}"), ("\\t", "\t"), ("\\n", "\n"), ("\\r", "\r"), ("\\0", "\0"), ("\u{1}", "\\")];
-    let text = plain.into_iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to));
+    let unescape =
+        |part: &str| part.replace("\\t", "\t").replace("\\n", "\n").replace("\\r", "\r").replace("\\0", "\0");
+    let text = text.split("\\\\").map(unescape).collect::<Vec<_>>().join("\\");
     if text.is_empty() { Err("the value must not be empty".to_owned()) } else { Ok(text) }
 }
 
@@ -321,4 +322,16 @@ pub async fn options(
         options.codec = (codec, codec.default_level());
     }
     Ok(options)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn separators_are_unescaped_and_control_characters_are_kept() {
+        for (given, expected) in
+            [(r"\t\n\r\0", "\t\n\r\0"), (r"\\n\\\t", "\\n\\\t"), ("\u{1}", "\u{1}"), (r"\x", r"\x")]
+        {
+            assert_eq!(super::escaped(given).as_deref(), Ok(expected));
+        }
+    }
 }

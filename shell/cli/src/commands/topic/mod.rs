@@ -72,7 +72,7 @@ pub fn assignment(text: &str) -> Result<Assignment, String> {
         id.trim()
             .parse()
             .map(NodeId)
-            .map_err(|_| "invalid broker id `{id}`: expected an assignment such as 1:2,2:3".to_owned())
+            .map_err(|_| format!("invalid broker id `{id}`: expected an assignment such as 1:2,2:3"))
     };
     text.split(',').map(|nodes| nodes.split(':').map(node).collect()).collect::<Result<_, _>>().map(Assignment::new)
 }
@@ -279,4 +279,12 @@ pub fn texts(pairs: &[(String, String)]) -> Vec<(Text, Text)> {
 
 pub fn replication_factor(topic: &Known) -> usize {
     topic.partitions.first().map_or(0, |partition| partition.replicas.len())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_invalid_assignment_names_the_broker_id() {
+        assert!(super::assignment("1:x").is_err_and(|error| error.starts_with("invalid broker id `x`")));
+    }
 }
