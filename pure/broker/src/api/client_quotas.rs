@@ -56,7 +56,7 @@ pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: Describe
 }
 
 fn filter(components: &[ComponentData]) -> Result<Filter, FilterError> {
-    let invalid = |message: String| Err((ErrorCode::INVALID_REQUEST, message));
+    let invalid = |why: String| Err((ErrorCode::INVALID_REQUEST, why));
     let mut filter = Filter::new();
     for ComponentData { entity_type: kind, match_type, r#match: name, .. } in components {
         if kind.is_empty() {
@@ -84,9 +84,9 @@ fn filter(components: &[ComponentData]) -> Result<Filter, FilterError> {
         filter.insert(kind.clone(), wanted);
     }
     if filter.contains_key(IP) && filter.len() > 1 {
-        let message = "Invalid entity filter component combination. IP filter component should not be used with user or \
+        let why = "Invalid entity filter component combination. IP filter component should not be used with user or \
                    clientId filter component.";
-        return invalid(message.to_owned());
+        return invalid(why.to_owned());
     }
     Ok(filter)
 }
