@@ -16,7 +16,7 @@ use std::fmt::Write;
 use types::{ErrorCode, Text, Timestamp, Uuid};
 use wire::*;
 
-/// Where Kafka's answers are.
+/// The file with Kafka's recorded responses.
 const KAFKA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/rights.txt");
 const SETTINGS: &[(&str, &str)] = &[
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
@@ -26,10 +26,10 @@ const SETTINGS: &[(&str, &str)] = &[
     ("share.coordinator.state.topic.num.partitions", "1"),
 ];
 
-/// A broker that two ask: the admin from 127.0.0.1, and the guest from 127.0.0.2.
+/// A broker with two clients: the admin from 127.0.0.1, and the guest from 127.0.0.2.
 pub trait Peer {
     fn ask<C: Call>(&mut self, is_guest: bool, version: i16, request: &C) -> C::Response;
-    /// Lets a changed rule reach everybody.
+    /// Waits until an ACL change has propagated.
     fn settle(&mut self);
 }
 
@@ -47,7 +47,7 @@ fn text(text: &str) -> Text {
     Text::from(text)
 }
 
-/// Fields that say whether somebody may, and what they see.
+/// The response fields that show whether a request was authorized, and what it revealed.
 const TOLD: &[&str] = &[
     "error_code",
     "partition_error_code",
@@ -65,11 +65,11 @@ const TOLD: &[&str] = &[
     "cluster_authorized_operations",
 ];
 
-/// What an answer tells, in a line.
+/// Summarizes a response in one line.
 fn told(response: &impl std::fmt::Debug, id: Uuid) -> String {
     let text = format!("{response:#?}");
     let fields = text.lines().filter_map(|line| line.trim().trim_end_matches(',').split_once(": "));
-    // Names with dots are those of settings.
+    // Names with dots are config names.
     let fields =
         fields.filter(|(name, value)| TOLD.contains(name) && !value.ends_with(['[', '{', '(']) && !value.contains('.'));
     let value = |name: &str, value: &str| match name {
@@ -89,7 +89,7 @@ fn topic_names(names: &[&str]) -> Vec<metadata_request::MetadataRequestTopic> {
     names.iter().map(named).collect()
 }
 
-/// Asks everything as the guest. `river` is there and `dry` is not; `id` is the river's.
+/// Sends every request as the guest. The topic `river` exists and has the id `id`; `dry` does not exist.
 fn ask_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
     let mut answers: BTreeMap<String, String> = BTreeMap::new();
     macro_rules! ask {
@@ -198,7 +198,7 @@ fn ask_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         |key_type| FindCoordinatorRequest { key_type, coordinator_keys: vec![text("team")], ..Default::default() };
     ask!(4, find(0), " of a group");
     ask!(4, find(1), " of a transaction");
-    // A session time-out that no group takes.
+    // An invalid session timeout.
     let protocol = join_group_request::JoinGroupRequestProtocol { name: text("range"), ..Default::default() };
     ask!(
         5,
@@ -244,7 +244,7 @@ fn ask_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         ..Default::default()
     };
     ask!(4, init(None));
-    // A time-out that no transaction may have.
+    // An invalid transaction timeout.
     ask!(4, InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..init(Some("pay")) }, " of a transaction");
     let topic = |name: &str| add_partitions_to_txn_request::AddPartitionsToTxnTopic {
         name: text(name),
@@ -324,7 +324,7 @@ fn ask_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         ..Default::default()
     };
     ask!(2, any("nothing"));
-    // One that names no cluster.
+    // An invalid name for the cluster resource.
     let acl = create_acls_request::AclCreation {
         resource_type: 4,
         resource_name: text("x"),
@@ -566,7 +566,7 @@ fn key_of<C: Call>(_: &C) -> ApiKey {
     C::KEY
 }
 
-/// Each type of resource, the name that rules give it here, and what may be done to it.
+/// Each resource type, its name in these ACLs, and its operations.
 const RULES: &[(i8, &str, &[i8])] = &[
     (2, "*", &[3, 4, 5, 6, 7, 8, 10, 11]),
     (3, "*", &[3, 6, 8, 10, 11]),
@@ -602,7 +602,7 @@ fn allow((resource_type, name, _): &(i8, &str, &[i8]), operation: i8, host: &str
     }
 }
 
-/// Asks everything under each rule, and writes down what is said.
+/// Sends every request under each ACL, and records the responses.
 fn tell(peer: &mut impl Peer) -> String {
     let forever = create_topics_request::CreatableTopicConfig {
         name: text("retention.ms"),
@@ -653,7 +653,7 @@ fn tell(peer: &mut impl Peer) -> String {
     while !peer.ask(false, 4, &init).error_code.is_ok() {
         peer.settle();
     }
-    // From here on the guest may do nothing.
+    // From here on the guest has no permissions.
     let creations = RULES.iter().map(|rule| allow(rule, 2, "127.0.0.1")).collect();
     peer.ask(false, 2, &CreateAclsRequest { creations, ..Default::default() });
     peer.settle();
@@ -691,7 +691,7 @@ fn tell(peer: &mut impl Peer) -> String {
 }
 
 #[test]
-fn everybody_is_told_what_kafka_would_tell_them() {
+fn responses_match_kafkas_under_each_acl() {
     let mut world = Brokers::single(MemoryDisk::new(1), 2, SETTINGS);
     let connections = [world.connect(1), world.connect_from(2, "127.0.0.2:1000")];
     let story = tell(&mut Ours(world, connections));
@@ -706,7 +706,7 @@ fn everybody_is_told_what_kafka_would_tell_them() {
     );
 }
 
-/// A broker on which 127.0.0.1 may do everything, and nobody else anything.
+/// A broker that allows everything to 127.0.0.1, and nothing to other hosts.
 fn closed() -> Ours {
     let mut world = Brokers::single(MemoryDisk::new(1), 2, SETTINGS);
     let connections = [world.connect(1), world.connect_from(2, "127.0.0.2:1000")];
@@ -717,7 +717,7 @@ fn closed() -> Ours {
 }
 
 #[test]
-fn without_an_authorizer_there_are_no_rules() {
+fn acl_requests_fail_without_an_authorizer() {
     let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     let connection = world.connect(1);
     let asked = DescribeAclsRequest { resource_type_filter: 1, operation: 1, permission_type: 1, ..Default::default() };
@@ -727,7 +727,7 @@ fn without_an_authorizer_there_are_no_rules() {
 }
 
 #[test]
-fn a_topic_is_made_by_asking_for_it_only_for_those_who_may_create_it() {
+fn automatic_topic_creation_needs_create_permission() {
     let mut ours = closed();
     let asked = MetadataRequest { topics: Some(topic_names(&["spring"])), ..Default::default() };
     let mut under = |operation| {
@@ -738,9 +738,9 @@ fn a_topic_is_made_by_asking_for_it_only_for_those_who_may_create_it() {
     assert_eq!([8, 5].map(&mut under), [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::NONE]);
 }
 
-/// What another node sends on is judged by who asked that node.
+/// A forwarded request is authorized as its original client.
 #[test]
-fn an_envelope_gives_nobody_the_rights_of_its_sender() {
+fn a_forwarded_request_does_not_get_the_permissions_of_the_forwarding_node() {
     let mut ours = closed();
     let new = create_topics_request::CreatableTopic {
         name: text("t"),
@@ -796,7 +796,7 @@ pub mod recorder {
         }
     }
 
-    /// At the address that a variable has.
+    /// Connects to the address in an environment variable.
     pub fn connect(name: &str) -> std::net::TcpStream {
         let address = std::env::var(name).expect("the module says what is needed");
         std::net::TcpStream::connect(address).expect("Kafka is there")

@@ -8,7 +8,7 @@ use record::{Batches, Builder, Codec, HEADER_BYTES, Template, crc32c};
 use types::{ErrorCode, Text, Timestamp};
 use wire::*;
 
-/// What `Brokers` begins at.
+/// The start time of `Brokers`.
 const NOW: i64 = 1_700_000_000_000;
 
 fn keyed(codec: Codec, records: &[(&str, &str)]) -> Vec<u8> {
@@ -28,7 +28,7 @@ fn seal(batch: &mut [u8]) {
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// Has the first batch of the log hold bytes that its codec does not know, under a checksum that is right.
+/// Replaces the payload of the log's first batch with bytes that its codec cannot decompress, under a valid checksum.
 pub fn spoil(disk: &MemoryDisk, path: &str) {
     let file = disk.open(path, Open::Write).expect("the log is there");
     let mut bytes = vec![0; usize::try_from(file.length().expect("a length")).expect("a short log")];
@@ -59,7 +59,7 @@ fn send(world: &mut Brokers, batch: Vec<u8>) -> (ErrorCode, i64) {
 }
 
 #[test]
-fn a_batch_that_cannot_be_read_fails_its_lookup_alone() {
+fn an_unreadable_batch_fails_only_its_timestamp_lookup() {
     let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     create(&mut world, "t", 1);
     assert_eq!(send(&mut world, keyed(Codec::Gzip, &[("k", "one")])), (ErrorCode::NONE, 0));
@@ -77,7 +77,7 @@ fn a_batch_that_cannot_be_read_fails_its_lookup_alone() {
 }
 
 #[test]
-fn compaction_leaves_a_batch_that_cannot_be_read_as_it_is() {
+fn compaction_leaves_an_unreadable_batch_unchanged() {
     let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     let configs = [("cleanup.policy", Some("compact")), ("segment.ms", Some("1000"))];
     assert_eq!(crate::errors::create(&mut world, "t", &configs).error_code, ErrorCode::NONE);
@@ -108,7 +108,7 @@ fn framed(plain: &[u8]) -> Vec<u8> {
     [&[0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82], &size.to_le_bytes()[..], plain, &[0; 4]].concat()
 }
 
-/// Puts other records behind the header of an uncompressed batch, as if they were of this codec.
+/// Replaces the payload of an uncompressed batch, and labels it with this codec.
 fn with_body(batch: &[u8], codec: Codec, body: &[u8]) -> Vec<u8> {
     let mut changed = [&batch[..HEADER_BYTES], body].concat();
     let length = i32::try_from(changed.len() - 12).expect("a short batch");
@@ -119,7 +119,7 @@ fn with_body(batch: &[u8], codec: Codec, body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn what_nobody_could_read_is_not_taken() {
+fn malformed_compressed_batches_are_rejected() {
     let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     create(&mut world, "t", 1);
     let plain = keyed(Codec::None, &[("a", "1"), ("b", "2"), ("c", "3")]);
@@ -151,7 +151,7 @@ fn what_nobody_could_read_is_not_taken() {
 }
 
 #[test]
-fn records_are_found_and_kept_by_their_time_whatever_the_header_says() {
+fn lookups_and_retention_use_record_timestamps_despite_a_wrong_max_timestamp() {
     for claimed in [-1_i64, 0, NOW * 2] {
         let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
         let configs = [("retention.ms", Some("3600000")), ("segment.ms", Some("1000"))];
@@ -172,7 +172,7 @@ fn records_are_found_and_kept_by_their_time_whatever_the_header_says() {
 }
 
 #[test]
-fn a_batch_may_open_to_more_than_is_held_at_once() {
+fn a_batch_may_decompress_to_more_than_the_memory_limit() {
     let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     create(&mut world, "t", 1);
     let mut builder = Builder::new(Template { codec: Codec::Zstd, level: 1, ..Template::default() });

@@ -32,7 +32,7 @@ fn create(brokers: &mut Brokers, replicas: &[i32]) {
     brokers.sleep_ms(1000);
 }
 
-/// Asks for an acknowledgement of all in sync.
+/// Produces with acks=all.
 fn produce(brokers: &mut Brokers, node: i32) -> ErrorCode {
     let mut builder = Builder::new(Template::default());
     builder.append(Timestamp(1_700_000_000_000), None, Some(b"value"), &[]);
@@ -42,7 +42,7 @@ fn produce(brokers: &mut Brokers, node: i32) -> ErrorCode {
     brokers.ask(node, 9, &request).responses[0].partition_responses[0].error_code
 }
 
-/// How many records a leader has.
+/// The leader's high watermark.
 fn count(brokers: &mut Brokers, node: i32) -> Result<i64, ErrorCode> {
     let part = ListOffsetsPartition { timestamp: -1, current_leader_epoch: -1, ..Default::default() };
     let topics = vec![ListOffsetsTopic { name: Text::from("t"), partitions: vec![part], ..Default::default() }];
@@ -83,9 +83,10 @@ fn reassign(brokers: &mut Brokers, replicas: &[i32]) {
     brokers.sleep_ms(1000);
 }
 
-/// The leader counted one replica in sync as enough, and the controller went on taking the other for one that has all.
+/// With its own minimum, the leader would accept one in-sync replica while the controller still considers the other
+/// complete.
 #[test]
-fn a_broker_with_another_minimum_loses_nothing_that_it_acknowledged() {
+fn a_broker_with_its_own_min_isr_loses_no_acknowledged_records() {
     let own = [(2, "min.insync.replicas", "1")];
     let mut brokers = Brokers::start_with(3, 1, 1, &[("min.insync.replicas", "2")], &own);
     create(&mut brokers, &[2, 3]);
@@ -97,7 +98,7 @@ fn a_broker_with_another_minimum_loses_nothing_that_it_acknowledged() {
     brokers.kill(2);
     brokers.restart(3, &[0]);
     brokers.sleep_ms(5000);
-    // What a leader has is known once it is committed, for which one is too few until now.
+    // The high watermark advances only once the minimum allows a single replica.
     assert_eq!(set_minimum(&mut brokers, BROKER, "", "1").0, ErrorCode::NONE);
     brokers.sleep_ms(1000);
     let acknowledged = 1 + i64::from(alone.is_ok());
@@ -106,7 +107,7 @@ fn a_broker_with_another_minimum_loses_nothing_that_it_acknowledged() {
 }
 
 #[test]
-fn a_single_broker_gets_no_minimum_of_its_own() {
+fn min_isr_cannot_be_set_for_a_single_broker() {
     let mut brokers = Brokers::start(3, 1, 1, &[("min.insync.replicas", "2")]);
     create(&mut brokers, &[2, 3]);
     let (code, message) = set_minimum(&mut brokers, BROKER, "2", "1");
@@ -123,9 +124,9 @@ fn a_single_broker_gets_no_minimum_of_its_own() {
     assert_eq!(produce(&mut brokers, 2), ErrorCode::NOT_ENOUGH_REPLICAS);
 }
 
-/// Of three replicas with one down, two are to stay: the one that is down, and one of those that are in sync.
+/// A reassignment shrinks three replicas, one of them down, to two: the one that is down and one that is in sync.
 #[test]
-fn fewer_replicas_do_not_leave_one_copy_alone() {
+fn shrinking_the_replica_set_does_not_leave_a_single_copy() {
     let mut brokers = Brokers::start(5, 1, 1, &[]);
     create(&mut brokers, &[3, 4, 5]);
     brokers.kill(5);

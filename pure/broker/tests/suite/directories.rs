@@ -100,7 +100,7 @@ fn directories(brokers: &mut Brokers, node: i32) -> Vec<DescribeLogDirsResult> {
     brokers.ask(node, 4, &DescribeLogDirsRequest { topics: None, ..Default::default() }).results
 }
 
-/// Which directory each partition of a topic is in; those that are to be replaced and those that replace them apart.
+/// The log directory of each of a topic's current replicas, or of its future replicas.
 fn places(brokers: &mut Brokers, node: i32, topic: &str, future: bool) -> BTreeMap<i32, Text> {
     let mut places = BTreeMap::new();
     for directory in directories(brokers, node) {
@@ -144,7 +144,7 @@ fn path(disk: usize) -> Text {
 }
 
 #[test]
-fn replicas_go_where_there_are_fewest_and_stay_there() {
+fn replicas_are_placed_in_the_emptiest_directory_and_stay_there() {
     for shards in [1, 3] {
         let mut brokers = Brokers::start(1, 3, shards, &[]);
         create(&mut brokers, "t", 12, 1);
@@ -184,7 +184,7 @@ fn each_directory_has_its_identity_and_the_metadata_log_is_in_one() {
 }
 
 #[test]
-fn a_failed_disk_takes_its_replicas_down_and_nothing_else() {
+fn a_failed_disk_takes_only_its_own_replicas_offline() {
     for shards in [1, 2] {
         let mut brokers = Brokers::start(1, 2, shards, &[]);
         create(&mut brokers, "t", 8, 1);
@@ -210,7 +210,7 @@ fn a_failed_disk_takes_its_replicas_down_and_nothing_else() {
         assert_eq!((described[1].error_code, described[1].topics.len()), (ErrorCode::KAFKA_STORAGE_ERROR, 0));
         create(&mut brokers, "later", 4, 1);
         assert!(places(&mut brokers, 1, "later", false).values().all(|place| *place == path(0)));
-        // With the disk mended all is as before.
+        // After the disk is repaired, everything is as before.
         brokers.disks[0][1].clear_faults();
         brokers.restart(1, &[0, 1]);
         brokers.sleep_ms(2000);
@@ -223,7 +223,7 @@ fn a_failed_disk_takes_its_replicas_down_and_nothing_else() {
 }
 
 #[test]
-fn a_broker_starts_without_a_disk_and_makes_nothing_anew_for_what_is_on_it() {
+fn a_broker_starts_without_a_disk_and_does_not_recreate_its_replicas() {
     let mut brokers = Brokers::start(1, 2, 2, &[]);
     create(&mut brokers, "t", 8, 1);
     for partition in 0..8 {
@@ -268,7 +268,7 @@ fn leaderships_leave_a_failed_disk() {
         let value = "more";
         assert_eq!(produce(&mut brokers, known.leader_id, "t", known.partition_index, value), ErrorCode::NONE);
     }
-    // With the disk mended its replicas catch up.
+    // After the disk is repaired, its replicas catch up.
     brokers.disks[1][1].clear_faults();
     brokers.restart(2, &[0, 1]);
     brokers.sleep_ms(12_000);
@@ -277,7 +277,8 @@ fn leaderships_leave_a_failed_disk() {
     }
 }
 
-/// The newest records are taken to be cached, and what cannot be sent is found out where nobody answers for it.
+/// The newest records are assumed to be cached, so the read error surfaces only while a response is sent, outside any
+/// request.
 #[test]
 fn leaderships_leave_a_log_that_cannot_be_read() {
     for disks in [1, 2] {
@@ -305,7 +306,7 @@ fn leaderships_leave_a_log_that_cannot_be_read() {
 }
 
 #[test]
-fn leaderships_leave_a_log_that_fails_alone() {
+fn leadership_leaves_a_single_failed_log() {
     for replicas in [3, 1] {
         let mut brokers = Brokers::start(3, 1, 2, &[]);
         create(&mut brokers, "t", 6, replicas);
@@ -366,7 +367,7 @@ fn set_rate(brokers: &mut Brokers, bytes: &str) {
     assert_eq!(brokers.ask(1, 1, &request).responses[0].error_code, ErrorCode::NONE);
 }
 
-/// A topic with one partition, and where it is and is not.
+/// Creates a topic with one partition. Returns its values, its log directory and the other one.
 fn with_partition(brokers: &mut Brokers, records: usize, bytes: usize) -> (Vec<String>, usize, usize) {
     create(brokers, "t", 1, 1);
     let values: Vec<String> = (0..records).map(|at| format!("{at}:{}", "x".repeat(bytes))).collect();
@@ -413,7 +414,7 @@ fn a_replica_moves_while_it_is_written_to() {
 }
 
 #[test]
-fn a_move_goes_on_after_a_restart_and_ends_when_it_is_not_wanted_any_more() {
+fn a_move_resumes_after_a_restart_and_can_be_cancelled() {
     let mut brokers = Brokers::start(1, 2, 2, &[]);
     let (values, here, there) = with_partition(&mut brokers, 60, 50_000);
     set_rate(&mut brokers, "1000000");
@@ -423,7 +424,7 @@ fn a_move_goes_on_after_a_restart_and_ends_when_it_is_not_wanted_any_more() {
     brokers.sleep_ms(1000);
     assert_eq!(places(&mut brokers, 1, "t", true)[&0], path(there));
     assert_eq!(fetch(&mut brokers, 1, "t", 0).as_ref(), Ok(&values));
-    // To where it is: the move is taken back.
+    // A move to the current directory cancels the move.
     assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(here)), [ErrorCode::NONE]);
     brokers.sleep_ms(100);
     assert!(places(&mut brokers, 1, "t", true).is_empty() && folders(&brokers, there).is_empty());
@@ -437,7 +438,7 @@ fn a_move_goes_on_after_a_restart_and_ends_when_it_is_not_wanted_any_more() {
 }
 
 #[test]
-fn a_move_that_was_cut_off_between_its_renames_is_ended_by_the_next_start() {
+fn a_move_interrupted_between_its_renames_is_completed_at_the_next_start() {
     let mut brokers = Brokers::start(1, 2, 1, &[]);
     let (values, here, there) = with_partition(&mut brokers, 10, 1000);
     let future = format!("t-0.{:032x}-future", 7);
@@ -445,7 +446,7 @@ fn a_move_that_was_cut_off_between_its_renames_is_ended_by_the_next_start() {
     brokers.restart(1, &[0, 1]);
     brokers.sleep_ms(1000);
     assert_eq!(fetch(&mut brokers, 1, "t", 0).as_ref(), Ok(&values));
-    // The rename that takes the old folder away fails: nothing has moved, and nothing is left behind.
+    // Renaming the old directory fails: nothing has moved, and nothing is left behind.
     let kind = ErrorKind::Failed;
     let fault = Fault { operation: Operation::Rename, path: "t-0".to_owned(), kind, after: 0, times: 1, torn_bytes: 0 };
     brokers.disks[0][here].inject(fault);
@@ -601,7 +602,7 @@ fn the_move_of_a_damaged_replica_ends_and_names_it() {
 }
 
 #[test]
-fn what_cannot_move_is_refused() {
+fn invalid_moves_are_rejected() {
     let mut brokers = Brokers::start(2, 2, 2, &[]);
     let (_, here, there) = with_partition(&mut brokers, 1, 10);
     let other = Text::from("/elsewhere");
@@ -610,7 +611,7 @@ fn what_cannot_move_is_refused() {
     let leader = partitions(&mut brokers, 1, "t")[0].leader_id;
     let guest = 3 - leader;
     for wish in [here, there] {
-        // A wish for a replica that is not there yet is kept: a reassignment brings it to that directory.
+        // The directory for a replica that is not there yet is remembered, and a reassignment creates it there.
         assert_eq!(move_to(&mut brokers, guest, "t", &[0], &path(wish)), [ErrorCode::REPLICA_NOT_AVAILABLE]);
     }
     let partition = ReassignablePartition { replicas: Some(vec![leader, guest]), ..Default::default() };
@@ -622,7 +623,7 @@ fn what_cannot_move_is_refused() {
 }
 
 #[test]
-fn a_topic_that_is_deleted_takes_its_moves_along() {
+fn deleting_a_topic_removes_its_future_replicas() {
     let mut brokers = Brokers::start(1, 2, 1, &[]);
     let (_, here, there) = with_partition(&mut brokers, 60, 50_000);
     set_rate(&mut brokers, "1000000");
@@ -660,7 +661,7 @@ fn leaders_and_followers_move_and_stay_in_sync() {
         assert_eq!(known.isr_nodes.len(), 3, "{known:?}");
         assert_eq!(fetch(&mut brokers, known.leader_id, "t", known.partition_index).as_ref(), Ok(&values));
     }
-    // The disk that they left may fail, and they go on where they are.
+    // A disk failure affects only the replicas that are on that disk after the moves.
     let places = places(&mut brokers, 2, "t", false);
     fail(&brokers, 2, 1);
     brokers.sleep_ms(1000);
@@ -703,7 +704,7 @@ pub fn checkpoint(brokers: &Brokers, name: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_topic_inherits_nothing_of_an_earlier_one_of_its_name() {
+fn a_recreated_topic_does_not_inherit_the_old_checkpoints() {
     let mut brokers = Brokers::start(1, 1, 1, &[]);
     create(&mut brokers, "t", 1, 1);
     for value in ["a", "b", "c"] {
@@ -717,7 +718,7 @@ fn a_topic_inherits_nothing_of_an_earlier_one_of_its_name() {
     for value in ["d", "e", "f"] {
         assert_eq!(produce(&mut brokers, 1, "t", 0, value), ErrorCode::NONE);
     }
-    // What is written of the earlier one is still there.
+    // The old topic's checkpoint is still there.
     assert_eq!(checkpoint(&brokers, "log-start-offset-checkpoint"), ["t 0 2"]);
     brokers.restart(1, &[0]);
     brokers.sleep_ms(2000);
@@ -725,7 +726,7 @@ fn a_topic_inherits_nothing_of_an_earlier_one_of_its_name() {
 }
 
 #[test]
-fn what_cannot_be_opened_keeps_what_was_known_of_it() {
+fn a_log_that_fails_to_open_keeps_its_checkpoints() {
     let mut brokers = Brokers::start(1, 1, 1, &[]);
     create(&mut brokers, "t", 1, 1);
     create(&mut brokers, "other", 1, 1);
@@ -766,7 +767,7 @@ fn a_replica_that_goes_offline_keeps_its_checkpoints() {
 }
 
 #[test]
-fn leaderships_leave_a_full_disk_and_come_back_when_there_is_room() {
+fn leaderships_leave_a_full_disk_and_its_replicas_rejoin_when_space_is_freed() {
     let mut brokers = Brokers::start(3, 1, 2, &[("auto.leader.rebalance.enable", "false")]);
     create(&mut brokers, "t", 6, 3);
     create(&mut brokers, "alone", 3, 1);
@@ -784,13 +785,13 @@ fn leaderships_leave_a_full_disk_and_come_back_when_there_is_room() {
     brokers.sleep_ms(2_500);
     let known = partitions(&mut brokers, 1, "t").remove(usize::try_from(struck).expect("few"));
     assert_ne!(known.leader_id, 2);
-    // Nor do producers wait for it, which follows now.
+    // Producers do not wait for it as a follower either.
     let before = brokers.now.at;
     assert_eq!(produce(&mut brokers, known.leader_id, "t", struck, "more"), ErrorCode::NONE);
     assert!(brokers.now.at.ms_since(before) < 1_000);
     let known = partitions(&mut brokers, 1, "t").remove(usize::try_from(struck).expect("few"));
     assert!(!known.isr_nodes.contains(&2), "{known:?}");
-    // Nobody else has this one: it is read on, and goes on by itself once there is room.
+    // This partition has no other replica: it stays readable, and accepts writes again once there is space.
     assert!(led(&mut brokers, "alone").contains(&alone));
     assert_eq!(fetch(&mut brokers, 2, "alone", alone), Ok(vec!["kept".to_owned()]));
     brokers.disks[1][0].set_capacity_bytes(u64::MAX);

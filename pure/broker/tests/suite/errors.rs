@@ -66,7 +66,7 @@ fn a_created_topic_has_no_error_message() {
 }
 
 #[test]
-fn producers_may_not_write_where_the_broker_keeps_its_records() {
+fn producing_to_an_internal_topic_is_rejected() {
     let mut world = start(&["__consumer_offsets"]);
     let code = produce(&mut world, 9, "__consumer_offsets", TopicId::ZERO, one_record(Template::default()));
     assert_eq!(code, ErrorCode::INVALID_TOPIC_EXCEPTION);
@@ -86,7 +86,7 @@ fn a_transactional_batch_needs_a_transactional_id() {
 }
 
 #[test]
-fn where_topics_have_ids_a_missing_id_is_an_unknown_one() {
+fn a_zero_topic_id_is_unknown_in_versions_that_use_ids() {
     let mut world = start(&["t"]);
     let code = produce(&mut world, 13, "", TopicId::ZERO, one_record(Template::default()));
     assert_eq!(code, ErrorCode::UNKNOWN_TOPIC_ID);
@@ -100,7 +100,7 @@ fn where_topics_have_ids_a_missing_id_is_an_unknown_one() {
 }
 
 #[test]
-fn records_are_deleted_by_offset_only_where_the_policy_deletes() {
+fn delete_records_needs_the_delete_cleanup_policy() {
     let mut world = start(&["t", "__consumer_offsets"]);
     create(&mut world, "compacted", &[("cleanup.policy", Some("compact"))]);
     create(&mut world, "both", &[("cleanup.policy", Some("compact,delete"))]);
@@ -125,7 +125,7 @@ fn records_are_deleted_by_offset_only_where_the_policy_deletes() {
 }
 
 #[test]
-fn offsets_of_partitions_that_are_not_there_are_neither_committed_nor_deleted() {
+fn offsets_of_unknown_partitions_are_neither_committed_nor_deleted() {
     let mut world = start(&["t", "__consumer_offsets"]);
     let connection = world.connect(1);
     let commit = |index| offset_commit_request::OffsetCommitRequestPartition {
@@ -165,7 +165,7 @@ fn offsets_of_partitions_that_are_not_there_are_neither_committed_nor_deleted() 
 }
 
 #[test]
-fn half_a_producer_gets_no_id() {
+fn a_producer_id_without_an_epoch_is_rejected() {
     let mut world = start(&[]);
     let connection = world.connect(1);
     for (id, epoch, code) in [(-1, -1, ErrorCode::NONE), (5, 0, ErrorCode::NONE), (5, -1, ErrorCode::INVALID_REQUEST)] {
@@ -204,7 +204,7 @@ fn a_group_that_is_named_twice_is_deleted_once() {
 }
 
 #[test]
-fn only_known_kinds_of_endpoints_are_described() {
+fn only_known_endpoint_types_are_described() {
     let mut world = start(&[]);
     let connection = world.connect(1);
     let expected =
@@ -216,7 +216,7 @@ fn only_known_kinds_of_endpoints_are_described() {
 }
 
 #[test]
-fn a_cursor_before_the_first_partition_is_refused_without_a_close() {
+fn a_negative_cursor_is_rejected_without_closing_the_connection() {
     let mut world = start(&["t"]);
     let connection = world.connect(1);
     let topics = vec![describe_topic_partitions_request::TopicRequest { name: Text::from("t"), ..Default::default() }];
@@ -230,7 +230,7 @@ fn a_cursor_before_the_first_partition_is_refused_without_a_close() {
 }
 
 #[test]
-fn the_note_beside_an_offset_is_measured_in_characters() {
+fn offset_metadata_is_measured_in_characters() {
     let mut world = start(&["t", "__consumer_offsets"]);
     let connection = world.connect(1);
     for (characters, code) in [(4096, ErrorCode::NONE), (4097, ErrorCode::OFFSET_METADATA_TOO_LARGE)] {

@@ -38,10 +38,10 @@ fn led_by_the_second(configs: &[(&str, &str)]) -> Brokers {
     brokers
 }
 
-/// librdkafka tears down a broker that an answer does not name, and loses a second over the partitions that leave it in
-/// the same answer.
+/// librdkafka tears down a broker that a Metadata response omits, and loses a second on the partitions that move away
+/// from it in the same response.
 #[test]
-fn a_dead_broker_loses_its_leaderships_before_clients_are_told_that_it_is_gone() {
+fn a_dead_broker_loses_its_leaderships_before_metadata_omits_it() {
     let mut brokers = led_by_the_second(&[]);
     let ids = |answer: &MetadataResponse| answer.brokers.iter().map(|broker| broker.node_id).collect::<Vec<i32>>();
     let before = metadata(&mut brokers);
@@ -55,24 +55,24 @@ fn a_dead_broker_loses_its_leaderships_before_clients_are_told_that_it_is_gone()
     brokers.sleep_ms(2500);
     let gone = metadata(&mut brokers);
     assert_eq!((ids(&gone), gone.topics[0].partitions[0].leader_id), (vec![1, 3], 3));
-    // Administrators see it as it is.
+    // DescribeCluster omits it too.
     let cluster = brokers.ask(1, 0, &DescribeClusterRequest::default());
     assert_eq!(cluster.brokers.len(), 2);
 }
 
 #[test]
-fn who_leaves_does_not_wait_for_the_others_next_heartbeats() {
+fn a_controlled_shutdown_does_not_wait_for_the_heartbeat_interval() {
     let mut brokers = led_by_the_second(&[]);
     let took_ms = brokers.stop(2);
-    // They send one every two seconds.
+    // The heartbeat interval is two seconds.
     assert!(took_ms < 250, "{took_ms} ms");
     assert_eq!(metadata(&mut brokers).topics[0].partitions[0].leader_id, 3);
 }
 
 #[test]
-fn who_waits_for_the_leader_alone_does_not_wait_for_others() {
+fn acks_1_does_not_wait_for_followers() {
     let mut brokers = led_by_the_second(&[("flush.messages", "1")]);
-    // Without a majority nobody changes the replicas in sync, so that nothing more is committed.
+    // Without a quorum majority the ISR cannot shrink, so nothing more is committed.
     brokers.kill(1);
     brokers.kill(3);
     for (acks, expected) in [(1, ErrorCode::NONE), (-1, ErrorCode::REQUEST_TIMED_OUT)] {
@@ -87,9 +87,9 @@ fn who_waits_for_the_leader_alone_does_not_wait_for_others() {
     }
 }
 
-/// A quorum of two would be worse than one of one: either of them could stop the cluster.
+/// A quorum of two would be worse than a single voter: either failure would stop the cluster.
 #[test]
-fn a_new_node_that_restarts_before_it_votes_votes_all_the_same() {
+fn a_new_node_that_restarts_before_joining_the_voters_still_joins() {
     let mut brokers = Brokers::start(2, 1, 1, &[]);
     let voters = |brokers: &mut Brokers| {
         let partitions = vec![describe_quorum_request::PartitionData::default()];
@@ -109,9 +109,9 @@ fn a_new_node_that_restarts_before_it_votes_votes_all_the_same() {
     assert_eq!(voters(&mut brokers), [1, 2, 3]);
 }
 
-/// Kafka's brokers have a block of ids from their start on, too, where their metadata is in a ZooKeeper.
+/// Kafka's brokers in ZooKeeper mode also hold a block of ids from startup.
 #[test]
-fn who_begins_to_write_while_there_is_no_controller_gets_an_id() {
+fn producers_get_ids_while_there_is_no_controller() {
     let mut brokers = led_by_the_second(&[]);
     brokers.kill(1);
     brokers.kill(3);
@@ -129,9 +129,10 @@ fn who_begins_to_write_while_there_is_no_controller_gets_an_id() {
     assert_eq!(ids.len(), 200);
 }
 
-/// Kafka says so at once; a leader with others in sync asks the controller first whether it leads still, and its reader waits.
+/// Kafka responds at once. A Vltava leader with followers in sync first confirms its leadership with the controller,
+/// while the fetch waits.
 #[test]
-fn a_reader_from_beyond_the_end_is_told_so_in_the_first_answer() {
+fn a_fetch_beyond_the_log_end_is_out_of_range_in_the_first_response() {
     let mut brokers = led_by_the_second(&[]);
     let fetch = |offset| {
         let partition = fetch_request::FetchPartition {
@@ -147,7 +148,7 @@ fn a_reader_from_beyond_the_end_is_told_so_in_the_first_answer() {
     };
     let asked = brokers.ask(2, 11, &fetch(1));
     assert_eq!(asked.responses[0].partitions[0].error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
-    // Nobody says any more that it leads: its reader would lose its place.
+    // The leadership can no longer be confirmed, and OFFSET_OUT_OF_RANGE would make the consumer lose its position.
     brokers.sleep_ms(6000);
     brokers.kill(1);
     brokers.kill(3);
@@ -155,9 +156,9 @@ fn a_reader_from_beyond_the_end_is_told_so_in_the_first_answer() {
     assert_eq!(alone.responses[0].partitions[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
 }
 
-/// It gets the metadata as a snapshot then, in which nothing is new to it.
+/// It then receives the metadata as a snapshot, which must not reopen its partitions.
 #[test]
-fn a_broker_that_was_held_up_goes_on_with_what_it_has_open() {
+fn a_paused_broker_keeps_its_open_logs() {
     let mut brokers = led_by_the_second(&[]);
     let mut builder = Builder::new(Template::default());
     (0..10).for_each(|_| builder.append(Timestamp(1_700_000_000_000), None, Some(b"v"), &[]));

@@ -12,14 +12,14 @@ use wire::*;
 
 const WAIT_MS: i32 = 500;
 
-/// A topic that has a connection to read it by, and its id.
+/// A broker, a connection to it, and the id of a topic.
 struct Reader {
     world: Brokers,
     connection: ConnId,
     topic: Uuid,
 }
 
-/// A partition with the size of its only record.
+/// A batch with one record of this size.
 fn batch(bytes: usize) -> Bytes {
     let mut builder = Builder::new(Template::default());
     builder.append(Timestamp(1_700_000_000_000), None, Some(&vec![7; bytes]), &[]);
@@ -30,7 +30,7 @@ fn wanted(partition: i32) -> FetchPartition {
     FetchPartition { partition, partition_max_bytes: 1 << 20, current_leader_epoch: -1, ..Default::default() }
 }
 
-/// Partitions with what they got: the bytes of their whole batches, which must be all there are.
+/// The bytes of whole batches in each partition. Fails if a partition has only a partial batch.
 fn lengths(response: &FetchResponse) -> Vec<(i32, usize)> {
     assert_eq!(response.error_code, ErrorCode::NONE);
     let length = |part: &fetch_response::PartitionData| {
@@ -86,7 +86,7 @@ impl Reader {
         FetchRequest { max_wait_ms: WAIT_MS, min_bytes: 1, max_bytes, session_epoch: -1, topics, ..Default::default() }
     }
 
-    /// The answer, which must be there at once.
+    /// Fetches, and requires an immediate response.
     fn ask(&mut self, request: &FetchRequest) -> FetchResponse {
         self.world.send(self.connection, 13, request);
         assert!(!self.world.is_waiting(self.connection), "what is ready is held back");
@@ -112,7 +112,7 @@ fn a_partition_gets_a_whole_batch_or_none() {
             let expected: Vec<_> = (0..3).zip(expected).collect();
             assert_eq!(lengths(&reader.ask(&request)), expected, "max_bytes={max_bytes} on {shards} shards");
         }
-        // A partition's own limit is as strict, but for the first.
+        // The partition limit is just as strict, except for the first partition.
         request.topics[0].partitions.iter_mut().for_each(|part| part.partition_max_bytes = 100);
         assert_eq!(lengths(&reader.ask(&request)), [(0, size), (1, 0), (2, 0)]);
     }
@@ -141,20 +141,20 @@ fn no_partition_of_a_session_starves_behind_smaller_ones() {
 }
 
 #[test]
-fn what_fills_a_partitions_share_is_not_held_back_for_more() {
+fn a_fetch_that_reaches_the_partition_limit_does_not_wait_for_min_bytes() {
     let mut reader = Reader::start(1, 1, &[]);
     (0..5).for_each(|_| reader.produce(0, 300));
     let mut request = reader.request(vec![wanted(0)]);
-    // No number of whole batches is just as long.
+    // No number of whole batches has exactly this length.
     (request.min_bytes, request.topics[0].partitions[0].partition_max_bytes) = (1000, 1000);
     assert!(lengths(&reader.ask(&request))[0].1 > 0);
-    // More than an answer may have cannot be asked for.
+    // `min_bytes` is capped at `max_bytes`.
     (request.min_bytes, request.max_bytes) = (i32::MAX, 1000);
     assert!(lengths(&reader.ask(&request))[0].1 > 0);
 }
 
 #[test]
-fn the_end_of_an_older_segment_is_not_held_back() {
+fn a_fetch_at_the_end_of_an_older_segment_does_not_wait() {
     let mut reader = Reader::start(1, 1, &[("segment.bytes", "1048576")]);
     (0..4).for_each(|_| reader.produce(0, 400_000));
     let mut request = reader.request(vec![wanted(0)]);
@@ -166,7 +166,7 @@ fn the_end_of_an_older_segment_is_not_held_back() {
 }
 
 #[test]
-fn who_must_cut_back_is_told_at_once() {
+fn a_diverging_epoch_is_returned_at_once() {
     let mut reader = Reader::start(1, 1, &[]);
     reader.produce(0, 1);
     let position = FetchPartition { fetch_offset: 9, last_fetched_epoch: 0, ..wanted(0) };
@@ -177,8 +177,8 @@ fn who_must_cut_back_is_told_at_once() {
 }
 
 #[test]
-fn a_fetch_that_waits_hears_at_once_that_its_topic_is_deleted() {
-    // Of many partitions a session looks only at those that have changed.
+fn a_waiting_fetch_completes_as_soon_as_its_topic_is_deleted() {
+    // A large session reads only the partitions that have changed.
     for (shards, partitions) in [(1, 1), (3, 1), (1, 70), (3, 70)] {
         let mut reader = Reader::start(shards, partitions, &[]);
         let mut request = reader.request((0..partitions).map(wanted).collect());

@@ -52,7 +52,7 @@ fn starts_and_makes_room(is_clean: bool) {
     for bytes in [200_000, 5_000, 1] {
         while produce(&mut world, connection, "large", bytes).is_ok() {}
     }
-    // Nothing that runs beside a full disk must keep it from starting again, however often.
+    // Running on a full disk must not prevent the next start, however often it is repeated.
     for _ in 0..5 {
         let disk = if is_clean { world.shut_down() } else { world.disks[0][0].clone() };
         world = Brokers::single(disk, 2, &[]);
@@ -70,17 +70,17 @@ fn starts_and_makes_room(is_clean: bool) {
 }
 
 #[test]
-fn a_broker_that_stopped_on_a_full_disk_starts_and_lets_people_make_room() {
+fn a_broker_that_stopped_on_a_full_disk_starts_and_can_free_space() {
     starts_and_makes_room(true);
 }
 
 #[test]
-fn a_broker_that_was_killed_on_a_full_disk_starts_and_lets_people_make_room() {
+fn a_broker_that_was_killed_on_a_full_disk_starts_and_can_free_space() {
     starts_and_makes_room(false);
 }
 
 #[test]
-fn a_broker_that_runs_short_of_files_closes_those_of_idle_partitions_and_serves_on() {
+fn a_broker_short_of_file_descriptors_closes_idle_partitions_and_keeps_serving() {
     let mut world = Brokers::single(MemoryDisk::new(4), 2, &[]);
     let connection = world.connect(1);
     let names: Vec<String> = (0..12).map(|number| format!("t{number}")).collect();

@@ -40,7 +40,7 @@ fn topic(replicas: i16) -> CreateTopicsRequest {
 }
 
 #[test]
-fn a_coordinator_that_loads_says_so_and_does_not_deny_its_groups() {
+fn a_loading_coordinator_returns_load_in_progress_for_its_groups() {
     const LOADS: ErrorCode = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
     for shards in [1, 3] {
         let mut world = Brokers::single(MemoryDisk::new(1), shards, &[]);
@@ -61,7 +61,7 @@ fn a_coordinator_that_loads_says_so_and_does_not_deny_its_groups() {
         assert_eq!((listed.error_code, listed.groups.len()), (LOADS, 0), "{shards} shards");
         assert_eq!(world.take::<DescribeGroupsRequest>(connections[1], 5).groups[0].error_code, LOADS);
         assert_eq!(world.take::<DeleteGroupsRequest>(connections[2], 2).results[0].error_code, LOADS);
-        // The first version has no other place for an error than beside the offset.
+        // Version 1 has only per-partition errors.
         let oldest = world.take::<OffsetFetchRequest>(connections[3], 1);
         assert_eq!(oldest.topics[0].partitions[0].error_code, LOADS);
         assert_eq!(world.take::<OffsetFetchRequest>(connections[4], 5).error_code, LOADS);
@@ -71,7 +71,7 @@ fn a_coordinator_that_loads_says_so_and_does_not_deny_its_groups() {
 }
 
 #[test]
-fn a_coordinator_without_its_log_does_not_say_that_nothing_is_committed() {
+fn a_coordinator_without_its_log_does_not_return_empty_offsets() {
     let mut brokers = Brokers::start(1, 2, 1, &[]);
     let groups: Vec<String> = (0..8).map(|number| format!("g{number}")).collect();
     assert_eq!(brokers.ask(1, 7, &topic(1)).topics[0].error_code, ErrorCode::NONE);
@@ -97,9 +97,9 @@ fn a_coordinator_without_its_log_does_not_say_that_nothing_is_committed() {
     assert!(found > 0 && refused > 0, "{found} found, {refused} refused");
 }
 
-/// The other broker's partitions come behind it in the list, and are no fault; that must not hide this one.
+/// The other broker's partitions come later in the list, and their harmless NOT_COORDINATOR must not hide this error.
 #[test]
-fn groups_that_cannot_be_read_are_not_left_out() {
+fn list_groups_fails_rather_than_omit_unreadable_groups() {
     let mut brokers = Brokers::start(2, 1, 1, &[("offsets.topic.replication.factor", "1")]);
     assert_eq!(brokers.ask(1, 7, &topic(1)).topics[0].error_code, ErrorCode::NONE);
     brokers.ask(1, 4, &find("g0"));
@@ -124,7 +124,7 @@ fn groups_that_cannot_be_read_are_not_left_out() {
 }
 
 #[test]
-fn what_a_group_cannot_store_in_time_is_refused() {
+fn group_requests_fail_if_their_records_are_not_committed_in_time() {
     let mut brokers = Brokers::start(3, 1, 1, &[]);
     assert_eq!(brokers.ask(1, 7, &topic(3)).topics[0].error_code, ErrorCode::NONE);
     brokers.ask(1, 4, &find("g"));
@@ -134,7 +134,7 @@ fn what_a_group_cannot_store_in_time_is_refused() {
     let names = (0..100).map(|number| format!("new{number}"));
     let mut beside = names.filter(|name| brokers.ask(1, 4, &find(name)).coordinators[0].node_id == coordinator);
     let new = beside.next().expect("one of so many groups has the same coordinator");
-    // Without a majority nobody changes the replicas in sync, so that nothing more is committed.
+    // Without a quorum majority the ISR cannot shrink, so nothing more is committed.
     (1..=3).filter(|node| *node != coordinator).for_each(|node| brokers.kill(node));
     let begun = brokers.now.at;
     let refused = brokers.ask(coordinator, 8, &commit("g")).topics[0].partitions[0].error_code;

@@ -7,7 +7,7 @@ use types::{ErrorCode, Text};
 use wire::create_topics_request::CreatableTopic;
 use wire::*;
 
-/// The text of an ailment that must be there, and whether it hinders.
+/// The text of a health issue that must be present, and whether it makes the broker unready.
 fn of(ailments: &[HealthIssue], kind: &str) -> (String, bool) {
     let found = ailments.iter().find(|ailment| ailment.kind == kind);
     let found = found.unwrap_or_else(|| panic!("{kind} is missing in {ailments:?}"));
@@ -52,7 +52,7 @@ fn groups_whose_offsets_expire_are_named() {
 }
 
 #[test]
-fn clients_that_are_sent_to_their_own_machine_are_noticed() {
+fn advertising_a_loopback_address_to_remote_clients_is_reported() {
     let mut world = Brokers::single(MemoryDisk::new(4), 1, &[("advertised.listeners", "PLAINTEXT://localhost:9092")]);
     let near = world.connect(1);
     world.ask(near, 9, &MetadataRequest::default());
@@ -74,7 +74,7 @@ fn clients_that_are_sent_to_their_own_machine_are_noticed() {
 }
 
 #[test]
-fn a_broker_that_is_gone_is_named_with_what_it_leaves_behind() {
+fn a_dead_broker_is_reported_with_its_offline_and_under_replicated_partitions() {
     let mut brokers = Brokers::start(3, 1, 1, &[]);
     let topic = |name: &str, replication_factor| CreatableTopic {
         name: Text::from(name),

@@ -121,7 +121,7 @@ fn retention_applies_to_every_replica_on_time() {
     assert_eq!(stored(&brokers), 0);
 }
 
-/// A Kafka leader answers DeleteRecords only after that.
+/// A Kafka leader responds to DeleteRecords only after that.
 #[test]
 fn followers_report_a_new_log_start_offset_without_a_write() {
     let mut brokers = idle_cluster(&[]);

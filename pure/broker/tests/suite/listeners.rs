@@ -5,7 +5,7 @@ use types::{ErrorCode, Text};
 use wire::metadata_request::MetadataRequestTopic;
 use wire::*;
 
-/// The usual setup with containers: one listener for those inside, one for the host. The third broker has none for it.
+/// The usual container setup: one internal listener, and one for the host, which the third broker lacks.
 fn start() -> Brokers {
     let common = [("inter.broker.listener.name", "INSIDE"), ("default.replication.factor", "3")];
     let own = [
@@ -47,7 +47,7 @@ fn create(brokers: &mut Brokers) {
 }
 
 #[test]
-fn each_client_is_told_addresses_of_its_own_listener() {
+fn each_client_gets_the_addresses_of_its_own_listener() {
     let mut brokers = start();
     create(&mut brokers);
     let addresses = |answer: &MetadataResponse| {
@@ -58,7 +58,7 @@ fn each_client_is_told_addresses_of_its_own_listener() {
     assert!(inside.topics[0].partitions.iter().all(|partition| partition.error_code.is_ok()));
     let outside = metadata(&mut brokers, OUTSIDE, 12);
     assert_eq!(addresses(&outside), ["localhost:19001", "localhost:19002"]);
-    // What the third leads cannot be reached from outside, and a client is told why.
+    // The third broker's partition is unreachable from outside, and the error says why.
     let third = |answer: &MetadataResponse| {
         let partition = answer.topics[0].partitions.iter().find(|partition| partition.partition_index == 2);
         let partition = partition.expect("it is there");
@@ -71,9 +71,9 @@ fn each_client_is_told_addresses_of_its_own_listener() {
     assert_eq!(told, [("localhost".to_owned(), 19001), ("localhost".to_owned(), 19002)]);
 }
 
-/// Clients look for the controller among the brokers that they are told of, and librdkafka waits for ever for one that is not.
+/// Clients look up the controller among the listed brokers, and librdkafka waits forever if it is missing.
 #[test]
-fn whom_to_ask_for_changes_is_a_broker_that_the_client_is_told_of() {
+fn the_controller_id_is_one_of_the_listed_brokers() {
     let common = [("inter.broker.listener.name", "INSIDE")];
     let own = [
         (1, "listeners", "INSIDE://0.0.0.0:9001"),
@@ -93,7 +93,7 @@ fn whom_to_ask_for_changes_is_a_broker_that_the_client_is_told_of() {
 }
 
 #[test]
-fn a_group_is_found_through_the_listener_that_was_asked() {
+fn find_coordinator_returns_the_endpoint_of_the_clients_listener() {
     let mut brokers = start();
     let mut find = |group: &str, port| {
         let coordinator_keys = vec![Text::from(group)];

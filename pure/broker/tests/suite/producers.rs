@@ -17,7 +17,7 @@ fn send(world: &mut Brokers, producer_id: ProducerId, sequence: i32) {
 }
 
 #[test]
-fn producers_that_are_silent_are_forgotten() {
+fn idle_producers_expire() {
     let settings = [("producer.id.expiration.ms", "5000"), ("producer.id.expiration.check.interval.ms", "1000")];
     let mut world = Brokers::single(MemoryDisk::new(1), 1, &settings);
     create(&mut world, "t", 1);

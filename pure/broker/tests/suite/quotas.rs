@@ -20,7 +20,7 @@ fn start_with(disk: MemoryDisk, shards: u16, settings: &[(&str, &str)]) -> Broke
     world
 }
 
-/// Connects where that has not been done, so that a number names a client.
+/// Sets a quota.
 fn limit(world: &mut Brokers, kind: &str, name: Option<&str>, key: &str, value: f64) {
     let admin = world.connect(99);
     let entity =
@@ -67,14 +67,14 @@ fn fetch(offset: i64) -> FetchRequest {
 }
 
 #[test]
-fn a_producer_over_its_quota_is_told_to_wait_and_made_to() {
+fn a_producer_over_its_quota_gets_a_throttle_time_and_is_muted() {
     let mut world = start(2);
     limit(&mut world, "client-id", Some("test"), "producer_byte_rate", 10_000.0);
     let [one, other] = [1, 2].map(|number| world.connect(number));
     assert_eq!(world.ask(one, 9, &produce(50_000)).throttle_time_ms, 0);
     let answer = world.ask(other, 9, &produce(70_000));
     assert!((1_000..=2_050).contains(&answer.throttle_time_ms), "{}", answer.throttle_time_ms);
-    // It sends on all the same.
+    // The client ignores the throttle time.
     world.send(other, 9, &produce(10));
     world.sleep_ms(u64::try_from(answer.throttle_time_ms).expect("a time") - 10);
     assert!(world.is_waiting(other));
@@ -84,7 +84,7 @@ fn a_producer_over_its_quota_is_told_to_wait_and_made_to() {
 }
 
 #[test]
-fn a_consumer_over_its_quota_gets_nothing_until_it_may() {
+fn a_consumer_over_its_quota_gets_empty_responses() {
     let mut world = start(2);
     let connection = world.connect(1);
     for _ in 0..6 {
@@ -114,7 +114,7 @@ fn a_consumer_over_its_quota_gets_nothing_until_it_may() {
 }
 
 #[test]
-fn who_creates_too_many_partitions_is_refused_or_held_up() {
+fn a_client_over_its_mutation_quota_is_rejected_or_delayed() {
     let mut world = start(2);
     limit(&mut world, "client-id", Some("test"), "controller_mutation_rate", 1.0);
     let connection = world.connect(7);
@@ -135,7 +135,7 @@ fn who_creates_too_many_partitions_is_refused_or_held_up() {
 }
 
 #[test]
-fn an_address_that_connects_too_often_is_cut_off() {
+fn an_address_over_its_connection_rate_is_disconnected() {
     let mut world = start(2);
     limit(&mut world, "ip", None, "connection_creation_rate", 1.0);
     for number in 100..110 {
@@ -154,7 +154,7 @@ fn an_address_that_connects_too_often_is_cut_off() {
 }
 
 #[test]
-fn producers_leave_the_room_that_others_need() {
+fn produce_is_rejected_below_the_free_space_minimum() {
     let disk = MemoryDisk::new(1);
     disk.set_capacity_bytes(64 << 20);
     let mut world = start_with(disk, 2, &[("vltava.log.free.bytes.min", "20000000")]);

@@ -74,7 +74,7 @@ pub fn values(response: &FetchResponse) -> Vec<String> {
 }
 
 #[test]
-fn a_node_says_that_its_own_minimum_does_not_count() {
+fn a_node_warns_that_its_static_min_isr_is_ignored() {
     let minimum = |count| [("min.insync.replicas", count)];
     let world = Brokers::single(MemoryDisk::new(1), 2, &minimum("2"));
     assert!(world.lines.iter().all(|line| !line.contains("ignoring min.insync.replicas")), "{:?}", world.lines);
@@ -84,7 +84,7 @@ fn a_node_says_that_its_own_minimum_does_not_count() {
 }
 
 #[test]
-fn who_is_told_of_a_new_topic_finds_it_on_every_shard() {
+fn a_created_topic_is_visible_on_every_shard_before_the_response() {
     let mut world = Brokers::single(MemoryDisk::new(1), 3, &[]);
     let connections: Vec<_> = (0..3).map(|number| world.connect(number)).collect();
     for (number, asks) in connections.iter().enumerate() {
@@ -103,7 +103,7 @@ fn who_is_told_of_a_new_topic_finds_it_on_every_shard() {
 }
 
 #[test]
-fn what_is_produced_is_fetched_on_any_number_of_shards() {
+fn produced_records_are_fetched_with_any_number_of_shards() {
     for shards in [1, 3] {
         let mut world = Brokers::single(MemoryDisk::new(1), shards, &[]);
         create(&mut world, "t", 4);
@@ -119,7 +119,7 @@ fn what_is_produced_is_fetched_on_any_number_of_shards() {
 }
 
 #[test]
-fn a_fetch_waits_for_records_and_for_no_longer_than_asked() {
+fn a_fetch_waits_for_records_up_to_max_wait_ms() {
     for shards in [1, 3] {
         let mut world = Brokers::single(MemoryDisk::new(1), shards, &[]);
         create(&mut world, "t", 2);
@@ -138,7 +138,7 @@ fn a_fetch_waits_for_records_and_for_no_longer_than_asked() {
 }
 
 #[test]
-fn topics_are_created_by_being_asked_for() {
+fn metadata_requests_create_topics_automatically() {
     let mut world = Brokers::single(MemoryDisk::new(1), 2, &[]);
     let connection = world.connect(1);
     let topic = MetadataRequestTopic { name: Some(Text::from("new")), ..Default::default() };
@@ -169,7 +169,7 @@ fn records_survive_a_clean_stop_and_a_kill() {
 }
 
 #[test]
-fn a_version_that_is_not_known_is_answered_or_closed() {
+fn an_unsupported_version_gets_an_error_or_closes_the_connection() {
     let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     let connection = world.connect(1);
     world.send_raw(connection, &[0, 18, 0, 99, 0, 0, 0, 5, 0xff, 0xff]);
@@ -181,7 +181,7 @@ fn a_version_that_is_not_known_is_answered_or_closed() {
 }
 
 #[test]
-fn a_group_forms_commits_and_is_there_after_a_restart() {
+fn committed_offsets_survive_a_restart() {
     let mut world = Brokers::single(MemoryDisk::new(1), 2, &[]);
     create(&mut world, "t", 1);
     let connection = world.connect(1);
@@ -214,7 +214,7 @@ fn a_group_forms_commits_and_is_there_after_a_restart() {
 }
 
 #[test]
-fn a_full_disk_refuses_produce_keeps_reading_and_goes_on_by_itself() {
+fn a_full_disk_rejects_produce_serves_fetches_and_recovers_automatically() {
     let disk = MemoryDisk::new(1);
     let mut world = Brokers::single(disk.clone(), 1, &[]);
     create(&mut world, "t", 1);

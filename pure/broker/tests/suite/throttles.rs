@@ -75,7 +75,7 @@ fn reassign(brokers: &mut Brokers, partitions: i32, replicas: &[i32]) {
     assert_eq!(brokers.ask(1, 0, &request).error_code, ErrorCode::NONE);
 }
 
-/// How many partitions have this broker in sync.
+/// The number of partitions with this broker in the ISR.
 fn in_sync(brokers: &mut Brokers, node: i32) -> usize {
     let topic = MetadataRequestTopic { name: Some(Text::from("t")), ..Default::default() };
     let response = brokers.ask(1, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
@@ -91,7 +91,7 @@ fn seconds_until_in_sync(brokers: &mut Brokers, node: i32, partitions: usize) ->
     brokers.now.at.ms_since(begun) / 1000
 }
 
-/// One megabyte in some partitions, which broker 2 is to copy from broker 1.
+/// One megabyte in several partitions, which broker 2 will replicate from broker 1.
 fn filled(shards: u16) -> Brokers {
     let mut brokers = Brokers::start(3, 1, shards, &[]);
     create(&mut brokers, PARTITIONS, &[1, 3]);
@@ -111,7 +111,7 @@ fn a_throttled_reassignment_moves_no_faster_than_the_rate_of_either_side() {
         brokers.sleep_ms(12_000);
         reassign(&mut brokers, PARTITIONS, &[1, 2, 3]);
         let seconds = seconds_until_in_sync(&mut brokers, 2, 4);
-        // A megabyte at a tenth of it in a second; the first sample may be spent at once, and retries take some time.
+        // One megabyte at 100 kB/s. The first sample may be spent at once, and retries add some time.
         assert!((8..=14).contains(&seconds), "{side} on {shards} shards: {seconds} s");
     }
 }
@@ -130,7 +130,7 @@ fn replicas_that_are_not_listed_are_not_throttled() {
 }
 
 #[test]
-fn who_is_in_sync_is_not_slowed_down() {
+fn in_sync_replicas_are_not_throttled() {
     let mut brokers = filled(2);
     configure(
         &mut brokers,
@@ -149,7 +149,7 @@ fn who_is_in_sync_is_not_slowed_down() {
     }
     assert!(brokers.now.at.ms_since(begun) < 2500, "{} ms", brokers.now.at.ms_since(begun));
     assert_eq!(in_sync(&mut brokers, 2), 0);
-    // Without the throttle it gets on.
+    // Without the throttle it catches up.
     for broker in ["1", "2", "3"] {
         let rates = [
             ("leader.replication.throttled.rate", "9223372036854775807"),

@@ -68,7 +68,7 @@ fn expire(peer: &mut impl Peer, is_bob: bool, hmac: &Bytes, period_ms: i64) -> E
     peer.ask(is_bob, 2, &request).error_code
 }
 
-/// Whose tokens those are, and whether their secret is shown.
+/// The principals of the described tokens, and whether their HMACs are shown.
 fn told(answer: &DescribeDelegationTokenResponse) -> String {
     let tokens = answer.tokens.iter().map(|token| {
         let renewers: Vec<&str> = token.renewers.iter().map(|renewer| renewer.principal_name.as_str()).collect();
@@ -83,7 +83,7 @@ fn told(answer: &DescribeDelegationTokenResponse) -> String {
     format!("{:?} {}", answer.error_code, tokens.into_iter().collect::<Vec<_>>().join("; "))
 }
 
-/// What bob is told.
+/// Sends every request as bob, and records the responses.
 fn ask_all(peer: &mut impl Peer, [closed, open]: [&Bytes; 2]) -> String {
     let mut story = String::new();
     let mut say = |what: &str, answer: String| writeln!(story, "  {what}: {answer}").expect("a string takes all");
@@ -118,7 +118,7 @@ fn tell(peer: &mut impl Peer) -> String {
     let [closed, open] = ["", "bob"].map(|renewer| create(peer, false, None, ("User", renewer)));
     peer.settle();
     let mut story = String::new();
-    // Types of resources, their names, and operations.
+    // Each ACL's resource type, resource name and operation.
     let rules = [
         None,
         Some((7, "User:alice", 13, "CREATE_TOKENS USER alice")),
@@ -148,7 +148,7 @@ fn tell(peer: &mut impl Peer) -> String {
         story += &ask_all(peer, [&closed.hmac, &open.hmac]);
         for token in describe(peer, false, None).tokens {
             if ![&closed.hmac, &open.hmac].contains(&&token.hmac) {
-                // Not even a super user ends another's.
+                // Not even a super user may expire another user's token.
                 assert_eq!(expire(peer, token.principal_name == *"bob", &token.hmac, -1), ErrorCode::NONE);
             }
         }
@@ -169,7 +169,7 @@ fn tell(peer: &mut impl Peer) -> String {
 }
 
 #[test]
-fn tokens_are_for_whom_kafka_has_them() {
+fn token_authorization_matches_kafkas() {
     let mut world = Brokers::single(MemoryDisk::new(1), 1, SETTINGS);
     let gate = Arc::new(ListenerSecurity {
         mechanisms: vec![(SaslMechanism::Plain, None)],

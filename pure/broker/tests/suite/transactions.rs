@@ -34,10 +34,10 @@ fn batch(producer: (i64, i16), sequence: i32, count: i32) -> Bytes {
     builder.finish()
 }
 
-/// The first batches of a transaction come all at once. The second and the third must not overtake the first, for which the
-/// coordinator is asked.
+/// The first batches of a transaction are pipelined. Later ones must not overtake the first, which waits for
+/// verification.
 #[test]
-fn what_comes_while_the_coordinator_is_asked_keeps_its_order() {
+fn batches_keep_their_order_during_transaction_verification() {
     for shards in [1, 2, 3] {
         let mut world = Brokers::single(MemoryDisk::new(1), shards, &[("transaction.state.log.num.partitions", "1")]);
         let connection = world.connect(1);

@@ -23,7 +23,7 @@ fn start() -> Brokers {
 }
 
 #[test]
-fn what_may_be_done_to_a_topic_is_told_of_unknown_ones_too() {
+fn authorized_operations_are_returned_for_unknown_topics_too() {
     let mut world = start();
     let connection = world.connect(1);
     let named =
@@ -53,7 +53,7 @@ fn what_may_be_done_to_a_topic_is_told_of_unknown_ones_too() {
 }
 
 #[test]
-fn a_partition_that_is_asked_for_twice_has_no_offset() {
+fn list_offsets_rejects_a_duplicate_partition() {
     let mut world = start();
     let connection = world.connect(1);
     let partition = |partition_index, timestamp| list_offsets_request::ListOffsetsPartition {
@@ -71,7 +71,7 @@ fn a_partition_that_is_asked_for_twice_has_no_offset() {
 }
 
 #[test]
-fn a_topic_that_is_to_be_deleted_twice_stays() {
+fn delete_topics_rejects_a_duplicate_topic() {
     let mut world = start();
     let connection = world.connect(1);
     let topic = |name: Option<&str>, id: u8| delete_topics_request::DeleteTopicState {
@@ -93,7 +93,7 @@ fn a_topic_that_is_to_be_deleted_twice_stays() {
 }
 
 #[test]
-fn elections_and_quorums_that_are_not_there_are_refused_by_partition() {
+fn unknown_election_types_and_quorums_are_rejected_per_partition() {
     let mut world = start();
     let connection = world.connect(1);
     let partitions =
@@ -109,7 +109,7 @@ fn elections_and_quorums_that_are_not_there_are_refused_by_partition() {
 }
 
 #[test]
-fn one_transactional_batch_without_a_transaction_refuses_the_whole_request() {
+fn one_transactional_batch_without_a_transactional_id_fails_the_whole_request() {
     let mut world = start();
     let connection = world.connect(1);
     let data = |index, transactional| {
@@ -130,7 +130,7 @@ fn one_transactional_batch_without_a_transaction_refuses_the_whole_request() {
     };
     let refused = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     assert_eq!(ask(1, vec![data(0, false), data(1, true)]), [refused, refused]);
-    // An unknown partition is told before acks that are none.
+    // An unknown partition takes precedence over invalid acks.
     let codes = [ErrorCode::INVALID_REQUIRED_ACKS, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
     assert_eq!(ask(2, vec![data(0, false), data(9, false)]), codes);
 }

@@ -50,7 +50,7 @@ pub fn credentials(user: &str, password: &str, is_delegation_token: bool) -> Cre
     Credentials::Password { username, password, nonce, is_delegation_token }
 }
 
-/// The broker's last answer of a login.
+/// Authenticates, and returns the broker's last response.
 pub fn log_in(
     world: &mut Brokers,
     connection: ConnId,
@@ -61,7 +61,7 @@ pub fn log_in(
     let (mut exchange, mut message) = Exchange::begin(mechanism, with).expect("they go together");
     loop {
         world.send(connection, 2, &SaslAuthenticateRequest { auth_bytes: message.into(), ..Default::default() });
-        // A refusal takes its time.
+        // A failure is delayed.
         if world.is_waiting(connection) {
             world.sleep_ms(100);
         }
@@ -73,7 +73,7 @@ pub fn log_in(
     }
 }
 
-/// A broker that knows bob by SCRAM.
+/// A broker with the SCRAM user bob.
 fn world() -> (Brokers, ConnId) {
     let mut world = Brokers::single(MemoryDisk::new(1), 1, SETTINGS);
     let admin = world.connect(1);
@@ -92,7 +92,7 @@ fn world() -> (Brokers, ConnId) {
 }
 
 #[test]
-fn nobody_is_served_before_it_has_said_who_it_is() {
+fn no_request_is_served_before_authentication() {
     let (mut world, _) = world();
     let client = connect(&mut world, 2, gate(None));
     let versions: ApiVersionsResponse = world.ask(client, 0, &ApiVersionsRequest::default());
@@ -100,7 +100,7 @@ fn nobody_is_served_before_it_has_said_who_it_is() {
     let answer = log_in(&mut world, client, SCRAM, credentials("bob", "secret", false));
     assert_eq!((answer.error_code, answer.session_lifetime_ms), (ErrorCode::NONE, 0));
     assert!(world.ask(client, 1, &MetadataRequest::default()).topics.is_empty());
-    // It is inside already.
+    // It is already authenticated.
     assert_eq!(handshake(&mut world, client, "PLAIN").error_code, ErrorCode::ILLEGAL_SASL_STATE);
     let again = world.ask(client, 0, &SaslAuthenticateRequest::default());
     assert_eq!(again.error_code, ErrorCode::ILLEGAL_SASL_STATE);
@@ -116,7 +116,7 @@ fn nobody_is_served_before_it_has_said_who_it_is() {
 }
 
 #[test]
-fn who_is_refused_hears_it_late_and_has_to_go() {
+fn a_failed_authentication_is_delayed_and_closes_the_connection() {
     let (mut world, _) = world();
     let mut refused = Vec::new();
     for (number, (user, password)) in (2..).zip([("bob", "wrong"), ("nobody", "secret")]) {
@@ -143,7 +143,7 @@ fn who_is_refused_hears_it_late_and_has_to_go() {
 }
 
 #[test]
-fn after_handshake_0_messages_come_as_they_are() {
+fn sasl_tokens_are_raw_after_handshake_version_0() {
     let (mut world, _) = world();
     for (number, password, is_right) in [(2, "pencil", true), (3, "wrong", false)] {
         let client = connect(&mut world, number, gate(None));
@@ -166,12 +166,12 @@ fn after_handshake_0_messages_come_as_they_are() {
 }
 
 #[test]
-fn who_may_stay_for_a_while_logs_in_again() {
+fn a_session_with_a_lifetime_must_reauthenticate() {
     let (mut world, _) = world();
     let client = connect(&mut world, 2, gate(Some(10_000)));
     let first = log_in(&mut world, client, SCRAM, credentials("bob", "secret", false));
     assert_eq!(first.session_lifetime_ms, 10_000);
-    // Not more than once in a second.
+    // Re-authentication is allowed at most once a second.
     assert_eq!(handshake(&mut world, client, "SCRAM-SHA-256").error_code, ErrorCode::ILLEGAL_SASL_STATE);
     world.sleep_ms(9_000);
     let again = log_in(&mut world, client, SCRAM, credentials("bob", "secret", false));
@@ -185,7 +185,7 @@ fn who_may_stay_for_a_while_logs_in_again() {
 }
 
 #[test]
-fn a_delegation_token_lets_in_until_it_ends() {
+fn a_delegation_token_authenticates_until_it_expires() {
     let (mut world, admin) = world();
     let not_allowed = world.ask(admin, 3, &CreateDelegationTokenRequest::default());
     assert_eq!(not_allowed.error_code, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
@@ -222,7 +222,7 @@ fn a_delegation_token_lets_in_until_it_ends() {
 }
 
 #[test]
-fn users_are_described_and_forgotten() {
+fn scram_users_are_described_and_deleted() {
     let (mut world, admin) = world();
     let mut ask = |users: &[&str]| {
         let user = |name: &&str| UserName { name: Text::from(*name), ..Default::default() };
@@ -245,7 +245,7 @@ fn users_are_described_and_forgotten() {
 }
 
 #[test]
-fn an_audit_is_told_who_did_what() {
+fn the_audit_log_records_principals_and_their_actions() {
     let settings =
         [SETTINGS, &[("vltava.audit.log", "log"), ("vltava.audit.events", "changes,logins,access")]].concat();
     let mut world = Brokers::single(MemoryDisk::new(1), 1, &settings);
@@ -259,7 +259,7 @@ fn an_audit_is_told_who_did_what() {
         ..Default::default()
     };
     world.ask(right, 7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
-    // Each time that it is asked, this is no more than one event.
+    // Repeated access produces only one event.
     for _ in 0..3 {
         let mut builder = Builder::new(Template::default());
         builder.append(world.now.wall, None, Some(b"v"), &[]);

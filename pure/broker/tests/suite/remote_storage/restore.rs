@@ -127,7 +127,7 @@ fn a_read_only_restore_never_changes_the_bucket() {
 }
 
 #[test]
-fn the_plan_names_damaged_objects_and_passes_over_a_damaged_backup() {
+fn the_plan_names_damaged_objects_and_skips_a_damaged_backup() {
     let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
     create_topic(brokers.offload(7), "later", &[&[1]], &[]);
     let (data, backup) = (brokers.offload(0).objects(".log"), brokers.bucket.keys(".metadata").pop().unwrap());
