@@ -10,23 +10,23 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use types::{Instant, Now, Rng, ShardId};
 
-/// Answers leave in the order of the requests, whoever is done first.
+/// Sends responses in request order, whichever completes first.
 struct Echo {
     shards: u16,
     rng: Rng,
     waiting: BTreeMap<ConnId, VecDeque<(u64, Option<Bytes>)>>,
-    asked: u64,
+    request_count: u64,
     stopping: bool,
 }
 
 #[derive(Debug)]
-enum Errand {
+enum ShardMessage {
     There(ConnId, u64, Bytes),
     Back(ConnId, u64, Bytes),
 }
 
 impl Echo {
-    fn answer(&mut self, connection: ConnId, number: u64, bytes: Bytes, out: &mut Vec<OutputOf<Echo>>) {
+    fn respond(&mut self, connection: ConnId, number: u64, bytes: Bytes, out: &mut Vec<OutputOf<Echo>>) {
         let Some(queue) = self.waiting.get_mut(&connection) else { return };
         let slot = queue.iter_mut().find(|slot| slot.0 == number).expect("it is answered once");
         slot.1 = Some(bytes);
@@ -40,7 +40,7 @@ impl Echo {
 impl Node for Echo {
     type Job = (ConnId, Bytes);
     type Done = (ConnId, Bytes);
-    type Message = Errand;
+    type Message = ShardMessage;
     type Frame = Bytes;
 
     fn handle(&mut self, _now: Now, input: InputOf<Self>, out: &mut Vec<OutputOf<Self>>) {
@@ -54,23 +54,23 @@ impl Node for Echo {
                 self.waiting.remove(&connection).expect("it was open");
             }
             Input::Received { connection, frame } => {
-                let number = self.asked;
-                self.asked += 1;
+                let number = self.request_count;
+                self.request_count += 1;
                 self.waiting.get_mut(&connection).expect("it is open").push_back((number, None));
                 if self.rng.one_in(2) {
                     out.push(Output::Job { ticket: Ticket(number), job: (connection, frame) });
                 } else {
                     let to = ShardId(u16::try_from(self.rng.below(u64::from(self.shards))).expect("few"));
-                    out.push(Output::ToShard { to, message: Errand::There(connection, number, frame) });
+                    out.push(Output::ToShard { to, message: ShardMessage::There(connection, number, frame) });
                 }
             }
             Input::LinkOpened { .. } | Input::LinkReceived { .. } | Input::LinkClosed { .. } => {}
-            Input::JobDone { ticket, done } => self.answer(done.0, ticket.0, done.1, out),
+            Input::JobDone { ticket, done } => self.respond(done.0, ticket.0, done.1, out),
             Input::FromShard { from, message } => match message {
-                Errand::There(connection, number, frame) => {
-                    out.push(Output::ToShard { to: from, message: Errand::Back(connection, number, frame) });
+                ShardMessage::There(connection, number, frame) => {
+                    out.push(Output::ToShard { to: from, message: ShardMessage::Back(connection, number, frame) });
                 }
-                Errand::Back(connection, number, frame) => self.answer(connection, number, frame, out),
+                ShardMessage::Back(connection, number, frame) => self.respond(connection, number, frame, out),
             },
             Input::Stop => {
                 self.stopping = true;
@@ -105,7 +105,7 @@ impl Program for EchoProgram {
             shards: 3,
             rng: Rng::new(seed + number),
             waiting: BTreeMap::new(),
-            asked: 0,
+            request_count: 0,
             stopping: false,
         };
         Ok((0..3).map(shard).collect())
@@ -116,11 +116,11 @@ impl Program for EchoProgram {
 
 #[derive(Default)]
 struct Tally {
-    answered: BTreeSet<u64>,
+    responses: BTreeSet<u64>,
     broken: u64,
 }
 
-/// Sends numbered frames, several at a time, and starts again on a new connection where one breaks.
+/// Pipelines numbered frames, and reconnects when its connection breaks.
 struct Caller {
     link: LinkId,
     up: bool,
@@ -175,7 +175,7 @@ impl Actor for Caller {
                     assert_eq!(self.inbox.get_i32(), 8);
                     let number = self.inbox.get_u64();
                     assert_eq!(self.expected.pop_front(), Some(number), "answers come in order");
-                    assert!(self.tally.borrow_mut().answered.insert(number), "and once");
+                    assert!(self.tally.borrow_mut().responses.insert(number), "and once");
                 }
             }
         }
@@ -217,13 +217,13 @@ fn simulate(seed: u64) -> (u64, usize, u64) {
             world.boot(0);
         }
     }
-    let answered = tallies.iter().map(|tally| tally.borrow().answered.len()).sum();
+    let responses = tallies.iter().map(|tally| tally.borrow().responses.len()).sum();
     let broken = tallies.iter().map(|tally| tally.borrow().broken).sum();
-    (world.trace.hash(), answered, broken)
+    (world.trace.hash(), responses, broken)
 }
 
 #[test]
-fn the_same_seed_is_the_same_story() {
+fn same_seed_gives_same_run() {
     for seed in 0..20 {
         let first = simulate(seed);
         assert_eq!(first, simulate(seed), "seed {seed}");

@@ -60,15 +60,15 @@ impl Engine for Cluster {
     }
 }
 
-/// More links than any engine opens in one life.
+/// More links than any engine opens in its lifetime.
 const LINKS_MAX: u64 = 1_000_000;
 
-/// An engine, replaced by a new one where its process is to die.
+/// A client state machine, which is replaced to simulate a crash.
 pub struct Host<E> {
     pub engine: E,
-    /// Where the numbers of this engine's links begin: engines count from 0, the network once.
+    /// The offset of this engine's link ids: each engine counts from 0, but the network needs unique ids.
     base: u64,
-    /// What has come over each open link and was not taken yet.
+    /// The unconsumed bytes of each open link.
     open: BTreeMap<u64, BytesMut>,
 }
 
@@ -77,7 +77,7 @@ impl<E: Engine> Host<E> {
         Host::beside(engine, 0)
     }
 
-    /// As `new`, for an actor that has several: each with its own place.
+    /// Like `new`, for an actor with several engines: each needs a different `place`.
     pub fn beside(engine: E, place: u64) -> Host<E> {
         Host { engine, base: place << 40, open: BTreeMap::new() }
     }
@@ -124,7 +124,7 @@ impl<E: Engine> Host<E> {
         }
     }
 
-    /// The process that holds the engine dies, and another takes its place.
+    /// Simulates a crash: closes all links and continues with a new engine.
     pub fn replace(&mut self, engine: E, out: &mut Vec<ActorOutput>) {
         self.engine = engine;
         self.base += LINKS_MAX;

@@ -7,15 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use types::{Instant, Offset, Text};
 
-/// Shared by all actors of one world, which is one thread.
+/// Shared by all actors of a single-threaded world.
 pub type SharedLedger = Rc<RefCell<Ledger>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
-    /// Nobody has asked to commit it.
+    /// No commit was requested.
     Open,
-    /// Somebody has, and the answer is open or lost.
-    Asked,
+    /// A commit was requested, and its response is pending or lost.
+    CommitRequested,
     Committed,
     Aborted,
 }
@@ -25,16 +25,16 @@ struct Transaction {
     fate: Fate,
     records: Vec<u64>,
     producer: Text,
-    /// When it was begun.
+    /// The start time.
     at: Instant,
 }
 
 #[derive(Debug)]
 struct Written {
     transaction: usize,
-    /// The record that it is a copy of.
+    /// The record that this one copies.
     source: Option<u64>,
-    /// Where it was seen: in one place only.
+    /// Where it was read, which must be a single offset.
     place: Option<(Spot, Offset)>,
 }
 
@@ -42,29 +42,31 @@ struct Written {
 pub struct Ledger {
     transactions: Vec<Transaction>,
     records: BTreeMap<u64, Written>,
-    /// By transactional id, who was told that it is its own: when that was asked and when answered.
+    /// By transactional id and actor: when its successful InitProducerId began and completed.
     owners: BTreeMap<Text, BTreeMap<usize, (Instant, Instant)>>,
-    /// Nobody begins anything new but copies.
+    /// The workload has ended; only the copiers begin transactions.
     pub is_over: bool,
-    /// By partition: the last stable offset and the end, with the moment at which they were asked for.
+    /// By partition: the request time, the last stable offset and the high watermark.
     pub ends: BTreeMap<Spot, (Instant, Offset, Offset)>,
-    /// What is sent to both topics.
+    /// The partitions of both topics.
     pub spots: Vec<Spot>,
-    /// What a last reader has seen from the beginning, and how far it is.
+    /// The records that the final reader has seen, and its positions.
     pub last: (BTreeSet<u64>, BTreeMap<Spot, Offset>),
 }
 
 impl Ledger {
-    /// A producer was told that it may use a transactional id: all others before it may not.
-    pub fn owns(&mut self, id: &Text, actor: usize, asked_at: Instant, now: Instant) {
-        self.owners.entry(id.clone()).or_default().insert(actor, (asked_at, now));
+    /// Records that a producer has initialized a transactional id, which fences earlier ones.
+    pub fn owns(&mut self, id: &Text, actor: usize, requested_at: Instant, now: Instant) {
+        self.owners.entry(id.clone()).or_default().insert(actor, (requested_at, now));
     }
 
-    /// Whether another has asked for the id after this one had it, and got it.
+    /// Whether another producer initialized the id after this one.
     fn is_fenced(&self, id: &Text, actor: usize) -> bool {
         let Some(owners) = self.owners.get(id) else { return false };
         let since = owners.get(&actor).map(|(_, since)| *since);
-        owners.iter().any(|(other, (asked_at, _))| *other != actor && since.is_some_and(|since| *asked_at > since))
+        owners
+            .iter()
+            .any(|(other, (requested_at, _))| *other != actor && since.is_some_and(|since| *requested_at > since))
     }
 
     pub fn begin(&mut self, producer: &Text, now: Instant) -> usize {
@@ -77,7 +79,7 @@ impl Ledger {
         self.transactions.len() - 1
     }
 
-    /// A number for a record that is about to be sent.
+    /// Assigns a number to a record that is about to be sent.
     pub fn write(&mut self, transaction: usize, source: Option<u64>) -> u64 {
         let number = self.records.len() as u64 + 1;
         self.records.insert(number, Written { transaction, source, place: None });
@@ -85,21 +87,21 @@ impl Ledger {
         number
     }
 
-    /// Its producer asks to commit it. Who lost its transactional id to another since must not succeed.
+    /// Records a commit request. A fenced producer's commit must not succeed.
     pub fn ask(&mut self, transaction: usize, actor: usize) {
         let is_fenced = self.is_fenced(&self.transactions[transaction].producer, actor);
         let it = &mut self.transactions[transaction];
         if it.fate == Fate::Open && !is_fenced {
-            it.fate = Fate::Asked;
+            it.fate = Fate::CommitRequested;
         }
     }
 
-    /// Its producer was told how it ended.
+    /// Records the outcome that the producer received.
     pub fn end(&mut self, transaction: usize, is_committed: bool) {
         let it = &mut self.transactions[transaction];
-        // Of one in which nothing was written no broker hears.
+        // An empty transaction never reaches a broker.
         assert!(
-            !is_committed || it.fate == Fate::Asked || it.records.is_empty(),
+            !is_committed || it.fate == Fate::CommitRequested || it.records.is_empty(),
             "{} has committed transaction {transaction} of {}, though another has taken over",
             it.producer,
             it.at.0
@@ -109,24 +111,24 @@ impl Ledger {
         assert!(is_committed || seen.is_none(), "transaction {transaction} is aborted, and record {seen:?} was read");
     }
 
-    /// A reader of what is committed was handed a record.
-    pub fn read(&mut self, spot: &Spot, offset: Offset, number: u64) {
+    /// Checks a record that a `read_committed` consumer received.
+    pub fn read(&mut self, topic_partition: &Spot, offset: Offset, number: u64) {
         let written = self.records.get_mut(&number).unwrap_or_else(|| panic!("nobody has sent record {number}"));
         let it = &self.transactions[written.transaction];
         let (transaction, fate) = (written.transaction, it.fate);
         assert!(
-            matches!(fate, Fate::Asked | Fate::Committed),
+            matches!(fate, Fate::CommitRequested | Fate::Committed),
             "record {number} at {offset} of {}-{} was read, and its transaction {transaction} of {} is {fate:?}",
-            spot.0,
-            spot.1,
+            topic_partition.0,
+            topic_partition.1,
             it.producer
         );
-        let place = (spot.clone(), offset);
+        let place = (topic_partition.clone(), offset);
         let known = written.place.get_or_insert_with(|| place.clone());
         assert_eq!(*known, place, "record {number} is there twice");
     }
 
-    /// Whether the producer of a record was told that its transaction is committed.
+    /// Whether the commit of a record's transaction was acknowledged.
     pub fn is_committed(&self, number: u64) -> bool {
         self.transactions[self.records[&number].transaction].fate == Fate::Committed
     }
@@ -143,14 +145,15 @@ impl Ledger {
         self.records.values().filter(|written| written.place.is_some()).count()
     }
 
-    /// Partitions in which something is open still, by what was said since.
+    /// Partitions that no response requested after `since` shows to be without open transactions.
     pub fn unstable(&self, since: Instant) -> Vec<Spot> {
-        let is_stable =
-            |spot: &&Spot| self.ends.get(*spot).is_some_and(|(at, stable, end)| *at >= since && stable == end);
-        self.spots.iter().filter(|spot| !is_stable(spot)).cloned().collect()
+        let is_stable = |topic_partition: &&Spot| {
+            self.ends.get(*topic_partition).is_some_and(|(at, stable, end)| *at >= since && stable == end)
+        };
+        self.spots.iter().filter(|topic_partition| !is_stable(topic_partition)).cloned().collect()
     }
 
-    /// All was read once more from the beginning: is everything there?
+    /// Checks the final read: transactions are atomic, and each record has exactly one copy.
     pub fn check_end(&self) {
         let numbers = &self.last.0;
         for (at, it) in self.transactions.iter().enumerate() {
@@ -163,7 +166,7 @@ impl Ledger {
                 Fate::Open | Fate::Aborted => {
                     assert!(seen == 0, "{seen} of {all} records of {id}'s transaction {at} are there")
                 }
-                Fate::Asked => {
+                Fate::CommitRequested => {
                     assert!(seen == 0 || seen == all, "transaction {at} of {id} is there in part: {seen} of {all}")
                 }
             }
@@ -184,13 +187,13 @@ impl Ledger {
         panic!("record {uncopied} has no copy, of {copies:?}");
     }
 
-    /// Whether the last reader has come to every end, as that was since a moment.
+    /// Whether the final reader has reached all end offsets, as requested after `since`.
     pub fn is_read(&self, since: Instant) -> bool {
-        let is_read = |spot: &Spot| {
-            let (at, _, end) = self.ends.get(spot)?;
-            Some(*at >= since && self.last.1.get(spot)? >= end)
+        let is_read = |topic_partition: &Spot| {
+            let (at, _, end) = self.ends.get(topic_partition)?;
+            Some(*at >= since && self.last.1.get(topic_partition)? >= end)
         };
-        self.spots.iter().all(|spot| is_read(spot).unwrap_or(false))
+        self.spots.iter().all(|topic_partition| is_read(topic_partition).unwrap_or(false))
     }
 
     /// How many transactions there were, and how many of them were committed.

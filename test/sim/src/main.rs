@@ -1,4 +1,4 @@
-//! `vltava-sim`: replays a seed, or runs many. Those that failed once are run by this crate's tests.
+//! `vltava-sim`: replays a seed, or runs many. This crate's tests run the regression seeds.
 
 use sim_suite::{Failed, Kind, Outcome, attempt};
 use std::process::ExitCode;
@@ -7,39 +7,39 @@ use std::time::{Duration, Instant, SystemTime};
 const USAGE: &str = "usage: vltava-sim [--kind calm|kill|power|full|bad|cluster|exact|zookeeper|rights|kafka|sasl|groups|tiered] \
     (--seed N [--trace] | --seeds A..B | --seconds N [--from N])";
 
-enum What {
+enum Mode {
     One(u64),
     Range(u64, u64),
     Seconds(u64),
 }
 
 struct Arguments {
-    what: What,
+    mode: Mode,
     kind: Option<Kind>,
     trace: bool,
-    /// The first of the seeds that are tried for some time, in place of one that nobody has run.
+    /// The first seed of a timed run, instead of one derived from the clock.
     from: Option<u64>,
 }
 
 fn arguments() -> Option<Arguments> {
-    let (mut what, mut kind, mut trace, mut from) = (What::Seconds(10), None, false, None);
+    let (mut mode, mut kind, mut trace, mut from) = (Mode::Seconds(10), None, false, None);
     let mut words = std::env::args().skip(1);
     while let Some(word) = words.next() {
         match word.as_str() {
             "--trace" => trace = true,
-            "--seed" => what = What::One(words.next()?.parse().ok()?),
+            "--seed" => mode = Mode::One(words.next()?.parse().ok()?),
             "--from" => from = Some(words.next()?.parse().ok()?),
-            "--seconds" => what = What::Seconds(words.next()?.parse().ok()?),
+            "--seconds" => mode = Mode::Seconds(words.next()?.parse().ok()?),
             "--kind" => kind = Some(Kind::parse(&words.next()?)?),
             "--seeds" => {
                 let range = words.next()?;
                 let (first, end) = range.split_once("..")?;
-                what = What::Range(first.parse().ok()?, end.parse().ok()?);
+                mode = Mode::Range(first.parse().ok()?, end.parse().ok()?);
             }
             _ => return None,
         }
     }
-    Some(Arguments { what, kind, trace, from })
+    Some(Arguments { mode, kind, trace, from })
 }
 
 #[derive(Default)]
@@ -59,7 +59,7 @@ impl Tally {
         }
     }
 
-    /// Every 16th seed runs twice, to see that it comes to the same end.
+    /// Every 16th seed runs twice, to check determinism.
     fn run(&mut self, seed: u64, kind: Option<Kind>) {
         self.count(&attempt(seed, kind, seed.is_multiple_of(16), false));
     }
@@ -71,32 +71,32 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     let mut tally = Tally::default();
-    match arguments.what {
-        What::One(seed) => {
+    match arguments.mode {
+        Mode::One(seed) => {
             let result = attempt(seed, arguments.kind, !arguments.trace, arguments.trace);
             if let Ok(outcome) = &result {
                 println!("{outcome:?}");
             }
             tally.count(&result);
         }
-        What::Range(first, end) => (first..end).for_each(|seed| tally.run(seed, arguments.kind)),
-        What::Seconds(seconds) => {
-            let from = arguments.from.unwrap_or_else(unknown);
-            fresh(&mut tally, arguments.kind, from, Duration::from_secs(seconds));
+        Mode::Range(first, end) => (first..end).for_each(|seed| tally.run(seed, arguments.kind)),
+        Mode::Seconds(seconds) => {
+            let from = arguments.from.unwrap_or_else(seed_from_clock);
+            run_for(&mut tally, arguments.kind, from, Duration::from_secs(seconds));
         }
     }
     println!("{} passed, {} failed", tally.passed, tally.failed);
     if tally.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// A seed from which on nobody has run any.
-fn unknown() -> u64 {
+/// A seed derived from the clock, so that each run covers new ones.
+fn seed_from_clock() -> u64 {
     let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     since_1970.as_secs() * 1_000_000
 }
 
-/// Seeds from `first` on, for some time.
-fn fresh(tally: &mut Tally, kind: Option<Kind>, first: u64, time: Duration) {
+/// Runs consecutive seeds from `first` until `time` has passed.
+fn run_for(tally: &mut Tally, kind: Option<Kind>, first: u64, time: Duration) {
     let end = Instant::now() + time;
     for seed in first.. {
         if Instant::now() >= end {

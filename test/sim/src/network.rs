@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use std::collections::{BTreeMap, VecDeque};
 use types::{Instant, ShardId};
 
-/// One shard of one run of a process: an end of connections that does not outlive the run.
+/// A connection endpoint: one shard of one run of a process. It does not survive a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Door {
     pub process: usize,
@@ -15,14 +15,14 @@ pub struct Door {
     pub shard: ShardId,
 }
 
-/// Who opened a connection.
+/// The initiator of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Caller {
     Client(usize),
     Shard(Door),
 }
 
-/// A place on the network that can be cut off from another.
+/// A network location that can be partitioned from another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Place {
     Process(usize),
@@ -46,52 +46,52 @@ pub enum End {
     Called,
 }
 
-/// What the network brings to an end.
+/// What the network delivers to an endpoint.
 #[derive(Debug)]
 pub enum Arrival {
-    /// To the caller only: it stands.
+    /// To the caller only: the connection is established.
     Connected,
     Bytes(Bytes),
-    /// The connection is gone.
+    /// The connection is closed, with the reason.
     Gone(&'static str),
 }
 
 #[derive(Debug)]
 pub struct Connection {
     pub caller: Caller,
-    /// The caller's number for it.
+    /// The caller's id for the connection.
     pub link: LinkId,
     pub door: Door,
-    /// Whether each end still takes what arrives.
+    /// Whether each end is still open.
     pub caller_open: bool,
     pub called_open: bool,
-    /// The caller knows that it stands.
+    /// The caller has seen the connection established.
     pub stands: bool,
-    /// When the called end heard of it.
+    /// When the server accepted it.
     pub opened: Instant,
-    /// When the last of what is under way arrives, to the called end and back.
+    /// When the last data in flight arrives, at the server and at the caller.
     pub up: Instant,
     pub down: Instant,
-    /// What a cut keeps from arriving, to the called end and back.
+    /// What a network partition holds back, towards the server and towards the caller.
     pub held_up: VecDeque<Arrival>,
     pub held_down: VecDeque<Arrival>,
-    /// When the last response that waits for the socket gets its turn.
+    /// When the last queued response is written to the socket.
     pub write: Instant,
-    /// How many responses wait for the socket.
+    /// The number of queued responses.
     pub writes: usize,
-    /// The called end reads no further.
+    /// The server has paused reading.
     pub paused: bool,
     pub requests: Inbox,
     pub responses: Inbox,
     pub orphan: Option<Orphan>,
 }
 
-/// A connection whose one end went with its machine, of which the other does not know.
+/// A half-open connection: one end lost power, and the other has not noticed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Orphan {
-    /// The end that is left has sent something that nobody will answer for.
+    /// The surviving end has sent data that will never be acknowledged.
     pub has_sent: bool,
-    /// It will learn of it.
+    /// A reset is on its way.
     pub is_told: bool,
 }
 
@@ -111,7 +111,7 @@ impl Connection {
         }
     }
 
-    /// From where to where what comes to an end travels.
+    /// The source and destination of traffic to an end.
     #[must_use]
     pub fn way(&self, to: End) -> (Place, Place) {
         let (caller, called) = (self.caller.place(), Place::Process(self.door.process));
@@ -121,7 +121,7 @@ impl Connection {
         }
     }
 
-    /// What a cut keeps from an end.
+    /// What a network partition holds back from an end.
     pub fn held(&mut self, to: End) -> &mut VecDeque<Arrival> {
         match to {
             End::Caller => &mut self.held_down,
@@ -129,7 +129,7 @@ impl Connection {
         }
     }
 
-    /// The next whole request, unless the called end reads no further.
+    /// The next complete request, unless the server has paused or closed.
     pub fn next_request(&mut self) -> Option<Bytes> {
         if self.paused || !self.called_open { None } else { self.requests.frames.pop_front() }
     }
@@ -139,7 +139,7 @@ impl Connection {
     }
 }
 
-/// Frames put together from pieces.
+/// Reassembles frames from a byte stream.
 #[derive(Debug, Default)]
 pub struct Inbox {
     bytes: BytesMut,
@@ -147,7 +147,7 @@ pub struct Inbox {
 }
 
 impl Inbox {
-    /// Bytes have arrived: true where they fit the protocol's framing.
+    /// Appends received bytes. Returns false if a length prefix is invalid.
     pub fn arrived(&mut self, bytes: &[u8]) -> bool {
         self.bytes.extend_from_slice(bytes);
         while let Some(prefix) = self.bytes.first_chunk::<4>() {
@@ -162,22 +162,22 @@ impl Inbox {
     }
 }
 
-/// A dial that nobody answers, for now or for ever.
+/// A connection attempt without a response yet.
 #[derive(Debug)]
 pub struct Dial {
     pub process: usize,
     pub since: Instant,
     pub is_refused: bool,
-    /// What is to be sent once the connection stands.
+    /// Data to send once the connection is established.
     pub unsent: Vec<Bytes>,
 }
 
 #[derive(Debug, Default)]
 pub struct Network {
     pub connections: BTreeMap<ConnId, Connection>,
-    /// Dials under way that have not become connections.
+    /// Pending connection attempts.
     pub dials: BTreeMap<(Caller, LinkId), Dial>,
-    /// Since when nothing gets from the one place to the other.
+    /// The start time of each one-way network partition.
     pub cuts: BTreeMap<(Place, Place), Instant>,
     links: BTreeMap<(Caller, LinkId), ConnId>,
     opened: u64,
@@ -220,7 +220,7 @@ impl Network {
         self.connections.get_mut(&id)
     }
 
-    /// Forgets a connection that both ends have left.
+    /// Removes a connection that both ends have closed.
     pub fn forget_closed(&mut self, id: ConnId) {
         if let Some(connection) = self.connections.get(&id)
             && !connection.caller_open
@@ -237,7 +237,7 @@ impl Network {
         self.ids(|connection| connection.door.process == process)
     }
 
-    /// The connections that shards of a process opened and have not left.
+    /// The open connections that a process's shards initiated.
     #[must_use]
     pub fn from_process(&self, process: usize) -> Vec<ConnId> {
         self.ids(|connection| connection.caller_open && connection.caller.place() == Place::Process(process))
@@ -247,7 +247,7 @@ impl Network {
         self.connections.iter().filter(|(_, connection)| wanted(connection)).map(|(id, _)| *id).collect()
     }
 
-    /// Whether something on the way between two places is cut, in either direction: nothing can be opened then.
+    /// Whether two places are partitioned in either direction, which prevents new connections.
     #[must_use]
     pub fn is_parted(&self, one: Place, other: Place) -> bool {
         self.cuts.contains_key(&(one, other)) || self.cuts.contains_key(&(other, one))

@@ -8,53 +8,53 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
 use types::{FixedHasher, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, Text, TopicId};
 
-/// The number of a record that a workload made; none is made twice.
+/// The unique number of a produced record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Id(pub u64);
 
-/// What a topic's configuration lets happen to its records.
+/// How a topic's configuration may remove records.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Nature {
     /// Only the last record of a key must stay.
     pub compacted: bool,
-    /// Old records may go: retention, or DeleteRecords.
+    /// Retention or DeleteRecords may remove old records.
     pub trimmed: bool,
-    /// The topic comes and goes under its name: nothing is promised of what was in it.
+    /// The topic is deleted and recreated, so its records are not checked.
     pub fleeting: bool,
 }
 
-/// What this world promises.
+/// The guarantees that hold in this scenario.
 #[derive(Clone, Copy, Debug)]
 pub struct Promise {
-    /// What is acknowledged with acks=1 stays too: a crash loses no more than the process.
+    /// Records acknowledged with `acks=1` survive too, because a crash loses only the process.
     pub leader_acks_last: bool,
-    /// Fetches never tell a high watermark that is lower than before. A new leader does not know at once how far all is
-    /// committed (KIP-207), and its fetches tell what it knows; only ListOffsets waits until it knows all.
+    /// The high watermark in Fetch responses never decreases. A new leader may report a stale one (KIP-207); only
+    /// ListOffsets waits until it has caught up.
     pub high_watermark_lasts: bool,
-    /// A producer's repetition is known when its records are deleted, too. A replica that begins where its leader's log
-    /// starts knows of the producers of what is left only, and may lead.
+    /// Duplicates are detected even after a producer's records are deleted. A replica that starts at its leader's log
+    /// start offset knows only the producers of the remaining records, and may become leader.
     pub producers_last: bool,
 }
 
 #[derive(Debug, Default)]
-struct Facts {
+struct PartitionState {
     values: BTreeMap<Offset, Id>,
     /// The first and the last offset at which each record was seen.
     offsets: BTreeMap<Id, (Offset, Offset)>,
     acknowledged: BTreeMap<Offset, Id>,
-    /// How far the partition was seen committed, and from when on that was known.
+    /// Each increase of the high watermark, and when it was observed.
     high_watermarks: Vec<(Instant, Offset)>,
     keys: BTreeMap<Id, Option<Vec<u8>>>,
-    /// Where records lay that are stored again.
+    /// The earlier offsets of duplicated records.
     repeated: BTreeMap<Offset, Id>,
-    /// Where DeleteRecords let it begin. A replica that begins there has forgotten what producers had sent before, also
-    /// where a power loss lets another begin earlier again.
+    /// The highest log start offset from DeleteRecords. A replica that starts there has lost the earlier producer
+    /// state, even if a power loss lowers another replica's log start offset again.
     deleted: Offset,
 }
 
-impl Facts {
-    /// Whether a record may have been stored at `from` or later. Where it may be stored more than once, its sender must
-    /// have been told an offset: before, each attempt may have left a copy that nobody saw.
+impl PartitionState {
+    /// Whether a record may be stored at `from` or later. Without idempotence only an acknowledgement rules that out:
+    /// until then, each attempt may have left an unobserved copy.
     fn may_be_at(&self, id: Id, sent: &Sent, from: Offset) -> bool {
         let is_settled = sent.once || self.acknowledged.values().any(|settled| *settled == id);
         self.offsets.get(&id).is_none_or(|(_, last)| *last >= from || !is_settled)
@@ -62,70 +62,70 @@ impl Facts {
 }
 
 #[derive(Debug, Default)]
-struct GroupFacts {
+struct GroupState {
     owners: BTreeMap<(i32, Spot), usize>,
-    /// By partition: the highest offset whose commit was acknowledged, and when that was known.
+    /// By partition: each increase of the acknowledged committed offset, and when it was observed.
     committed: BTreeMap<Spot, Vec<(Instant, Offset)>>,
-    /// Commits without an answer may still be carried out, late.
+    /// Commits without a response, which may still be applied.
     in_doubt: BTreeMap<Spot, BTreeSet<Offset>>,
 }
 
-/// A record that was handed to a producer.
+/// A record that was passed to a producer.
 #[derive(Clone, Debug)]
 pub struct Sent {
     pub topic: Text,
     pub key: Option<Vec<u8>>,
     pub is_tombstone: bool,
-    /// The producer is idempotent: the record may be stored once only.
+    /// The producer is idempotent, so the record must be stored at most once.
     pub once: bool,
 }
 
-/// The records of one partition: which it is, and its key.
+/// The id and key of each record of one partition.
 type Remains = BTreeMap<Offset, (Id, Option<Vec<u8>>)>;
 
 #[derive(Debug)]
 pub struct Oracle {
     pub promise: Promise,
     pub natures: BTreeMap<Text, Nature>,
-    /// By topic, how many partitions it has at least.
+    /// The minimum partition count of each topic.
     pub partitions: BTreeMap<Text, i32>,
     sent: BTreeMap<Id, Sent>,
-    facts: BTreeMap<Spot, Facts>,
-    groups: BTreeMap<Text, GroupFacts>,
-    /// Faults are over, and the workloads make nothing new.
+    facts: BTreeMap<Spot, PartitionState>,
+    groups: BTreeMap<Text, GroupState>,
+    /// The faults have ended, and the workloads start nothing new.
     pub is_healing: bool,
-    /// Records whose fate is still open, by producer.
+    /// The number of records without a delivery result, by producer.
     pub open: BTreeMap<usize, usize>,
-    /// Where each partition begins and ends, as a broker says at the end.
+    /// The final start and end offsets of each partition.
     pub ends: BTreeMap<Spot, (Offset, Offset)>,
-    /// Everything was read once more from the beginning.
+    /// The final read from the beginning is complete.
     pub is_audited: bool,
-    /// What is there at the end, as a consumer from the beginning sees it.
+    /// The records that the final read returned.
     pub last: BTreeMap<Spot, Remains>,
-    /// By group and member, where it reads.
+    /// The positions of each group member.
     pub group_positions: BTreeMap<(Text, usize), BTreeMap<Spot, Offset>>,
     /// What each group reads.
     pub group_topics: BTreeMap<Text, Reading>,
     pub figures: Figures,
-    /// Who led each partition in each epoch, and who the quorum.
+    /// The leader of each partition in each epoch. The next field has the quorum's.
     leaders: BTreeMap<(TopicId, PartitionIndex, LeaderEpoch), NodeId>,
-    presidents: BTreeMap<LeaderEpoch, NodeId>,
-    /// What each broker said last about a subject: when it was asked, and what is not well by it.
+    quorum_leaders: BTreeMap<LeaderEpoch, NodeId>,
+    /// Each broker's last report on a subject: the request time and the problems found.
     pub views: BTreeMap<(NodeId, &'static str), (Instant, Vec<String>)>,
-    /// What each broker is to tell about.
+    /// The subjects on which each broker must report.
     pub subjects: Vec<&'static str>,
     pub excused: Option<Excused>,
-    /// By partition: its leader, and in which epoch, by all that was said.
+    /// The latest known leader epoch and leader of each partition.
     pub led_by: BTreeMap<Spot, (LeaderEpoch, NodeId)>,
-    /// By partition: when the newest record was sent that a probe knows to be stored.
+    /// By partition: the send time of the newest acknowledged probe record.
     pub taken: BTreeMap<Spot, Instant>,
-    /// Probes go on.
+    /// The probes keep sending.
     pub is_probing: bool,
-    /// How often a broker was seen to go by the rules, users and quotas that were acknowledged.
+    /// How often a broker was seen to apply an acknowledged ACL, user or quota.
     pub rights_seen: usize,
 }
 
-/// A broker whose log directory has failed: only what it has elsewhere must it serve.
+/// A broker with a failed log directory. It must serve only the replicas in its other directories.
 #[derive(Debug)]
 pub struct Excused {
     pub node: NodeId,
@@ -136,19 +136,19 @@ pub struct Excused {
 impl Excused {
     /// Whether this replica need not be in sync.
     #[must_use]
-    pub fn covers(&self, replica: i32, spot: &Spot) -> bool {
-        self.node.0 == replica && !self.served.contains(spot)
+    pub fn covers(&self, replica: i32, topic_partition: &Spot) -> bool {
+        self.node.0 == replica && !self.served.contains(topic_partition)
     }
 }
 
-/// What a group reads: every partition of all stable topics. With static members only what is assigned: a static
-/// leader that was away while a topic came or grew does not learn of it before the next rebalance; so it is with Kafka.
+/// A group reads every partition of all permanent topics. With static members it reads only the assigned ones: as in
+/// Kafka, a static leader that was away while a topic was created or grew learns of it only at the next rebalance.
 #[derive(Clone, Copy, Debug)]
 pub struct Reading {
     pub has_statics: bool,
 }
 
-/// How much happened, to see that a simulation does something.
+/// Activity counters, which show that a simulation makes progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Figures {
     pub sent: u64,
@@ -186,7 +186,7 @@ impl Oracle {
             group_topics: BTreeMap::new(),
             figures: Figures::default(),
             leaders: BTreeMap::new(),
-            presidents: BTreeMap::new(),
+            quorum_leaders: BTreeMap::new(),
             views: BTreeMap::new(),
             subjects: vec!["metadata", "groups"],
             excused: None,
@@ -199,14 +199,14 @@ impl Oracle {
     /// A restored cluster has a new quorum, whose epochs may repeat those of its source.
     pub fn forget_cluster(&mut self) {
         self.views.clear();
-        self.presidents.clear();
+        self.quorum_leaders.clear();
     }
 
-    /// A broker says who leads a partition.
-    pub fn led(&mut self, topic: TopicId, spot: &Spot, epoch: LeaderEpoch, leader: NodeId) {
-        let known = *self.leaders.entry((topic, spot.1, epoch)).or_insert(leader);
-        assert_eq!(known, leader, "{topic}-{} has two leaders in epoch {epoch}", spot.1);
-        let latest = self.led_by.entry(spot.clone()).or_insert((epoch, leader));
+    /// Records a partition's leader, which must be unique in its epoch.
+    pub fn led(&mut self, topic: TopicId, topic_partition: &Spot, epoch: LeaderEpoch, leader: NodeId) {
+        let known = *self.leaders.entry((topic, topic_partition.1, epoch)).or_insert(leader);
+        assert_eq!(known, leader, "{topic}-{} has two leaders in epoch {epoch}", topic_partition.1);
+        let latest = self.led_by.entry(topic_partition.clone()).or_insert((epoch, leader));
         *latest = (epoch, leader).max(*latest);
     }
 
@@ -216,19 +216,19 @@ impl Oracle {
         self.leaders.get(&(topic, partition, epoch)).copied()
     }
 
-    /// A broker says who leads the quorum.
+    /// Records the quorum's leader, which must be unique in its epoch.
     pub fn presided(&mut self, epoch: LeaderEpoch, leader: NodeId) {
-        let known = *self.presidents.entry(epoch).or_insert(leader);
+        let known = *self.quorum_leaders.entry(epoch).or_insert(leader);
         assert_eq!(known, leader, "the quorum has two leaders in epoch {epoch}");
     }
 
-    /// What is not well by what the brokers said since.
+    /// The problems in the brokers' reports requested after `since`. A missing report is a problem too.
     #[must_use]
     pub fn ailments(&self, nodes: &[NodeId], since: Instant) -> Vec<String> {
         let mut ailments = Vec::new();
         for node in nodes {
             for subject in &self.subjects {
-                match self.views.get(&(*node, *subject)).filter(|(asked_at, _)| *asked_at >= since) {
+                match self.views.get(&(*node, *subject)).filter(|(requested_at, _)| *requested_at >= since) {
                     Some((_, problems)) => {
                         ailments.extend(problems.iter().map(|problem| format!("by {node}: {problem}")))
                     }
@@ -239,13 +239,13 @@ impl Oracle {
         ailments
     }
 
-    /// One replica's records of one partition, at the end: what is committed is the same everywhere.
-    pub fn holds(&mut self, replica: NodeId, spot: &Spot, records: &BTreeMap<Offset, Id>) {
-        let nature = self.nature(&spot.0);
-        let (topic, partition) = (&spot.0, spot.1);
-        let Some((start, end)) = self.ends.get(spot).copied().filter(|_| !nature.fleeting) else { return };
+    /// Checks that a replica ends up with the committed records of a partition.
+    pub fn holds(&mut self, replica: NodeId, topic_partition: &Spot, records: &BTreeMap<Offset, Id>) {
+        let nature = self.nature(&topic_partition.0);
+        let (topic, partition) = (&topic_partition.0, topic_partition.1);
+        let Some((start, end)) = self.ends.get(topic_partition).copied().filter(|_| !nature.fleeting) else { return };
         for (offset, id) in records.range(..end) {
-            self.saw(spot, *offset, *id);
+            self.saw(topic_partition, *offset, *id);
         }
         if nature.compacted {
             return;
@@ -263,7 +263,7 @@ impl Oracle {
         self.natures.get(topic).copied().unwrap_or(Nature { fleeting: true, ..Nature::default() })
     }
 
-    /// A number for a record that is about to be sent.
+    /// Assigns an id to a record that is about to be sent.
     pub fn send(&mut self, sent: Sent) -> Id {
         let id = Id(self.sent.len() as u64 + 1);
         self.sent.insert(id, sent);
@@ -271,15 +271,25 @@ impl Oracle {
         id
     }
 
-    /// An offset was seen with a value: it has this one for ever.
-    fn saw(&mut self, spot: &Spot, offset: Offset, id: Id) {
+    /// Records the value at an offset, which must never change.
+    fn saw(&mut self, topic_partition: &Spot, offset: Offset, id: Id) {
         let sent = self.sent.get(&id);
-        let sent = sent.unwrap_or_else(|| panic!("{}-{} has a record at {offset} that nobody sent", spot.0, spot.1));
-        assert_eq!(sent.topic, spot.0, "the record at {offset} of {}-{} was sent elsewhere", spot.0, spot.1);
-        let may_repeat = self.nature(&spot.0).trimmed && !self.promise.producers_last;
-        let facts = self.facts.entry(spot.clone()).or_default();
+        let sent = sent.unwrap_or_else(|| {
+            panic!("{}-{} has a record at {offset} that nobody sent", topic_partition.0, topic_partition.1)
+        });
+        assert_eq!(
+            sent.topic, topic_partition.0,
+            "the record at {offset} of {}-{} was sent elsewhere",
+            topic_partition.0, topic_partition.1
+        );
+        let may_repeat = self.nature(&topic_partition.0).trimmed && !self.promise.producers_last;
+        let facts = self.facts.entry(topic_partition.clone()).or_default();
         let known = *facts.values.entry(offset).or_insert(id);
-        assert_eq!(known, id, "{}-{} had {known:?} at {offset} and now has {id:?}", spot.0, spot.1);
+        assert_eq!(
+            known, id,
+            "{}-{} had {known:?} at {offset} and now has {id:?}",
+            topic_partition.0, topic_partition.1
+        );
         let (first, last) = facts.offsets.entry(id).or_insert((offset, offset));
         *last = offset.max(*last);
         let (first, once) = (*first, sent.once);
@@ -289,28 +299,28 @@ impl Oracle {
         assert!(
             first == offset || !once || may_repeat,
             "{}-{} has {id:?} at {first} and again at {offset}",
-            spot.0,
-            spot.1
+            topic_partition.0,
+            topic_partition.1
         );
         facts.keys.entry(id).or_insert_with(|| sent.key.clone());
     }
 
-    /// A producer was told that a record is stored.
-    pub fn acknowledged(&mut self, spot: &Spot, offset: Option<Offset>, id: Id, by_all: bool) {
+    /// Records a producer's acknowledgement.
+    pub fn acknowledged(&mut self, topic_partition: &Spot, offset: Option<Offset>, id: Id, by_all: bool) {
         self.figures.acknowledged += 1;
         let Some(offset) = offset else { return };
-        if self.nature(&spot.0).fleeting || !by_all && !self.promise.leader_acks_last {
+        if self.nature(&topic_partition.0).fleeting || !by_all && !self.promise.leader_acks_last {
             return;
         }
-        self.saw(spot, offset, id);
-        self.facts.entry(spot.clone()).or_default().acknowledged.insert(offset, id);
+        self.saw(topic_partition, offset, id);
+        self.facts.entry(topic_partition.clone()).or_default().acknowledged.insert(offset, id);
     }
 
-    /// A consumer that had read to `from`, where that is known, read on.
+    /// Checks the result of a poll. `from` is the consumer's previous position, if known.
     pub fn consumed(&mut self, now: Instant, from: Option<Offset>, consumed: &Consumed) {
         let nature = self.nature(&consumed.spot.0);
         let first = consumed.records.first().map_or(consumed.position, |record| record.offset);
-        // Where old records go, a consumer may be sent to what is there now; after a crash some may be there again.
+        // If old records are deleted, a consumer may be reset to the log start offset, which a crash may lower again.
         let from = from.filter(|from| !nature.trimmed && *from >= consumed.log_start_offset).unwrap_or(first);
         self.figures.consumed += consumed.records.len() as u64;
         if nature.fleeting {
@@ -334,95 +344,113 @@ impl Oracle {
         self.saw_high_watermark(now, &consumed.spot, consumed.high_watermark, consumed.asked_at, lasts);
     }
 
-    fn saw_high_watermark(&mut self, now: Instant, spot: &Spot, seen: Offset, asked_at: Instant, is_known: bool) {
-        let history = &mut self.facts.entry(spot.clone()).or_default().high_watermarks;
-        let known = history.iter().rev().find(|(at, _)| *at < asked_at).map_or(Offset::ZERO, |(_, offset)| *offset);
-        assert!(seen >= known || !is_known, "{}-{}: the high watermark was {known} and is {seen}", spot.0, spot.1);
+    fn saw_high_watermark(
+        &mut self,
+        now: Instant,
+        topic_partition: &Spot,
+        seen: Offset,
+        requested_at: Instant,
+        is_known: bool,
+    ) {
+        let history = &mut self.facts.entry(topic_partition.clone()).or_default().high_watermarks;
+        let known = history.iter().rev().find(|(at, _)| *at < requested_at).map_or(Offset::ZERO, |(_, offset)| *offset);
+        assert!(
+            seen >= known || !is_known,
+            "{}-{}: the high watermark was {known} and is {seen}",
+            topic_partition.0,
+            topic_partition.1
+        );
         if history.last().is_none_or(|(_, last)| *last < seen) {
             history.push((now, seen));
         }
     }
 
-    /// A broker says where a partition ends, after all producers had their answers.
-    pub fn ended(&mut self, now: Instant, spot: &Spot, end: Offset, asked_at: Instant) {
-        if self.nature(&spot.0).fleeting {
+    /// Checks an end offset that was requested after all producers had finished.
+    pub fn ended(&mut self, now: Instant, topic_partition: &Spot, end: Offset, requested_at: Instant) {
+        if self.nature(&topic_partition.0).fleeting {
             return;
         }
-        let facts = self.facts.entry(spot.clone()).or_default();
+        let facts = self.facts.entry(topic_partition.clone()).or_default();
         let known = facts.acknowledged.keys().next_back().map_or(Offset::ZERO, |newest| newest.next());
-        assert!(end >= known, "{}-{} was acknowledged up to {known} and is said to end at {end}", spot.0, spot.1);
-        self.saw_high_watermark(now, spot, end, asked_at, true);
+        assert!(
+            end >= known,
+            "{}-{} was acknowledged up to {known} and is said to end at {end}",
+            topic_partition.0,
+            topic_partition.1
+        );
+        self.saw_high_watermark(now, topic_partition, end, requested_at, true);
     }
 
-    /// A member of a group was told what is its.
+    /// Records a member's assignment. A partition has one owner in each generation.
     pub fn assigned(&mut self, group: &Text, member: usize, generation: i32, all: &[Spot]) {
         self.figures.assigned += 1;
         let facts = self.groups.entry(group.clone()).or_default();
-        for spot in all {
-            let owner = *facts.owners.entry((generation, spot.clone())).or_insert(member);
-            let (topic, partition) = (&spot.0, spot.1);
+        for topic_partition in all {
+            let owner = *facts.owners.entry((generation, topic_partition.clone())).or_insert(member);
+            let (topic, partition) = (&topic_partition.0, topic_partition.1);
             assert_eq!(owner, member, "{topic}-{partition} has two owners in generation {generation} of {group}");
         }
     }
 
-    /// A group's commit was answered, or never will be.
+    /// Records the outcome of an offset commit.
     pub fn committed(&mut self, now: Instant, group: &Text, offsets: &BTreeMap<Spot, Offset>, fate: Fate) {
         let facts = self.groups.entry(group.clone()).or_default();
-        for (spot, offset) in offsets {
+        for (topic_partition, offset) in offsets {
             match fate {
                 Fate::Done => {
                     self.figures.committed += 1;
-                    let history = facts.committed.entry(spot.clone()).or_default();
+                    let history = facts.committed.entry(topic_partition.clone()).or_default();
                     if history.last().is_none_or(|(_, last)| *last < *offset) {
                         history.push((now, *offset));
                     }
                 }
                 Fate::Open => {
-                    facts.in_doubt.entry(spot.clone()).or_default().insert(*offset);
+                    facts.in_doubt.entry(topic_partition.clone()).or_default().insert(*offset);
                 }
             }
         }
     }
 
-    /// A member was told where its group is in a partition.
-    pub fn found(&mut self, group: &Text, spot: &Spot, committed: Option<Offset>, asked_at: Instant) {
-        // Where old records go, a member may be sent back, and commit that.
-        if self.nature(&spot.0).fleeting || self.nature(&spot.0).trimmed {
+    /// Checks the committed offset that a member fetched.
+    pub fn found(&mut self, group: &Text, topic_partition: &Spot, committed: Option<Offset>, requested_at: Instant) {
+        // If old records are deleted, a member may be reset to an earlier offset and commit it.
+        if self.nature(&topic_partition.0).fleeting || self.nature(&topic_partition.0).trimmed {
             return;
         }
         let facts = self.groups.entry(group.clone()).or_default();
-        let history = facts.committed.get(spot).map_or(&[][..], Vec::as_slice);
-        let known = history.iter().rev().find(|(at, _)| *at < asked_at).map(|(_, offset)| *offset);
-        let is_late = committed.is_some_and(|at| facts.in_doubt.get(spot).is_some_and(|open| open.contains(&at)));
-        let (topic, partition) = (&spot.0, spot.1);
+        let history = facts.committed.get(topic_partition).map_or(&[][..], Vec::as_slice);
+        let known = history.iter().rev().find(|(at, _)| *at < requested_at).map(|(_, offset)| *offset);
+        let is_late =
+            committed.is_some_and(|at| facts.in_doubt.get(topic_partition).is_some_and(|open| open.contains(&at)));
+        let (topic, partition) = (&topic_partition.0, topic_partition.1);
         assert!(
             committed >= known || is_late,
             "{group} had committed {known:?} of {topic}-{partition} and finds {committed:?}"
         );
     }
 
-    /// DeleteRecords said that a partition begins at `low`.
-    pub fn deleted(&mut self, spot: Spot, low: Offset) {
-        let facts = self.facts.entry(spot).or_default();
+    /// Records the log start offset that DeleteRecords returned.
+    pub fn deleted(&mut self, topic_partition: Spot, low: Offset) {
+        let facts = self.facts.entry(topic_partition).or_default();
         facts.deleted = facts.deleted.max(low);
     }
 
-    /// A consumer from the beginning read a record at the end of all.
-    pub fn remains(&mut self, spot: &Spot, record: &ConsumedRecord) {
+    /// Adds a record of the final read.
+    pub fn remains(&mut self, topic_partition: &Spot, record: &ConsumedRecord) {
         let key = record.key.as_ref().map(|key| key.to_vec());
-        self.last.entry(spot.clone()).or_default().insert(record.offset, (id_of(record), key));
+        self.last.entry(topic_partition.clone()).or_default().insert(record.offset, (id_of(record), key));
     }
 
-    /// Everything is read: is everything there?
+    /// Checks that the final read returned every record that must remain.
     pub fn check_end(&self) {
-        for (spot, facts) in &self.facts {
-            let nature = self.nature(&spot.0);
+        for (topic_partition, facts) in &self.facts {
+            let nature = self.nature(&topic_partition.0);
             if nature.fleeting {
                 continue;
             }
-            let (topic, partition) = (&spot.0, spot.1);
-            let Some((start, end)) = self.ends.get(spot).copied() else {
-                // One that came by a late request is not read any more; none of the workloads has sent to it.
+            let (topic, partition) = (&topic_partition.0, topic_partition.1);
+            let Some((start, end)) = self.ends.get(topic_partition).copied() else {
+                // A partition created by a late request is not audited, and no workload has produced to it.
                 assert!(facts.values.is_empty(), "{topic}-{partition} is gone");
                 continue;
             };
@@ -430,12 +458,12 @@ impl Oracle {
             let repeated = facts.repeated.range(start.max(facts.deleted)..).next();
             assert!(repeated.is_none(), "{topic}-{partition} from {start} on has {repeated:?} and again later");
             let empty = BTreeMap::new();
-            let last = self.last.get(spot).unwrap_or(&empty);
+            let last = self.last.get(topic_partition).unwrap_or(&empty);
             if nature.compacted {
-                self.check_keys(spot, facts, last, start);
+                self.check_keys(topic_partition, facts, last, start);
                 continue;
             }
-            // Old records may go while all is read; records without an answer may become committed meanwhile.
+            // During the final read, old records may be deleted and unacknowledged ones may be committed.
             let start = if nature.trimmed { last.keys().next().map_or(end, |first| start.max(*first)) } else { start };
             let end = last.keys().next_back().map_or(end, |newest| end.max(newest.next()));
             let count = i64::try_from(last.range(start..).count()).expect("few");
@@ -447,28 +475,29 @@ impl Oracle {
         }
     }
 
-    /// Of each key the last acknowledged record is there, or a later one of the same key, or a tombstone has taken all.
-    fn check_keys(&self, spot: &Spot, facts: &Facts, last: &Remains, start: Offset) {
+    /// For each key, the last acknowledged record or a later one must remain, unless a tombstone has removed them.
+    fn check_keys(&self, topic_partition: &Spot, facts: &PartitionState, last: &Remains, start: Offset) {
         let mut newest: BTreeMap<&Option<Vec<u8>>, Offset> = BTreeMap::new();
         for (offset, id) in facts.acknowledged.range(start..) {
             newest.insert(&facts.keys[id], *offset);
         }
         for (key, offset) in newest {
             let is_there = last.range(offset..).any(|(_, (_, there))| there == key);
-            let is_elsewhere =
-                |id: &Id| self.facts.iter().any(|(other, facts)| other != spot && facts.offsets.contains_key(id));
-            let may_bury = |(id, sent): (&Id, &Sent)| {
+            let is_elsewhere = |id: &Id| {
+                self.facts.iter().any(|(other, facts)| other != topic_partition && facts.offsets.contains_key(id))
+            };
+            let may_delete_key = |(id, sent): (&Id, &Sent)| {
                 sent.is_tombstone
-                    && sent.topic == spot.0
+                    && sent.topic == topic_partition.0
                     && sent.key == *key
                     && facts.may_be_at(*id, sent, offset)
                     && !is_elsewhere(id)
             };
             assert!(
-                is_there || self.sent.iter().any(may_bury),
+                is_there || self.sent.iter().any(may_delete_key),
                 "{}-{} lost the last record of a key, acknowledged at {offset}",
-                spot.0,
-                spot.1
+                topic_partition.0,
+                topic_partition.1
             );
         }
     }
@@ -480,25 +509,28 @@ impl Oracle {
         for (group, reading) in &self.group_topics {
             let owners = self.groups.get(group).map(|facts| &facts.owners);
             let last = owners.and_then(|owners| owners.keys().map(|(generation, _)| *generation).max()).unwrap_or(-1);
-            let is_assigned = |spot: &Spot| owners.is_some_and(|owners| owners.contains_key(&(last, spot.clone())));
-            let is_read = |spot: &Spot| !reading.has_statics || is_assigned(spot);
-            for (spot, (_, end)) in self.ends.iter().filter(|(spot, _)| is_read(spot)) {
+            let is_assigned = |topic_partition: &Spot| {
+                owners.is_some_and(|owners| owners.contains_key(&(last, topic_partition.clone())))
+            };
+            let is_read = |topic_partition: &Spot| !reading.has_statics || is_assigned(topic_partition);
+            for (topic_partition, (_, end)) in self.ends.iter().filter(|(topic_partition, _)| is_read(topic_partition))
+            {
                 let members = self.group_positions.iter().filter(|((of, _), _)| of == group);
-                let furthest = members.filter_map(|(_, positions)| positions.get(spot)).max();
+                let furthest = members.filter_map(|(_, positions)| positions.get(topic_partition)).max();
                 if furthest.is_none_or(|at| at < end) {
-                    unread.push((group.clone(), spot.clone()));
+                    unread.push((group.clone(), topic_partition.clone()));
                 }
             }
         }
         unread
     }
 
-    /// All that is known, as one number.
+    /// A hash of the observed records and the counters.
     #[must_use]
     pub fn hash(&self) -> u64 {
         let mut hasher = FixedHasher::default();
-        for (spot, facts) in &self.facts {
-            hasher.write(spot.0.as_bytes());
+        for (topic_partition, facts) in &self.facts {
+            hasher.write(topic_partition.0.as_bytes());
             for (offset, id) in &facts.values {
                 hasher.write_u64(offset.0.cast_unsigned());
                 hasher.write_u64(id.0);
@@ -509,11 +541,11 @@ impl Oracle {
     }
 }
 
-/// What became of a commit.
+/// The outcome of an offset commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     Done,
-    /// No answer: it may be carried out, now or later.
+    /// No response: it may be applied at any time.
     Open,
 }
 

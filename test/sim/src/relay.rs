@@ -12,19 +12,19 @@ use std::rc::Rc;
 use types::{Instant, Now, Rng};
 
 const PROCESSES: usize = 3;
-/// What a client's request begins with is a process; a request of another process begins with this.
+/// The first byte of a request from another process. A client's request starts with the target process instead.
 const FROM_PEER: u8 = 0xff;
 
-/// What everybody in one world writes down.
+/// Counters shared by all processes and clients of a world.
 #[derive(Default)]
 struct Tally {
-    /// Answers by the process that was asked and the one that it asked.
+    /// Successful responses, by relay and target.
     answered: BTreeMap<(usize, usize), u64>,
     failed: u64,
     broken: u64,
-    /// Requests that got from one process to another.
-    heard: BTreeMap<(usize, usize), u64>,
-    /// Ends of links: when, at which process, why.
+    /// Requests received, by sender and receiver.
+    received: BTreeMap<(usize, usize), u64>,
+    /// Closed links: the time, the process and the reason.
     ends: Vec<(Instant, usize, &'static str)>,
 }
 
@@ -33,27 +33,27 @@ type Shared = Rc<RefCell<Tally>>;
 #[derive(Default)]
 struct Link {
     target: usize,
-    stands: bool,
-    /// The calls that wait for an answer, with the time of the first attempt.
+    is_connected: bool,
+    /// The calls that await a response, with the time of the first attempt.
     calls: VecDeque<(Instant, ConnId, u64)>,
 }
 
 struct Relay {
     process: usize,
-    patience_ms: u64,
+    timeout_ms: u64,
     links: BTreeMap<LinkId, Link>,
     dialed: u64,
-    /// The order in which clients want their answers.
+    /// The pending responses of each client, in request order.
     waiting: BTreeMap<ConnId, VecDeque<(u64, Option<bool>)>>,
     tally: Shared,
 }
 
 impl Relay {
-    fn asked(&mut self, now: Now, connection: ConnId, mut frame: Bytes, out: &mut Vec<OutputOf<Relay>>) {
+    fn on_request(&mut self, now: Now, connection: ConnId, mut frame: Bytes, out: &mut Vec<OutputOf<Relay>>) {
         let (first, number) = (frame.get_u8(), frame.get_u64());
         if first == FROM_PEER {
             let from = usize::from(frame.get_u8());
-            *self.tally.borrow_mut().heard.entry((from, self.process)).or_default() += 1;
+            *self.tally.borrow_mut().received.entry((from, self.process)).or_default() += 1;
             let frame = Bytes::copy_from_slice(&number.to_be_bytes());
             return out.push(Output::Send { connection, frame });
         }
@@ -76,21 +76,21 @@ impl Relay {
         out.push(Output::SendLink { link: id, frame: request.freeze() });
     }
 
-    fn answer(&mut self, connection: ConnId, number: u64, is_there: bool, out: &mut Vec<OutputOf<Relay>>) {
+    fn respond(&mut self, connection: ConnId, number: u64, is_ok: bool, out: &mut Vec<OutputOf<Relay>>) {
         let Some(queue) = self.waiting.get_mut(&connection) else { return };
         let slot = queue.iter_mut().find(|slot| slot.0 == number).expect("it is answered once");
-        slot.1 = Some(is_there);
-        while let Some((number, Some(is_there))) = queue.front().copied() {
+        slot.1 = Some(is_ok);
+        while let Some((number, Some(is_ok))) = queue.front().copied() {
             queue.pop_front();
             let mut frame = BytesMut::new();
-            frame.put_u8(u8::from(is_there));
+            frame.put_u8(u8::from(is_ok));
             frame.put_u64(number);
             out.push(Output::Send { connection, frame: frame.freeze() });
         }
     }
 
-    fn give_up(&mut self, now: Now, out: &mut Vec<OutputOf<Relay>>) {
-        let is_late = |link: &Link| link.calls.front().is_some_and(|call| call.0.plus_ms(self.patience_ms) <= now.at);
+    fn expire_calls(&mut self, now: Now, out: &mut Vec<OutputOf<Relay>>) {
+        let is_late = |link: &Link| link.calls.front().is_some_and(|call| call.0.plus_ms(self.timeout_ms) <= now.at);
         let late: Vec<LinkId> = self.links.iter().filter(|(_, link)| is_late(link)).map(|(id, _)| *id).collect();
         for id in late {
             out.push(Output::Hangup { link: id });
@@ -101,7 +101,7 @@ impl Relay {
     fn fail(&mut self, id: LinkId, out: &mut Vec<OutputOf<Relay>>) {
         let link = self.links.remove(&id).expect("nothing is heard of a link that is not there");
         for (_, connection, number) in link.calls {
-            self.answer(connection, number, false, out);
+            self.respond(connection, number, false, out);
         }
     }
 }
@@ -115,25 +115,25 @@ impl Node for Relay {
     fn handle(&mut self, now: Now, input: InputOf<Self>, out: &mut Vec<OutputOf<Self>>) {
         match input {
             Input::Started | Input::JobDone { .. } | Input::FromShard { .. } | Input::ZooKeeper(_) => {}
-            Input::Wake => self.give_up(now, out),
+            Input::Wake => self.expire_calls(now, out),
             Input::Opened { connection, .. } => {
                 self.waiting.insert(connection, VecDeque::new());
             }
             Input::Closed { connection } => {
                 self.waiting.remove(&connection).expect("it was open");
             }
-            Input::Received { connection, frame } => self.asked(now, connection, frame, out),
+            Input::Received { connection, frame } => self.on_request(now, connection, frame, out),
             Input::LinkOpened { link } => {
                 let link = self.links.get_mut(&link).expect("it was dialed");
-                assert!(!link.stands, "it opens once");
-                link.stands = true;
+                assert!(!link.is_connected, "it opens once");
+                link.is_connected = true;
             }
             Input::LinkReceived { link, mut frame } => {
                 let link = self.links.get_mut(&link).expect("it was not hung up");
-                assert!(link.stands, "what stands is told before what it brings");
+                assert!(link.is_connected, "what stands is told before what it brings");
                 let (_, connection, number) = link.calls.pop_front().expect("it was asked");
                 assert_eq!(frame.get_u64(), number, "answers come in order");
-                self.answer(connection, number, true, out);
+                self.respond(connection, number, true, out);
             }
             Input::LinkClosed { link, reason } => {
                 self.tally.borrow_mut().ends.push((now.at, self.process, reason));
@@ -144,7 +144,7 @@ impl Node for Relay {
     }
 
     fn next_wake(&self) -> Option<Instant> {
-        self.links.values().filter_map(|link| Some(link.calls.front()?.0.plus_ms(self.patience_ms))).min()
+        self.links.values().filter_map(|link| Some(link.calls.front()?.0.plus_ms(self.timeout_ms))).min()
     }
 
     fn run(_job: ()) {}
@@ -157,7 +157,7 @@ impl Node for Relay {
 
 struct RelayProgram {
     process: usize,
-    patience_ms: u64,
+    timeout_ms: u64,
     tally: Shared,
 }
 
@@ -167,7 +167,7 @@ impl Program for RelayProgram {
     fn boot(&mut self, _now: Now, _seed: u64) -> Result<Vec<Relay>, String> {
         let shard = |_| Relay {
             process: self.process,
-            patience_ms: self.patience_ms,
+            timeout_ms: self.timeout_ms,
             links: BTreeMap::new(),
             dialed: 0,
             waiting: BTreeMap::new(),
@@ -179,10 +179,9 @@ impl Program for RelayProgram {
     fn ended(&mut self, _crash: Crash, _rng: &mut Rng) {}
 }
 
-/// Asks one process to ask all of them, several at a time, and starts again on a new connection where one breaks or
-/// brings nothing for long.
+/// Pipelines requests to all processes through one relay, and reconnects when its connection breaks or times out.
 struct Caller {
-    home: usize,
+    relay: usize,
     link: LinkId,
     up: bool,
     next: u64,
@@ -193,13 +192,13 @@ struct Caller {
     tally: Shared,
 }
 
-/// How long a client waits for anything.
-const CLIENT_PATIENCE_MS: u64 = 8000;
+/// The client's timeout.
+const CLIENT_TIMEOUT_MS: u64 = 8000;
 
 impl Caller {
-    fn new(home: usize, tally: &Shared) -> Caller {
+    fn new(relay: usize, tally: &Shared) -> Caller {
         Caller {
-            home,
+            relay,
             link: LinkId(0),
             up: false,
             next: 0,
@@ -217,8 +216,8 @@ impl Caller {
         self.up = false;
         self.expected.clear();
         self.inbox.clear();
-        self.wake = Some(now.at.plus_ms(CLIENT_PATIENCE_MS));
-        out.push(ActorOutput::Connect { link: self.link, host: World::<RelayProgram, Caller>::host(self.home) });
+        self.wake = Some(now.at.plus_ms(CLIENT_TIMEOUT_MS));
+        out.push(ActorOutput::Connect { link: self.link, host: World::<RelayProgram, Caller>::host(self.relay) });
     }
 
     fn send(&mut self, out: &mut Vec<ActorOutput>) {
@@ -236,13 +235,13 @@ impl Caller {
 
     fn answered(&mut self) {
         assert_eq!(self.inbox.get_u32(), 9);
-        let (is_there, number) = (self.inbox.get_u8() == 1, self.inbox.get_u64());
+        let (is_ok, number) = (self.inbox.get_u8() == 1, self.inbox.get_u64());
         let (expected, target) = self.expected.pop_front().expect("it was asked");
         assert_eq!(expected, number, "answers come in order");
         assert!(self.seen.insert(number), "and once");
         let mut tally = self.tally.borrow_mut();
-        if is_there {
-            *tally.answered.entry((self.home, target)).or_default() += 1;
+        if is_ok {
+            *tally.answered.entry((self.relay, target)).or_default() += 1;
         } else {
             tally.failed += 1;
         }
@@ -262,11 +261,11 @@ impl Actor for Caller {
                 self.tally.borrow_mut().broken += 1;
                 self.wake = Some(now.at.plus_ms(5));
             }
-            // A dial that was refused is told of even after it was closed.
+            // A refused connection attempt is reported even after it was closed.
             ActorInput::Closed(_) => {}
             ActorInput::Received(link, bytes) => {
                 assert_eq!(link, self.link);
-                self.wake = Some(now.at.plus_ms(CLIENT_PATIENCE_MS));
+                self.wake = Some(now.at.plus_ms(CLIENT_TIMEOUT_MS));
                 self.inbox.extend_from_slice(&bytes);
                 while self.inbox.len() >= 13 {
                     self.answered();
@@ -287,12 +286,12 @@ struct Relays {
 }
 
 impl Relays {
-    fn start(seed: u64, patience_ms: u64) -> Relays {
+    fn start(seed: u64, timeout_ms: u64) -> Relays {
         let tally = Shared::default();
-        let program = |process| RelayProgram { process, patience_ms, tally: tally.clone() };
+        let program = |process| RelayProgram { process, timeout_ms, tally: tally.clone() };
         let mut world = World::new(seed, (0..PROCESSES).map(program).collect(), false);
         world.power_loss_is_silent = true;
-        // Answers take a while, so that a second has some thousand events and no more.
+        // Slow responses limit a second to a few thousand events.
         world.pace.network_us = (500, 5000);
         for process in 0..PROCESSES {
             world.boot(process);
@@ -309,16 +308,16 @@ impl Relays {
         self.tally.borrow().answered.clone()
     }
 
-    /// Pairs of processes of which the first was asked and got no answer of the second in a while.
+    /// Runs for `ms` and returns the pairs of relay and target without a successful response in that time.
     fn silent_pairs(&mut self, ms: u64) -> Vec<(usize, usize)> {
         let before = self.answered();
         self.run_ms(ms);
         let after = self.answered();
-        let pairs = (0..PROCESSES).flat_map(|home| (0..PROCESSES).map(move |target| (home, target)));
+        let pairs = (0..PROCESSES).flat_map(|relay| (0..PROCESSES).map(move |target| (relay, target)));
         pairs.filter(|pair| before.get(pair) == after.get(pair)).collect()
     }
 
-    /// The ends of links at a process since a moment: after how many milliseconds, and why.
+    /// The links that closed at a process after `since`: the delay in milliseconds and the reason.
     fn ends(&self, process: usize, since: Instant) -> Vec<(u64, &'static str)> {
         let tally = self.tally.borrow();
         let ends = tally.ends.iter().filter(|end| end.1 == process && end.0 >= since);
@@ -327,16 +326,16 @@ impl Relays {
 }
 
 #[test]
-fn a_cut_of_one_way_lets_requests_through_and_no_answers() {
+fn one_way_partition_passes_requests_but_not_responses() {
     let mut relays = Relays::start(1, 5000);
     assert_eq!(relays.silent_pairs(300), []);
     relays.world.cut(Process(0), Process(1));
     relays.run_ms(100);
-    let heard = |relays: &Relays, pair| relays.tally.borrow().heard.get(&pair).copied();
-    let before = (heard(&relays, (1, 0)), heard(&relays, (0, 1)));
+    let received = |relays: &Relays, pair| relays.tally.borrow().received.get(&pair).copied();
+    let before = (received(&relays, (1, 0)), received(&relays, (0, 1)));
     let silent = relays.silent_pairs(4000);
     assert!(silent.contains(&(0, 1)) && silent.contains(&(1, 0)), "{silent:?}");
-    assert!(heard(&relays, (1, 0)) >= before.0 && heard(&relays, (0, 1)) == before.1);
+    assert!(received(&relays, (1, 0)) >= before.0 && received(&relays, (0, 1)) == before.1);
     relays.world.heal_all();
     relays.run_ms(2000);
     assert_eq!(relays.silent_pairs(500), []);
@@ -344,7 +343,7 @@ fn a_cut_of_one_way_lets_requests_through_and_no_answers() {
 }
 
 #[test]
-fn links_across_a_long_cut_end_and_new_ones_get_no_answer() {
+fn long_partition_times_out_links_and_connection_attempts() {
     let mut relays = Relays::start(2, 60_000);
     relays.run_ms(300);
     let cut = relays.world.now().at;
@@ -363,7 +362,7 @@ fn links_across_a_long_cut_end_and_new_ones_get_no_answer() {
 }
 
 #[test]
-fn a_killed_process_is_missed_at_once_and_a_machine_without_power_is_not() {
+fn kill_is_detected_at_once_and_power_loss_by_timeout() {
     let mut relays = Relays::start(3, 60_000);
     relays.run_ms(300);
     let killed = relays.world.now().at;
@@ -389,7 +388,7 @@ fn a_killed_process_is_missed_at_once_and_a_machine_without_power_is_not() {
 }
 
 #[test]
-fn a_machine_that_is_back_denies_what_it_does_not_know() {
+fn rebooted_machine_resets_stale_connections() {
     let mut relays = Relays::start(4, 60_000);
     relays.run_ms(300);
     let dark = relays.world.now().at;
@@ -429,7 +428,7 @@ fn clocks_drift_apart() {
     assert_eq!(relays.world.now_of(2).wall.0 - start.wall.0, 16_000);
 }
 
-/// One story with every fault; what came of it.
+/// Runs a scenario with every fault, and returns its trace hash and counters.
 fn simulate(seed: u64) -> (u64, u64, u64, u64) {
     let mut rng = Rng::new(seed);
     let mut relays = Relays::start(seed, 400);
@@ -460,7 +459,7 @@ fn simulate(seed: u64) -> (u64, u64, u64, u64) {
         }
     }
     relays.world.heal_all();
-    // Those that were asked to stop while they stood still stop only now.
+    // Processes that were paused when they were asked to stop only stop now.
     relays.run_ms(1000);
     for process in 0..PROCESSES {
         if !relays.world.processes[process].is_up() {
@@ -474,7 +473,7 @@ fn simulate(seed: u64) -> (u64, u64, u64, u64) {
 }
 
 #[test]
-fn the_same_seed_is_the_same_story() {
+fn same_seed_gives_same_run() {
     for seed in 0..12 {
         let first = simulate(seed);
         assert_eq!(first, simulate(seed), "seed {seed}");

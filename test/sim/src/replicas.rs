@@ -8,19 +8,19 @@ use std::collections::BTreeMap;
 use std::hash::Hasher;
 use types::{FixedHasher, Offset, PartitionIndex, Text};
 
-/// No batch of a simulation is larger than this when it is decompressed.
+/// The largest decompressed batch in a simulation.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
-/// What lies at one offset.
+/// The record at one offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// Of the record; where nothing rewrites batches, of all bytes of its batch, which are the same in every replica.
+    /// The hash of the record or, without compaction, of its whole batch, which is identical on every replica.
     pub hash: u64,
-    /// The number that a workload gave it, where one did.
+    /// The id that the workload assigned, if any.
     pub id: Option<Id>,
 }
 
-/// By partition, what a broker holds of it, of the topics that are of a known nature.
+/// A broker's records by partition, for the topics that have a [`Nature`].
 pub type Holdings = BTreeMap<Spot, BTreeMap<Offset, Stored>>;
 
 pub fn holdings(disks: &[MemoryDisk], nature: impl Fn(&Text) -> Option<Nature>) -> Holdings {
@@ -29,14 +29,14 @@ pub fn holdings(disks: &[MemoryDisk], nature: impl Fn(&Text) -> Option<Nature>) 
     for (number, (path, bytes)) in
         disks.iter().enumerate().flat_map(|(at, disk)| disk.files().into_iter().map(move |file| (at, file)))
     {
-        let Some((folder, file)) = path.split_once('/') else { continue };
-        let Some((topic, index)) = folder.rsplit_once('-') else { continue };
+        let Some((directory, file)) = path.split_once('/') else { continue };
+        let Some((topic, index)) = directory.rsplit_once('-') else { continue };
         let (Ok(index), true) = (index.parse(), file.ends_with(".log")) else { continue };
-        let spot = (Text::from(topic), PartitionIndex(index));
-        let Some(nature) = nature(&spot.0) else { continue };
-        let place = *places.entry(spot.clone()).or_insert(number);
-        assert_eq!(place, number, "{folder} is in two directories of a broker");
-        let stored = holdings.entry(spot).or_default();
+        let topic_partition = (Text::from(topic), PartitionIndex(index));
+        let Some(nature) = nature(&topic_partition.0) else { continue };
+        let place = *places.entry(topic_partition.clone()).or_insert(number);
+        assert_eq!(place, number, "{directory} is in two directories of a broker");
+        let stored = holdings.entry(topic_partition).or_default();
         for batch in Batches::new(&bytes) {
             let (header, batch) = batch.unwrap_or_else(|error| panic!("{path} holds something else: {error:?}"));
             if header.attributes.is_control() {
@@ -65,7 +65,7 @@ fn hash_of(bytes: &[u8]) -> u64 {
     hasher.finish()
 }
 
-/// As a consumer finds it: in the value, or of a tombstone in a header.
+/// The id is in the value, or in a header for a tombstone.
 fn id(record: &Record) -> Option<Id> {
     let header = || record.headers.clone().find(|(name, _)| *name == b"id").and_then(|(_, value)| value);
     let bytes = record.value.map_or_else(header, Some)?;

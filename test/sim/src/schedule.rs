@@ -26,7 +26,7 @@ impl<E> Schedule<E> {
         self.events.retain(|_, event| !is_cancelled(event));
     }
 
-    /// The next event, where it happens no later than `until`.
+    /// Removes the next event if it is due by `until`.
     pub fn next(&mut self, until: Instant) -> Option<(Instant, E)> {
         let first = self.events.first_entry()?;
         let at = first.key().0;

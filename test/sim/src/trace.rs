@@ -17,20 +17,20 @@ impl Trace {
         Trace { hash: 0, print }
     }
 
-    /// Takes note of an event: what it was, to whom it happened, and with which bytes.
-    pub fn note(&mut self, at: Instant, what: &str, whom: u64, bytes: &[u8]) {
+    /// Adds an event to the hash: its type, its target and its bytes.
+    pub fn note(&mut self, at: Instant, what: &str, target: u64, bytes: &[u8]) {
         let mut hasher = FixedHasher::default();
         hasher.write_u64(self.hash);
         hasher.write_u64(at.0);
         hasher.write(what.as_bytes());
-        hasher.write_u64(whom);
+        hasher.write_u64(target);
         let (words, rest) = bytes.as_chunks();
         words.iter().for_each(|word| hasher.write_u64(u64::from_le_bytes(*word)));
         hasher.write(rest);
         self.hash = hasher.finish();
     }
 
-    /// A line for people; the arguments are only put together where lines are printed.
+    /// Prints a line if tracing is on; the arguments are formatted only then.
     #[expect(clippy::print_stderr, reason = "a replayed seed tells its story on standard error")]
     pub fn say(&self, at: Instant, line: fmt::Arguments) {
         if self.print {

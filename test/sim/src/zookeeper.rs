@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone)]
 struct Stored {
     node: Node,
-    /// The session that an ephemeral node goes with.
+    /// The session that owns an ephemeral znode.
     owner: Option<u64>,
 }
 
-/// A watch: who is told, by which token.
+/// A watch: the session to notify, and its token.
 pub type Told = (u64, u64);
 
 /// The znodes and sessions at one moment.
@@ -25,19 +25,19 @@ pub struct Ensemble {
     sessions: BTreeSet<u64>,
     last_session: u64,
     watches: BTreeMap<String, BTreeSet<Told>>,
-    /// Who has written to the log under which epoch: two must never do so under one.
+    /// The session that has written to the log in each epoch, which must be unique.
     writers: BTreeMap<i32, u64>,
 }
 
 impl Default for Ensemble {
     fn default() -> Self {
-        let folder = |(path, data): (&str, &'static str)| {
+        let znode = |(path, data): (&str, &'static str)| {
             let node = Node { data: Bytes::from_static(data.as_bytes()), version: 0 };
             (path.to_owned(), Stored { node, owner: None })
         };
         Ensemble {
-            // Brokers of an older program did not mark their elections.
-            nodes: FOLDERS.into_iter().filter(|(path, _)| *path != MARK).map(folder).collect(),
+            // Older releases did not mark their elections.
+            nodes: FOLDERS.into_iter().filter(|(path, _)| *path != MARK).map(znode).collect(),
             sessions: BTreeSet::new(),
             last_session: 0,
             watches: BTreeMap::new(),
@@ -47,7 +47,7 @@ impl Default for Ensemble {
 }
 
 impl Ensemble {
-    /// What lasts.
+    /// The persistent znodes.
     pub fn tree(&self) -> Tree {
         let lasting = self.nodes.iter().filter(|(_, stored)| stored.owner.is_none());
         lasting.map(|(path, stored)| (path.clone(), stored.node.data.to_vec())).collect()
@@ -62,7 +62,7 @@ impl Ensemble {
         Backup { nodes: self.nodes.clone(), sessions: self.sessions.clone() }
     }
 
-    /// Goes back in time without firing a watch; returns the restored sessions.
+    /// Restores a backup without firing watches, and returns its sessions.
     pub fn restore(&mut self, backup: Backup) -> BTreeSet<u64> {
         (self.nodes, self.sessions) = (backup.nodes, backup.sessions);
         self.sessions.clone()
@@ -78,7 +78,7 @@ impl Ensemble {
         self.sessions.contains(&session)
     }
 
-    /// Ends a session; returns whose watches fire.
+    /// Expires a session, and returns the watches that fire.
     pub fn expire(&mut self, session: u64) -> Vec<Told> {
         self.sessions.remove(&session);
         self.watches.values_mut().for_each(|watches| watches.retain(|(owner, _)| *owner != session));
@@ -91,14 +91,14 @@ impl Ensemble {
         self.watches.remove(path).unwrap_or_default()
     }
 
-    /// Answers a question; returns whose watches fire by it, too.
-    pub fn ask(&mut self, session: u64, token: u64, asked: &Operation) -> (Result<Answer, Failure>, Vec<Told>) {
+    /// Executes a request, and returns its result and the watches that fire.
+    pub fn ask(&mut self, session: u64, token: u64, operation: &Operation) -> (Result<Answer, Failure>, Vec<Told>) {
         if !self.is_open(session) {
             return (Err(Failure::Expired), Vec::new());
         }
         let read =
             |nodes: &BTreeMap<String, Stored>, path: &str| Ok(Answer::Node(nodes.get(path).map(|at| at.node.clone())));
-        let answer = match asked {
+        let response = match operation {
             Operation::Read { path } => read(&self.nodes, path),
             Operation::Watch { path } => {
                 self.watches.entry(path.clone()).or_default().insert((session, token));
@@ -111,11 +111,11 @@ impl Ensemble {
             }
             Operation::Write(changes) => return self.write(session, changes),
         };
-        (answer, Vec::new())
+        (response, Vec::new())
     }
 
     fn write(&mut self, session: u64, changes: &[Change]) -> (Result<Answer, Failure>, Vec<Told>) {
-        // No list of changes here touches a node twice, so that each can be judged by what is there now.
+        // No multi-operation here touches a znode twice, so each change can be checked against the current state.
         let fits = |change: &Change| match change {
             Change::Check { path, version } => self.nodes.get(path).is_some_and(|at| at.node.version == *version),
             Change::Create { path, .. } => !self.nodes.contains_key(path),
@@ -127,7 +127,7 @@ impl Ensemble {
         if let Some(at) = changes.iter().position(|change| !fits(change)) {
             return (Err(Failure::Refused { at }), Vec::new());
         }
-        let mut told = Vec::new();
+        let mut fired = Vec::new();
         for change in changes {
             match change {
                 Change::Check { .. } => continue,
@@ -135,20 +135,20 @@ impl Ensemble {
                     self.check_writer(session, path, data);
                     let node = Node { data: data.clone(), version: 0 };
                     self.nodes.insert(path.clone(), Stored { node, owner: is_ephemeral.then_some(session) });
-                    told.extend(self.fire(path));
+                    fired.extend(self.fire(path));
                 }
                 Change::Set { path, data, .. } => {
                     let at = self.nodes.get_mut(path).expect("it fits");
                     at.node = Node { data: data.clone(), version: at.node.version + 1 };
-                    told.extend(self.fire(path));
+                    fired.extend(self.fire(path));
                 }
                 Change::Delete { path } => {
                     self.nodes.remove(path);
-                    told.extend(self.fire(path));
+                    fired.extend(self.fire(path));
                 }
             }
         }
-        (Ok(Answer::Written), told)
+        (Ok(Answer::Written), fired)
     }
 
     fn check_writer(&mut self, session: u64, path: &str, data: &[u8]) {

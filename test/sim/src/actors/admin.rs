@@ -14,7 +14,7 @@ use wire::describe_configs_request::DescribeConfigsResource;
 use wire::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use wire::*;
 
-/// A topic to be made.
+/// A topic to create.
 #[derive(Clone, Debug)]
 pub struct NewTopic {
     pub name: Text,
@@ -24,26 +24,26 @@ pub struct NewTopic {
 }
 
 #[derive(Clone, Debug)]
-enum Doing {
+enum Operation {
     Create(NewTopic),
-    CreateFleeting,
+    CreateTemporary,
     Delete,
     Grow(Text, i32),
     Alter,
     Trim,
-    Look,
+    Describe,
 }
 
 pub struct Administrator {
     host: Host<Admin>,
     oracle: SharedOracle,
     rng: Rng,
-    /// Topics that are to be there, and are not known to be yet.
+    /// Required topics that are not yet known to exist.
     missing: Vec<NewTopic>,
     fleeting: Vec<Text>,
-    /// Of topics that come and go.
+    /// The replication factor of temporary topics.
     replicas: i16,
-    doing: BTreeMap<u64, Doing>,
+    pending: BTreeMap<u64, Operation>,
     next_act: Instant,
 }
 
@@ -60,35 +60,35 @@ impl Administrator {
             rng: Rng::new(seed),
             missing: topics,
             fleeting,
-            doing: BTreeMap::new(),
+            pending: BTreeMap::new(),
             next_act: Instant(0),
         }
     }
 
     fn act(&mut self, now: Now) {
         self.next_act = now.at.plus_ms(5 + self.rng.below(60));
-        if !self.doing.is_empty() {
+        if !self.pending.is_empty() {
             return;
         }
         if let Some(topic) = self.missing.first().cloned() {
-            return self.ask(now, create(&topic), Doing::Create(topic));
+            return self.ask(now, create(&topic), Operation::Create(topic));
         }
         if self.oracle.borrow().is_healing {
             return;
         }
         match self.rng.below(8) {
-            0 => self.create_fleeting(now),
+            0 => self.create_temporary(now),
             1 => self.delete(now),
             2 => self.grow(now),
             3 => self.alter(now),
             4 => self.trim(now),
-            _ => self.look(now),
+            _ => self.describe(now),
         }
     }
 
-    fn ask(&mut self, now: Now, request: impl Into<Request>, doing: Doing) {
+    fn ask(&mut self, now: Now, request: impl Into<Request>, pending: Operation) {
         let number = self.host.engine.ask(now.at, Target::Controller, request, TIMEOUT_MS);
-        self.doing.insert(number, doing);
+        self.pending.insert(number, pending);
     }
 
     fn pick(&mut self, from: &[Text]) -> Option<Text> {
@@ -104,12 +104,12 @@ impl Administrator {
         self.pick(&stable)
     }
 
-    fn create_fleeting(&mut self, now: Now) {
+    fn create_temporary(&mut self, now: Now) {
         let names = self.fleeting.clone();
         let Some(name) = self.pick(&names) else { return };
         let partitions = 1 + i32::try_from(self.rng.below(3)).expect("small");
         let topic = NewTopic { name, partitions, replicas: self.replicas, configs: Vec::new() };
-        self.ask(now, create(&topic), Doing::CreateFleeting);
+        self.ask(now, create(&topic), Operation::CreateTemporary);
     }
 
     fn delete(&mut self, now: Now) {
@@ -122,7 +122,7 @@ impl Administrator {
             timeout_ms: 3000,
             ..Default::default()
         };
-        self.ask(now, request, Doing::Delete);
+        self.ask(now, request, Operation::Delete);
     }
 
     fn grow(&mut self, now: Now) {
@@ -133,10 +133,10 @@ impl Administrator {
         }
         let topic = CreatePartitionsTopic { name: name.clone(), count, assignments: None, ..Default::default() };
         let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: 3000, ..Default::default() };
-        self.ask(now, request, Doing::Grow(name, count));
+        self.ask(now, request, Operation::Grow(name, count));
     }
 
-    /// Changes a setting that no promise depends on.
+    /// Changes a topic config that no invariant depends on.
     fn alter(&mut self, now: Now) {
         let Some(name) = self.pick_stable() else { return };
         let (key, value) = match self.rng.below(5) {
@@ -156,7 +156,7 @@ impl Administrator {
         let resource =
             AlterConfigsResource { resource_type: 2, resource_name: name, configs: vec![config], ..Default::default() };
         let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-        self.ask(now, request, Doing::Alter);
+        self.ask(now, request, Operation::Alter);
     }
 
     fn trim(&mut self, now: Now) {
@@ -173,10 +173,10 @@ impl Administrator {
         let partition = DeleteRecordsPartition { partition_index, offset, ..Default::default() };
         let topic = DeleteRecordsTopic { name, partitions: vec![partition], ..Default::default() };
         let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 3000, ..Default::default() };
-        self.ask(now, request, Doing::Trim);
+        self.ask(now, request, Operation::Trim);
     }
 
-    fn look(&mut self, now: Now) {
+    fn describe(&mut self, now: Now) {
         let Some(topic) = self.pick_stable() else { return };
         let request: Request = match self.rng.below(9) {
             0 => {
@@ -215,70 +215,70 @@ impl Administrator {
                 AlterConfigsRequest { resources: vec![resource], validate_only: true, ..Default::default() }.into()
             }
         };
-        self.ask(now, request, Doing::Look);
+        self.ask(now, request, Operation::Describe);
     }
 
     fn answers(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
-            let Some(doing) = self.doing.remove(&number) else { continue };
+            let Some(pending) = self.pending.remove(&number) else { continue };
             self.oracle.borrow_mut().figures.admin += 1;
             match result {
-                Ok(response) => self.answered(&doing, &response),
-                Err(failure @ (Failure::Unsupported | Failure::Denied)) => panic!("{doing:?}: {failure:?}"),
+                Ok(response) => self.on_response(&pending, &response),
+                Err(failure @ (Failure::Unsupported | Failure::Denied)) => panic!("{pending:?}: {failure:?}"),
                 Err(Failure::NotSent | Failure::Disconnected | Failure::TimedOut | Failure::Unanswered) => {}
             }
         }
     }
 
-    fn answered(&mut self, doing: &Doing, response: &Response) {
+    fn on_response(&mut self, pending: &Operation, response: &Response) {
         if let Response::DeleteRecords(response) = response {
             for topic in &response.topics {
                 for one in topic.partitions.iter().filter(|one| one.low_watermark >= 0) {
-                    let spot = (topic.name.clone(), PartitionIndex(one.partition_index));
-                    self.oracle.borrow_mut().deleted(spot, Offset(one.low_watermark));
+                    let topic_partition = (topic.name.clone(), PartitionIndex(one.partition_index));
+                    self.oracle.borrow_mut().deleted(topic_partition, Offset(one.low_watermark));
                 }
             }
         }
         let codes = codes(response);
-        match doing {
-            Doing::Create(topic) => {
-                let is_there = |code: &ErrorCode| code.is_ok() || *code == ErrorCode::TOPIC_ALREADY_EXISTS;
-                assert!(codes.iter().all(|code| is_there(code) || is_passing(*code)), "{doing:?}: {response:?}");
-                if codes.iter().all(is_there) {
+        match pending {
+            Operation::Create(topic) => {
+                let exists = |code: &ErrorCode| code.is_ok() || *code == ErrorCode::TOPIC_ALREADY_EXISTS;
+                assert!(codes.iter().all(|code| exists(code) || is_retriable(*code)), "{pending:?}: {response:?}");
+                if codes.iter().all(exists) {
                     self.missing.retain(|missing| missing.name != topic.name);
                     let mut oracle = self.oracle.borrow_mut();
                     oracle.partitions.entry(topic.name.clone()).or_insert(topic.partitions);
                 }
             }
-            Doing::Grow(topic, count) => {
-                // An earlier request of this kind, whose answer was lost, may have been carried out.
-                let is_there = |code: &ErrorCode| code.is_ok() || *code == ErrorCode::INVALID_PARTITIONS;
-                assert!(codes.iter().all(|code| is_there(code) || is_passing(*code)), "{doing:?}: {response:?}");
-                if codes.iter().all(is_there) {
+            Operation::Grow(topic, count) => {
+                // An earlier request whose response was lost may have succeeded.
+                let exists = |code: &ErrorCode| code.is_ok() || *code == ErrorCode::INVALID_PARTITIONS;
+                assert!(codes.iter().all(|code| exists(code) || is_retriable(*code)), "{pending:?}: {response:?}");
+                if codes.iter().all(exists) {
                     self.oracle.borrow_mut().partitions.insert(topic.clone(), *count);
                 }
             }
-            Doing::CreateFleeting | Doing::Delete => {
+            Operation::CreateTemporary | Operation::Delete => {
                 let is_known = |code: &ErrorCode| {
                     code.is_ok()
                         || [ErrorCode::TOPIC_ALREADY_EXISTS, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION].contains(code)
                 };
-                assert!(codes.iter().all(|code| is_known(code) || is_passing(*code)), "{doing:?}: {response:?}");
+                assert!(codes.iter().all(|code| is_known(code) || is_retriable(*code)), "{pending:?}: {response:?}");
             }
-            Doing::Trim => {
+            Operation::Trim => {
                 let is_known = |code: &ErrorCode| code.is_ok() || *code == ErrorCode::OFFSET_OUT_OF_RANGE;
-                assert!(codes.iter().all(|code| is_known(code) || is_passing(*code)), "{doing:?}: {response:?}");
+                assert!(codes.iter().all(|code| is_known(code) || is_retriable(*code)), "{pending:?}: {response:?}");
             }
-            Doing::Alter => {
-                assert!(codes.iter().all(|code| code.is_ok() || is_passing(*code)), "{doing:?}: {response:?}");
+            Operation::Alter => {
+                assert!(codes.iter().all(|code| code.is_ok() || is_retriable(*code)), "{pending:?}: {response:?}");
             }
-            Doing::Look => {}
+            Operation::Describe => {}
         }
     }
 }
 
-/// Errors that say: not now.
-fn is_passing(code: ErrorCode) -> bool {
+/// Whether the error is retriable.
+fn is_retriable(code: ErrorCode) -> bool {
     [
         ErrorCode::REQUEST_TIMED_OUT,
         ErrorCode::NOT_CONTROLLER,
@@ -287,7 +287,7 @@ fn is_passing(code: ErrorCode) -> bool {
         ErrorCode::NOT_LEADER_OR_FOLLOWER,
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         ErrorCode::THROTTLING_QUOTA_EXCEEDED,
-        // Too few brokers live for what is asked.
+        // Too few live brokers for the replication factor.
         ErrorCode::INVALID_REPLICATION_FACTOR,
     ]
     .contains(&code)

@@ -11,11 +11,11 @@ use wire::{ListOffsetsRequest, Response};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Where does each partition begin and end?
-    Asking,
+    /// Lists each partition's start and end offsets.
+    Listing,
     Reading,
-    /// Where do they begin now? What was deleted meanwhile, by a request that was late, is not missing.
-    AskingAgain,
+    /// Lists the start offsets again, so that records deleted by a late request do not count as lost.
+    ListingAgain,
     Done,
 }
 
@@ -23,12 +23,12 @@ const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
 pub struct Auditor {
-    asker: Host<Admin>,
+    admin: Host<Admin>,
     reader: Host<Consumer>,
     oracle: SharedOracle,
     topics: Vec<Text>,
-    /// What is asked under which number: the partition, which of its ends, and when.
-    asked: BTreeMap<u64, (Spot, i64, Instant)>,
+    /// Requests in flight by id: the partition, `EARLIEST` or `LATEST`, and the send time.
+    in_flight: BTreeMap<u64, (Spot, i64, Instant)>,
     starts: BTreeMap<Spot, Offset>,
     ends: BTreeMap<Spot, Offset>,
     positions: BTreeMap<Spot, Offset>,
@@ -41,68 +41,70 @@ impl Auditor {
     pub fn new(options: &Options, oracle: SharedOracle, topics: Vec<Text>) -> Auditor {
         let reader = ConsumerOptions { cluster: options.clone(), reset: Reset::Earliest, ..ConsumerOptions::default() };
         Auditor {
-            asker: Host::new(Admin::new(options.clone())),
+            admin: Host::new(Admin::new(options.clone())),
             reader: Host::beside(Consumer::new(reader), 1),
             oracle,
             topics,
-            asked: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             starts: BTreeMap::new(),
             ends: BTreeMap::new(),
             positions: BTreeMap::new(),
             next_try: Instant(0),
-            stage: Stage::Asking,
+            stage: Stage::Listing,
         }
     }
 
-    /// Every partition there is, once all that are expected are known; those that came during the reading are left out.
-    fn spots(&mut self, now: Now) -> Option<BTreeSet<Spot>> {
-        if self.stage == Stage::AskingAgain {
+    /// All partitions, once the expected ones are known. Excludes those created after reading began.
+    fn topic_partitions(&mut self, now: Now) -> Option<BTreeSet<Spot>> {
+        if self.stage == Stage::ListingAgain {
             return Some(self.ends.keys().cloned().collect());
         }
-        let mut spots = BTreeSet::new();
+        let mut topic_partitions = BTreeSet::new();
         for topic in &self.topics {
-            self.asker.engine.cluster.want(now.at, topic);
-            let known = self.asker.engine.cluster.topic(topic).filter(|known| known.error.is_ok());
+            self.admin.engine.cluster.want(now.at, topic);
+            let known = self.admin.engine.cluster.topic(topic).filter(|known| known.error.is_ok());
             let count = known.map_or(0, |known| known.partitions.len());
             let expected = self.oracle.borrow().partitions.get(topic).copied().unwrap_or(1);
             if i32::try_from(count).is_ok_and(|count| count < expected) {
                 return None;
             }
-            spots.extend((0..).take(count).map(|index| (topic.clone(), PartitionIndex(index))));
+            topic_partitions.extend((0..).take(count).map(|index| (topic.clone(), PartitionIndex(index))));
         }
-        Some(spots)
+        Some(topic_partitions)
     }
 
-    /// Asks for what is not known yet.
+    /// Requests the offsets that are still unknown.
     fn ask(&mut self, now: Now) {
-        let Some(spots) = self.spots(now) else { return };
-        for spot in &spots {
+        let Some(topic_partitions) = self.topic_partitions(now) else { return };
+        for spot in &topic_partitions {
             for (which, known) in [(EARLIEST, &self.starts), (LATEST, &self.ends)] {
-                let is_asked = self.asked.values().any(|asked| asked.0 == *spot && asked.1 == which);
-                if known.contains_key(spot) || is_asked {
+                let is_in_flight = self.in_flight.values().any(|sent| sent.0 == *spot && sent.1 == which);
+                if known.contains_key(spot) || is_in_flight {
                     continue;
                 }
-                let topic = self.asker.engine.cluster.topic(&spot.0);
+                let topic = self.admin.engine.cluster.topic(&spot.0);
                 let leader = topic.and_then(|topic| topic.partition(spot.1)?.leader);
                 let Some(leader) = leader else { continue };
                 let request = list_offsets(spot, which);
-                let number = self.asker.engine.ask(now.at, Target::Node(leader), request, 2000);
-                self.asked.insert(number, (spot.clone(), which, now.at));
+                let number = self.admin.engine.ask(now.at, Target::Node(leader), request, 2000);
+                self.in_flight.insert(number, (spot.clone(), which, now.at));
             }
         }
-        let is_known = spots.iter().all(|spot| self.starts.contains_key(spot) && self.ends.contains_key(spot));
-        if is_known && self.asked.is_empty() {
-            self.know(now, spots);
+        let is_known =
+            topic_partitions.iter().all(|spot| self.starts.contains_key(spot) && self.ends.contains_key(spot));
+        if is_known && self.in_flight.is_empty() {
+            self.advance(now, topic_partitions);
         }
     }
 
-    /// Everything that was asked is answered.
-    fn know(&mut self, now: Now, spots: BTreeSet<Spot>) {
+    /// Advances the stage once all offsets are known.
+    fn advance(&mut self, now: Now, topic_partitions: BTreeSet<Spot>) {
         let mut oracle = self.oracle.borrow_mut();
-        if self.stage == Stage::Asking {
+        if self.stage == Stage::Listing {
             self.stage = Stage::Reading;
-            oracle.ends = spots.iter().map(|spot| (spot.clone(), (self.starts[spot], self.ends[spot]))).collect();
-            self.reader.engine.assign(now, spots.into_iter().map(|spot| (spot, None)));
+            oracle.ends =
+                topic_partitions.iter().map(|spot| (spot.clone(), (self.starts[spot], self.ends[spot]))).collect();
+            self.reader.engine.assign(now, topic_partitions.into_iter().map(|spot| (spot, None)));
             return;
         }
         for (spot, begin) in &mut oracle.ends {
@@ -112,14 +114,14 @@ impl Auditor {
         self.stage = Stage::Done;
     }
 
-    fn answers(&mut self, now: Now) {
-        while let Some((number, result)) = self.asker.engine.poll() {
-            let Some((spot, which, asked_at)) = self.asked.remove(&number) else { continue };
+    fn poll_responses(&mut self, now: Now) {
+        while let Some((number, result)) = self.admin.engine.poll() {
+            let Some((spot, which, sent_at)) = self.in_flight.remove(&number) else { continue };
             let Ok(Response::ListOffsets(response)) = result else { continue };
             for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
                 if partition.error_code.is_ok() {
                     if which == LATEST {
-                        self.oracle.borrow_mut().ended(now.at, &spot, Offset(partition.offset), asked_at);
+                        self.oracle.borrow_mut().ended(now.at, &spot, Offset(partition.offset), sent_at);
                     }
                     let known = if which == EARLIEST { &mut self.starts } else { &mut self.ends };
                     known.insert(spot.clone(), Offset(partition.offset));
@@ -150,13 +152,13 @@ impl Auditor {
         let engine = &self.reader.engine;
         let is_read = |(spot, end): (&Spot, &Offset)| engine.position(spot).is_some_and(|at| at >= *end);
         if self.stage == Stage::Reading && self.ends.iter().all(is_read) {
-            self.stage = Stage::AskingAgain;
+            self.stage = Stage::ListingAgain;
             self.starts.clear();
         }
     }
 
-    fn is_asking(&self) -> bool {
-        matches!(self.stage, Stage::Asking | Stage::AskingAgain)
+    fn is_listing(&self) -> bool {
+        matches!(self.stage, Stage::Listing | Stage::ListingAgain)
     }
 }
 
@@ -175,27 +177,27 @@ impl Actor for Auditor {
     fn handle(&mut self, now: Now, input: ActorInput, out: &mut Vec<ActorOutput>) {
         match input {
             ActorInput::Wake => {
-                self.asker.input(now, ActorInput::Wake);
+                self.admin.input(now, ActorInput::Wake);
                 self.reader.input(now, ActorInput::Wake);
             }
             ActorInput::Connected(link) | ActorInput::Received(link, _) | ActorInput::Closed(link) => {
-                let is_asker = link.0 >> 40 == 0;
-                if is_asker { self.asker.input(now, input) } else { self.reader.input(now, input) }
+                let is_admin = link.0 >> 40 == 0;
+                if is_admin { self.admin.input(now, input) } else { self.reader.input(now, input) }
             }
         }
-        self.answers(now);
-        if self.is_asking() && now.at >= self.next_try {
+        self.poll_responses(now);
+        if self.is_listing() && now.at >= self.next_try {
             self.next_try = now.at.plus_ms(20);
             self.ask(now);
         }
         self.read(now);
-        self.asker.output(out);
+        self.admin.output(out);
         self.reader.output(out);
     }
 
     fn next_wake(&self) -> Option<Instant> {
-        let asks = self.is_asking().then_some(self.next_try);
-        let asker = Engine::next_wake(&self.asker.engine);
-        asker.into_iter().chain(Engine::next_wake(&self.reader.engine)).chain(asks).min()
+        let next_list = self.is_listing().then_some(self.next_try);
+        let admin = Engine::next_wake(&self.admin.engine);
+        admin.into_iter().chain(Engine::next_wake(&self.reader.engine)).chain(next_list).min()
     }
 }

@@ -17,12 +17,12 @@ pub struct Copier {
     rng: Rng,
     from: Text,
     to: Text,
-    /// Where the reader was before the open transaction, to go back to where that is aborted.
+    /// The consumer's positions before the open transaction, restored if it aborts.
     before: BTreeMap<Spot, Offset>,
-    /// What the open transaction is to commit, and as whom: as the member that has read it.
+    /// The offsets that the open transaction will commit, and the group metadata at the time they were read.
     read: Option<(BTreeMap<Spot, OffsetAndMetadata>, GroupMetadata)>,
     next_act: Instant,
-    is_born: bool,
+    has_subscribed: bool,
 }
 
 impl Copier {
@@ -48,7 +48,7 @@ impl Copier {
             before: BTreeMap::new(),
             read: None,
             next_act: Instant(0),
-            is_born: false,
+            has_subscribed: false,
         }
     }
 
@@ -64,8 +64,8 @@ impl Copier {
 
     fn act(&mut self, now: Now, progress: Progress, out: &mut Vec<ActorOutput>) {
         self.next_act = now.at.plus_ms(1 + self.rng.below(100));
-        if !self.is_born {
-            self.is_born = true;
+        if !self.has_subscribed {
+            self.has_subscribed = true;
             self.reader.engine.subscribe(now, [self.from.clone()]);
             return;
         }
@@ -84,7 +84,7 @@ impl Copier {
                 if self.transactor.begin(now) {
                     self.copy(now, polled);
                 } else {
-                    self.go_back(now);
+                    self.rewind(now);
                 }
             }
             Progress::Open => {
@@ -96,32 +96,32 @@ impl Copier {
                 let aborts = !is_sent || !is_over && self.rng.one_in(8);
                 self.transactor.end(if aborts { Ending::Abort } else { Ending::Commit });
                 if !is_over && self.rng.one_in(12) {
-                    self.rebirth(out);
+                    self.restart(out);
                 }
             }
             Progress::Busy | Progress::Committed | Progress::Aborted | Progress::Replaced => {}
         }
     }
 
-    /// What was read in the transaction is read again.
-    fn go_back(&mut self, now: Now) {
+    /// Seeks back to the start of the transaction.
+    fn rewind(&mut self, now: Now) {
         for (spot, offset) in std::mem::take(&mut self.before) {
             self.reader.engine.seek(now, &spot, Ok(offset.into()));
         }
     }
 
-    /// Another process takes this one's place, which nobody is told.
-    fn rebirth(&mut self, out: &mut Vec<ActorOutput>) {
+    /// Replaces the process without notifying any broker.
+    fn restart(&mut self, out: &mut Vec<ActorOutput>) {
         self.transactor.replace(&mut self.rng, out);
-        self.read_anew(out);
+        self.restart_consumer(out);
     }
 
-    /// From where the group's offsets are committed.
-    fn read_anew(&mut self, out: &mut Vec<ActorOutput>) {
+    /// Replaces the consumer, which resumes from the committed offsets.
+    fn restart_consumer(&mut self, out: &mut Vec<ActorOutput>) {
         let options = (self.recipe)(&mut self.rng);
         self.reader.replace(Consumer::new(options), out);
         self.before.clear();
-        self.is_born = false;
+        self.has_subscribed = false;
     }
 
     fn events(&mut self, now: Now) {
@@ -141,7 +141,7 @@ impl Copier {
     }
 }
 
-/// The number that a record carries.
+/// The unique number in a record's value.
 pub fn number_of(value: Option<&bytes::Bytes>) -> u64 {
     let bytes = value.and_then(|value| value.first_chunk::<8>()).expect("each record has a number");
     u64::from_be_bytes(*bytes)
@@ -162,8 +162,8 @@ impl Actor for Copier {
         self.events(now);
         let progress = self.transactor.advance(now, &mut self.rng, out);
         match progress {
-            Progress::Aborted => self.go_back(now),
-            Progress::Replaced => self.read_anew(out),
+            Progress::Aborted => self.rewind(now),
+            Progress::Replaced => self.restart_consumer(out),
             _ => {}
         }
         if now.at >= self.next_act {

@@ -14,12 +14,11 @@ use wire::{
     ElectLeadersRequest, ListGroupsRequest, ListGroupsResponse, MetadataRequest, MetadataResponse, Request, Response,
 };
 
-/// How long an answer may take.
 const TIMEOUT_MS: u64 = 1000;
-/// How long a partition stays without a leader, with no faults, before an operator takes any leader that there is. A restarted
+/// How long a partition stays leaderless without faults before the operator triggers an unclean election. A restarted
 /// broker may have to wait for its previous session of 9 s to expire.
-const UNLED_MS: u64 = 12_000;
-/// ElectLeaders: one that may lack what was committed, rather than none.
+const LEADERLESS_MS: u64 = 12_000;
+/// The unclean election type of ElectLeaders.
 const UNCLEAN: i8 = 1;
 
 pub struct Inspector {
@@ -27,15 +26,15 @@ pub struct Inspector {
     oracle: SharedOracle,
     rng: Rng,
     nodes: Vec<NodeId>,
-    /// What is asked under which number: of whom, and when.
-    asked: BTreeMap<u64, (NodeId, Instant)>,
+    /// Requests in flight by id: the broker and the send time.
+    in_flight: BTreeMap<u64, (NodeId, Instant)>,
     next_act: Instant,
     /// The shortest pause between two polls.
     pace_ms: u64,
-    /// A disk may be lost for good in this world.
+    /// The scenario may lose a disk permanently.
     loses_disks: bool,
-    /// Since when some partition has no leader, faults being over.
-    unled_since: Option<Instant>,
+    /// Since when some partition has been leaderless after the faults ended.
+    leaderless_since: Option<Instant>,
 }
 
 impl Inspector {
@@ -46,11 +45,11 @@ impl Inspector {
             oracle,
             rng: Rng::new(seed),
             nodes,
-            asked: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             next_act: Instant(0),
             pace_ms: 50,
             loses_disks: false,
-            unled_since: None,
+            leaderless_since: None,
         }
     }
 
@@ -67,31 +66,31 @@ impl Inspector {
     fn act(&mut self, now: Now) {
         self.next_act = now.at.plus_ms(self.pace_ms + self.rng.below(200));
         self.host.engine.cluster.want_all(now.at, true);
-        if self.loses_disks && self.unled_since.is_some_and(|since| now.at >= since.plus_ms(UNLED_MS)) {
-            self.unled_since = None;
+        if self.loses_disks && self.leaderless_since.is_some_and(|since| now.at >= since.plus_ms(LEADERLESS_MS)) {
+            self.leaderless_since = None;
             let any = ElectLeadersRequest { election_type: UNCLEAN, topic_partitions: None, ..Default::default() };
             self.host.engine.ask(now.at, Target::Controller, any, TIMEOUT_MS);
         }
         for node in self.nodes.clone() {
-            if self.asked.values().any(|(asked, _)| *asked == node) {
+            if self.in_flight.values().any(|(target, _)| *target == node) {
                 continue;
             }
             let all = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
             let groups = ListGroupsRequest::default();
-            let questions: [Request; 3] = [all.into(), DescribeQuorum.request(), groups.into()];
-            for question in questions {
-                let number = self.host.engine.ask(now.at, Target::Node(node), question, TIMEOUT_MS);
-                self.asked.insert(number, (node, now.at));
+            let requests: [Request; 3] = [all.into(), DescribeQuorum.request(), groups.into()];
+            for request in requests {
+                let number = self.host.engine.ask(now.at, Target::Node(node), request, TIMEOUT_MS);
+                self.in_flight.insert(number, (node, now.at));
             }
         }
     }
 
     fn answers(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
-            let Some((node, asked_at)) = self.asked.remove(&number) else { continue };
+            let Some((node, sent_at)) = self.in_flight.remove(&number) else { continue };
             match result {
-                Ok(Response::Metadata(response)) => self.metadata(node, asked_at, &response),
-                Ok(Response::ListGroups(response)) => self.groups(node, asked_at, &response),
+                Ok(Response::Metadata(response)) => self.metadata(node, sent_at, &response),
+                Ok(Response::ListGroups(response)) => self.groups(node, sent_at, &response),
                 Ok(other) => {
                     if let Ok(quorum) = DescribeQuorum.read(other) {
                         self.quorum(&quorum);
@@ -102,11 +101,11 @@ impl Inspector {
         }
     }
 
-    fn metadata(&mut self, node: NodeId, asked_at: Instant, response: &MetadataResponse) {
+    fn metadata(&mut self, node: NodeId, sent_at: Instant, response: &MetadataResponse) {
         let controller = response.controller_id;
-        let is_told = response.brokers.iter().any(|known| known.node_id == controller);
+        let is_listed = response.brokers.iter().any(|known| known.node_id == controller);
         assert!(
-            is_told || response.brokers.is_empty() && controller < 0,
+            is_listed || response.brokers.is_empty() && controller < 0,
             "{node} does not list the controller {controller}"
         );
         let mut problems = Vec::new();
@@ -117,28 +116,29 @@ impl Inspector {
         for topic in &response.topics {
             let name = topic.name.clone().unwrap_or_default();
             for partition in &topic.partitions {
-                let spot = (name.clone(), PartitionIndex(partition.partition_index));
+                let topic_partition = (name.clone(), PartitionIndex(partition.partition_index));
                 if partition.leader_id >= 0 {
                     let (epoch, leader) = (LeaderEpoch(partition.leader_epoch), NodeId(partition.leader_id));
-                    oracle.led(topic.topic_id, &spot, epoch, leader);
+                    oracle.led(topic.topic_id, &topic_partition, epoch, leader);
                 }
-                let is_excused =
-                    |replica: &i32| oracle.excused.as_ref().is_some_and(|excused| excused.covers(*replica, &spot));
+                let is_excused = |replica: &i32| {
+                    oracle.excused.as_ref().is_some_and(|excused| excused.covers(*replica, &topic_partition))
+                };
                 let is_missing = |replica: &i32| !partition.isr_nodes.contains(replica) && !is_excused(replica);
                 if partition.leader_id < 0 || partition.replica_nodes.iter().any(is_missing) {
                     let (leader, isr) = (partition.leader_id, &partition.isr_nodes);
-                    problems.push(format!("{name}-{} has leader {leader} and in sync {isr:?}", spot.1));
+                    problems.push(format!("{name}-{} has leader {leader} and in sync {isr:?}", topic_partition.1));
                 }
             }
         }
-        let is_unled =
+        let is_leaderless =
             response.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader_id < 0);
-        let since = self.unled_since.unwrap_or(asked_at);
-        self.unled_since = (is_unled && oracle.is_healing).then_some(since);
-        oracle.views.insert((node, "metadata"), (asked_at, problems));
+        let since = self.leaderless_since.unwrap_or(sent_at);
+        self.leaderless_since = (is_leaderless && oracle.is_healing).then_some(since);
+        oracle.views.insert((node, "metadata"), (sent_at, problems));
     }
 
-    fn groups(&mut self, node: NodeId, asked_at: Instant, response: &ListGroupsResponse) {
+    fn groups(&mut self, node: NodeId, sent_at: Instant, response: &ListGroupsResponse) {
         let mut problems = Vec::new();
         if !response.error_code.is_ok() {
             problems.push(format!("its groups: {}", response.error_code));
@@ -147,7 +147,7 @@ impl Inspector {
         for group in response.groups.iter().filter(|group| !settled.contains(&&*group.group_state)) {
             problems.push(format!("{} is {}", group.group_id, group.group_state));
         }
-        self.oracle.borrow_mut().views.insert((node, "groups"), (asked_at, problems));
+        self.oracle.borrow_mut().views.insert((node, "groups"), (sent_at, problems));
     }
 
     fn quorum(&mut self, quorum: &Quorum) {

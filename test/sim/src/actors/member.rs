@@ -8,23 +8,23 @@ use client::{CommitError, Consumer, ConsumerEvent, ConsumerOptions, Failure, Spo
 use std::collections::BTreeMap;
 use types::{ErrorCode, Instant, Now, Offset, Rng, Text};
 
-/// Makes the options of a member, anew for each of its lives.
+/// Builds a member's options, again on each restart.
 pub type Recipe = Box<dyn Fn(&mut Rng) -> ConsumerOptions>;
 
 pub struct GroupMember {
     number: usize,
-    lives: usize,
+    restarts: usize,
     host: Host<Consumer>,
     oracle: SharedOracle,
     rng: Rng,
     recipe: Recipe,
     group: Text,
     topics: Vec<Text>,
-    /// Where this member reads on, as far as it knows.
+    /// The position after the last poll of each partition.
     positions: BTreeMap<Spot, Offset>,
     next_act: Instant,
     reads_from: Instant,
-    is_born: bool,
+    has_subscribed: bool,
     is_static: bool,
     leaving: bool,
 }
@@ -38,7 +38,7 @@ impl GroupMember {
         let is_static = options.group.as_ref().is_some_and(|group| group.instance_id.is_some());
         GroupMember {
             number,
-            lives: 0,
+            restarts: 0,
             host: Host::new(Consumer::new(options)),
             oracle,
             rng,
@@ -48,24 +48,24 @@ impl GroupMember {
             positions: BTreeMap::new(),
             next_act: Instant(0),
             reads_from: Instant(0),
-            is_born: false,
+            has_subscribed: false,
             is_static,
             leaving: false,
         }
     }
 
-    /// Something a client may do at any time.
+    /// Performs a random client action.
     fn act(&mut self, now: Now, out: &mut Vec<ActorOutput>) {
         self.next_act = now.at.plus_ms(20 + self.rng.below(400));
-        if !self.is_born {
-            self.is_born = true;
+        if !self.has_subscribed {
+            self.has_subscribed = true;
             self.host.engine.subscribe(now, self.topics.iter().cloned());
             return;
         }
         if self.leaving {
             if self.host.engine.is_closed() {
                 self.leaving = false;
-                self.rebirth(out);
+                self.restart(out);
             }
             return;
         }
@@ -78,8 +78,8 @@ impl GroupMember {
                 self.leaving = true;
                 self.host.engine.close(now);
             }
-            1 => self.rebirth(out),
-            // Who stays away for too long loses its place.
+            1 => self.restart(out),
+            // A member that does not poll for too long leaves the group.
             2 | 3 => {
                 self.reads_from = now.at.plus_ms(self.rng.below(500));
                 self.host.engine.end_poll(now);
@@ -94,17 +94,17 @@ impl GroupMember {
         }
     }
 
-    /// Another process takes this one's place, which the group is not told.
-    fn rebirth(&mut self, out: &mut Vec<ActorOutput>) {
+    /// Replaces the process without notifying the group.
+    fn restart(&mut self, out: &mut Vec<ActorOutput>) {
         let options = (self.recipe)(&mut self.rng);
         self.in_doubt();
         self.host.replace(Consumer::new(options), out);
         self.positions.clear();
-        self.lives += 1;
-        self.is_born = false;
+        self.restarts += 1;
+        self.has_subscribed = false;
     }
 
-    /// Commits under way may be carried out after the process is gone.
+    /// Commits in flight may still be applied after the process is gone.
     fn in_doubt(&mut self) {
         for offsets in self.host.engine.open_commits() {
             self.oracle.borrow_mut().committed(Instant(0), &self.group, &offsets, Fate::Open);
@@ -116,9 +116,9 @@ impl GroupMember {
             let mut oracle = self.oracle.borrow_mut();
             match event {
                 ConsumerEvent::Assigned { generation, all, .. } => {
-                    // A static member that comes back is the same member (KIP-345).
-                    let life = if self.is_static { 0 } else { self.lives };
-                    oracle.assigned(&self.group, self.number + 1000 * life, generation, &all);
+                    // A static member that rejoins is the same member (KIP-345).
+                    let incarnation = if self.is_static { 0 } else { self.restarts };
+                    oracle.assigned(&self.group, self.number + 1000 * incarnation, generation, &all);
                 }
                 ConsumerEvent::Revoked { spots } | ConsumerEvent::Lost { spots } => {
                     self.positions.retain(|spot, _| !spots.contains(spot));
@@ -141,7 +141,7 @@ impl GroupMember {
                     panic!("{}-{} is read by nobody who has no reset policy", spot.0, spot.1)
                 }
                 ConsumerEvent::TopicRefused { topic, code } => panic!("{topic} is refused: {code}"),
-                // A crash may bring back the member that this one took the place of; its operator starts it again.
+                // A broker crash may restore the member that this one replaced. The fenced member is then restarted.
                 ConsumerEvent::Refused { code, .. } => {
                     assert!(code == ErrorCode::FENCED_INSTANCE_ID, "{} refuses a member: {code}", self.group);
                     self.leaving = true;

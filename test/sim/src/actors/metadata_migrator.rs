@@ -8,7 +8,7 @@ use wire::incremental_alter_configs_request::{AlterConfigsResource, AlterableCon
 use wire::{IncrementalAlterConfigsRequest, Response};
 
 const TIMEOUT_MS: u64 = 1000;
-/// Kafka's number for settings of brokers.
+/// The config resource type of brokers.
 const BROKER: i8 = 4;
 
 pub struct Migrant {
@@ -31,14 +31,14 @@ impl Migrant {
         if self.oracle.borrow().is_healing {
             return;
         }
-        let home = match self.rng.below(24) {
+        let store = match self.rng.below(24) {
             0 => "quorum-only",
             1..12 => "zookeeper",
             _ => "quorum",
         };
         let config = AlterableConfig {
             name: Text::from_static("vltava.metadata.home"),
-            value: Some(Text::from_static(home)),
+            value: Some(Text::from_static(store)),
             ..Default::default()
         };
         let resource = AlterConfigsResource { resource_type: BROKER, configs: vec![config], ..Default::default() };
@@ -49,10 +49,13 @@ impl Migrant {
     fn answers(&mut self) {
         while let Some((_, result)) = self.host.engine.poll() {
             let Ok(Response::IncrementalAlterConfigs(response)) = result else { continue };
-            for answer in response.responses {
-                // It cannot go there from where it is, or another decides by now.
+            for resource_result in response.responses {
+                // The transition may be invalid from the current state, or the controller may have changed.
                 let known = [ErrorCode::NONE, ErrorCode::INVALID_CONFIG, ErrorCode::NOT_CONTROLLER];
-                assert!(known.contains(&answer.error_code), "a move of the metadata is refused: {answer:?}");
+                assert!(
+                    known.contains(&resource_result.error_code),
+                    "a move of the metadata is refused: {resource_result:?}"
+                );
             }
         }
     }

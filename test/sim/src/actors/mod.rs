@@ -1,6 +1,6 @@
 //! The workloads: real client state machines that report their results to the oracle.
 
-/// Makes an actor of what has a `host`, acts when `next_act` has come and takes the answers to what it asked.
+/// Implements `Actor` for a type with a `host`: calls `answers` after each input, and `act` when `next_act` is due.
 macro_rules! asks {
     ($name:ty) => {
         impl crate::actor::Actor for $name {
@@ -65,7 +65,7 @@ use std::rc::Rc;
 use types::Rng;
 use wire::ApiKey;
 
-/// Shared by all actors of one world, which is one thread.
+/// Shared by all actors of a single-threaded world.
 pub type SharedOracle = Rc<RefCell<Oracle>>;
 
 /// A client's connection settings: short time-outs, and sometimes the versions of an older client.
@@ -82,7 +82,7 @@ pub fn options(rng: &mut Rng, hosts: &[String]) -> client::Options {
             }
         }
     }
-    // Who is not told the ids of topics cannot use them (KIP-516).
+    // A client whose Metadata version has no topic ids cannot use them (KIP-516).
     if caps.get(&ApiKey::Metadata).is_some_and(|cap| *cap < 10) {
         for (key, last) in
             [(ApiKey::Produce, 12), (ApiKey::Fetch, 12), (ApiKey::OffsetCommit, 9), (ApiKey::OffsetFetch, 9)]

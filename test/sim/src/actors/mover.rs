@@ -12,7 +12,6 @@ use wire::{
     AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, DescribeLogDirsRequest, DescribeLogDirsResponse, Response,
 };
 
-/// How long an answer may take.
 const TIMEOUT_MS: u64 = 1000;
 
 pub struct Mover {
@@ -21,8 +20,8 @@ pub struct Mover {
     rng: Rng,
     nodes: Vec<NodeId>,
     topics: Vec<Text>,
-    /// Who is asked under which number where its replicas are, and when.
-    looking: BTreeMap<u64, (NodeId, Instant)>,
+    /// DescribeLogDirs requests in flight by id: the broker and the send time.
+    in_flight: BTreeMap<u64, (NodeId, Instant)>,
     next_act: Instant,
 }
 
@@ -35,7 +34,7 @@ impl Mover {
             rng: Rng::new(seed),
             nodes,
             topics,
-            looking: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             next_act: Instant(0),
         }
     }
@@ -44,10 +43,10 @@ impl Mover {
         self.next_act = now.at.plus_ms(50 + self.rng.below(300));
         self.host.engine.cluster.want_all(now.at, true);
         for node in self.nodes.clone() {
-            if self.looking.values().all(|(asked, _)| *asked != node) {
-                let question = DescribeLogDirsRequest { topics: None, ..Default::default() };
-                let number = self.host.engine.ask(now.at, Target::Node(node), question, TIMEOUT_MS);
-                self.looking.insert(number, (node, now.at));
+            if self.in_flight.values().all(|(target, _)| *target != node) {
+                let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
+                let number = self.host.engine.ask(now.at, Target::Node(node), request, TIMEOUT_MS);
+                self.in_flight.insert(number, (node, now.at));
             }
         }
         if !self.oracle.borrow().is_healing {
@@ -70,17 +69,17 @@ impl Mover {
 
     fn answers(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
-            match (self.looking.remove(&number), result) {
-                (Some((node, asked_at)), Ok(Response::DescribeLogDirs(response))) => {
-                    self.places(node, asked_at, &response);
+            match (self.in_flight.remove(&number), result) {
+                (Some((node, sent_at)), Ok(Response::DescribeLogDirs(response))) => {
+                    self.places(node, sent_at, &response);
                 }
-                (_, Ok(Response::AlterReplicaLogDirs(response))) => check_answer(&response),
+                (_, Ok(Response::AlterReplicaLogDirs(response))) => check_response(&response),
                 (_, Ok(_) | Err(_)) => {}
             }
         }
     }
 
-    fn places(&mut self, node: NodeId, asked_at: Instant, response: &DescribeLogDirsResponse) {
+    fn places(&mut self, node: NodeId, sent_at: Instant, response: &DescribeLogDirsResponse) {
         let mut problems = Vec::new();
         let mut known = BTreeSet::new();
         let mut oracle = self.oracle.borrow_mut();
@@ -94,7 +93,7 @@ impl Mover {
                 for part in &topic.partitions {
                     let (index, is_future) = (part.partition_index, part.is_future_key);
                     let is_first = known.insert((topic.name.clone(), index, is_future));
-                    // One shard may know a topic that was deleted and made anew when another knows the earlier one.
+                    // One shard may have a recreated topic while another still has the deleted one.
                     let is_stable = oracle.natures.get(&topic.name).is_some_and(|nature| !nature.fleeting);
                     assert!(
                         is_first || !is_stable,
@@ -107,12 +106,12 @@ impl Mover {
                 }
             }
         }
-        oracle.views.insert((node, "directories"), (asked_at, problems));
+        oracle.views.insert((node, "directories"), (sent_at, problems));
     }
 }
 
-/// A move may be refused, for what it is of may be gone, opened, offline or about to end another move.
-fn check_answer(response: &AlterReplicaLogDirsResponse) {
+/// A move may be rejected: its replica may be deleted, loading, offline or completing another move.
+fn check_response(response: &AlterReplicaLogDirsResponse) {
     let known = [
         ErrorCode::NONE,
         ErrorCode::LOG_DIR_NOT_FOUND,
@@ -120,8 +119,8 @@ fn check_answer(response: &AlterReplicaLogDirsResponse) {
         ErrorCode::KAFKA_STORAGE_ERROR,
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
     ];
-    let mut answers = response.results.iter().flat_map(|topic| &topic.partitions);
-    assert!(answers.all(|answer| known.contains(&answer.error_code)), "a move is refused: {response:?}");
+    let mut results = response.results.iter().flat_map(|topic| &topic.partitions);
+    assert!(results.all(|result| known.contains(&result.error_code)), "a move is refused: {response:?}");
 }
 
 asks!(Mover);

@@ -11,7 +11,7 @@ use wire::update_features_request::FeatureUpdateKey;
 use wire::{ListOffsetsRequest, Response, UpdateFeaturesRequest};
 
 const TIMEOUT_MS: u64 = 1000;
-/// UpdateFeatures: down, where nothing is lost by that.
+/// The upgrade type of UpdateFeatures for a lossless downgrade.
 const SAFE_DOWNGRADE: i8 = 2;
 const UPGRADE: i8 = 1;
 
@@ -19,8 +19,8 @@ pub struct Gauge {
     host: Host<Admin>,
     ledger: SharedLedger,
     rng: Rng,
-    /// What is asked under which number: the partition, whether it is the stable offset, and when.
-    asked: BTreeMap<u64, (Spot, bool, Instant)>,
+    /// Requests in flight by id: the partition, whether the last stable offset is requested, and the send time.
+    in_flight: BTreeMap<u64, (Spot, bool, Instant)>,
     known: BTreeMap<(Spot, bool), (Instant, Offset)>,
     next_act: Instant,
     changes_version: bool,
@@ -32,7 +32,7 @@ impl Gauge {
             host: Host::new(Admin::new(options)),
             ledger,
             rng: Rng::new(seed),
-            asked: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             known: BTreeMap::new(),
             next_act: Instant(0),
             changes_version,
@@ -42,17 +42,17 @@ impl Gauge {
     fn act(&mut self, now: Now) {
         self.next_act = now.at.plus_ms(50 + self.rng.below(200));
         let spots = self.ledger.borrow().spots.clone();
-        for spot in &spots {
-            self.host.engine.cluster.want(now.at, &spot.0);
-            let topic = self.host.engine.cluster.topic(&spot.0);
-            let Some(leader) = topic.and_then(|topic| topic.partition(spot.1)?.leader) else { continue };
+        for topic_partition in &spots {
+            self.host.engine.cluster.want(now.at, &topic_partition.0);
+            let topic = self.host.engine.cluster.topic(&topic_partition.0);
+            let Some(leader) = topic.and_then(|topic| topic.partition(topic_partition.1)?.leader) else { continue };
             for is_stable in [true, false] {
-                if self.asked.values().any(|asked| asked.0 == *spot && asked.1 == is_stable) {
+                if self.in_flight.values().any(|sent| sent.0 == *topic_partition && sent.1 == is_stable) {
                     continue;
                 }
-                let request = list_offsets(spot, is_stable);
+                let request = list_offsets(topic_partition, is_stable);
                 let number = self.host.engine.ask(now.at, Target::Node(leader), request, TIMEOUT_MS);
-                self.asked.insert(number, (spot.clone(), is_stable, now.at));
+                self.in_flight.insert(number, (topic_partition.clone(), is_stable, now.at));
             }
         }
         if self.changes_version && !self.ledger.borrow().is_over && self.rng.one_in(12) {
@@ -74,27 +74,31 @@ impl Gauge {
 
     fn answers(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
-            let Some((spot, is_stable, asked_at)) = self.asked.remove(&number) else { continue };
+            let Some((topic_partition, is_stable, sent_at)) = self.in_flight.remove(&number) else { continue };
             let Ok(Response::ListOffsets(response)) = result else { continue };
             let mut parts = response.topics.iter().flat_map(|topic| &topic.partitions);
             let Some(part) = parts.next().filter(|part| part.error_code.is_ok()) else { continue };
-            self.known.insert((spot.clone(), is_stable), (asked_at, Offset(part.offset)));
-            let both = [true, false].map(|which| self.known.get(&(spot.clone(), which)).copied());
+            self.known.insert((topic_partition.clone(), is_stable), (sent_at, Offset(part.offset)));
+            let both = [true, false].map(|which| self.known.get(&(topic_partition.clone(), which)).copied());
             if let [Some((one, stable)), Some((other, end))] = both {
-                self.ledger.borrow_mut().ends.insert(spot, (one.min(other), stable, end));
+                self.ledger.borrow_mut().ends.insert(topic_partition, (one.min(other), stable, end));
             }
         }
     }
 }
 
-fn list_offsets(spot: &Spot, is_stable: bool) -> ListOffsetsRequest {
+fn list_offsets(topic_partition: &Spot, is_stable: bool) -> ListOffsetsRequest {
     let partition = ListOffsetsPartition {
-        partition_index: spot.1.0,
+        partition_index: topic_partition.1.0,
         current_leader_epoch: -1,
         timestamp: -1,
         ..ListOffsetsPartition::default()
     };
-    let topic = ListOffsetsTopic { name: spot.0.clone(), partitions: vec![partition], ..ListOffsetsTopic::default() };
+    let topic = ListOffsetsTopic {
+        name: topic_partition.0.clone(),
+        partitions: vec![partition],
+        ..ListOffsetsTopic::default()
+    };
     ListOffsetsRequest {
         replica_id: -1,
         isolation_level: i8::from(is_stable),

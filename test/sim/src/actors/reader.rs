@@ -16,8 +16,8 @@ pub struct Reader {
     rng: Rng,
     next: BTreeMap<Spot, Offset>,
     next_act: Instant,
-    is_born: bool,
-    /// It reads once, when all is over, and tells the ledger what is there.
+    is_assigned: bool,
+    /// The final reader: reads once after the workload has ended, and reports the records to the ledger.
     is_last: bool,
 }
 
@@ -31,21 +31,21 @@ impl Reader {
             rng,
             next: BTreeMap::new(),
             next_act: Instant(0),
-            is_born: false,
+            is_assigned: false,
             is_last,
         }
     }
 
     fn act(&mut self, now: Now, out: &mut Vec<ActorOutput>) {
         self.next_act = now.at.plus_ms(1 + self.rng.below(200));
-        if !self.is_born {
-            self.is_born = true;
+        if !self.is_assigned {
+            self.is_assigned = true;
             let spots = self.ledger.borrow().spots.clone();
             self.host.engine.assign(now, spots.into_iter().map(|spot| (spot, None)));
         } else if !self.is_last && self.rng.one_in(30) {
             self.host.replace(Consumer::new((self.recipe)(&mut self.rng)), out);
             self.next.clear();
-            self.is_born = false;
+            self.is_assigned = false;
         }
     }
 

@@ -18,26 +18,26 @@ use wire::metadata_request::MetadataRequestTopic;
 use wire::*;
 
 const TIMEOUT_MS: u64 = 3000;
-/// How long after it was acknowledged a change may not have reached every broker, where nothing fails.
+/// How long an acknowledged change may take to reach every broker without faults.
 const BOUND_MS: u64 = 1500;
-/// Who clients are to the brokers of this world.
+/// The principal name of the simulated clients.
 pub const CLIENT: &str = "client";
 
-/// What a subject is: by its number.
+/// The kind of a subject, derived from its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// Whether a rule denies a topic.
-    Rule,
+    /// An ACL that denies access to a topic.
+    Acl,
     User,
     Quota,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Doing {
-    /// It is to have this value; 0 is none.
+enum Operation {
+    /// Sets this value; 0 removes it.
     Change(i32),
-    /// A broker is asked what it has, which was this before.
-    Look { subject: u32, value: i32, node: NodeId },
+    /// Reads the subject from one broker and expects the acknowledged value.
+    Verify { subject: u32, value: i32, node: NodeId },
 }
 
 pub struct Warden {
@@ -46,17 +46,17 @@ pub struct Warden {
     rng: Rng,
     nodes: Vec<NodeId>,
     subject: u32,
-    /// What was acknowledged last, and when.
+    /// The last acknowledged value of each subject, and the latest time at which it was acknowledged.
     known: BTreeMap<u32, (i32, Instant)>,
-    doing: BTreeMap<u64, Doing>,
+    pending: BTreeMap<u64, Operation>,
     healing_since: Option<Instant>,
-    /// When the last question was asked.
-    asked_at: Instant,
+    /// When the last request was sent.
+    sent_at: Instant,
     next_act: Instant,
 }
 
 fn kind(subject: u32) -> Kind {
-    [Kind::Rule, Kind::User, Kind::Quota][subject as usize % 3]
+    [Kind::Acl, Kind::User, Kind::Quota][subject as usize % 3]
 }
 
 fn name(subject: u32) -> Text {
@@ -73,9 +73,9 @@ impl Warden {
             nodes,
             subject: 0,
             known: BTreeMap::new(),
-            doing: BTreeMap::new(),
+            pending: BTreeMap::new(),
             healing_since: None,
-            asked_at: Instant(0),
+            sent_at: Instant(0),
             next_act: Instant(0),
         }
     }
@@ -85,7 +85,7 @@ impl Warden {
         if self.oracle.borrow().is_healing {
             self.healing_since.get_or_insert(now.at);
         }
-        if !self.doing.is_empty() {
+        if !self.pending.is_empty() {
             return;
         }
         let settled = now.at.0.saturating_sub(BOUND_MS * 1000);
@@ -99,38 +99,43 @@ impl Warden {
         if is_calm && !old.is_empty() && !self.rng.one_in(3) {
             let (subject, value) = old[usize::try_from(self.rng.below(old.len() as u64)).expect("few")];
             let node = self.nodes[usize::try_from(self.rng.below(self.nodes.len() as u64)).expect("few")];
-            return self.ask(now, Target::Node(node), look(subject), Doing::Look { subject, value, node });
+            return self.ask(
+                now,
+                Target::Node(node),
+                describe_request(subject),
+                Operation::Verify { subject, value, node },
+            );
         }
         if self.rng.one_in(4) {
             self.subject += 1;
         }
-        // A rule is there or not, the others have values.
+        // An ACL is present or absent; users and quotas have values.
         let value = match (self.rng.one_in(3), kind(self.subject)) {
             (true, _) => 0,
-            (false, Kind::Rule) => 1,
+            (false, Kind::Acl) => 1,
             (false, _) => 4096 + i32::try_from(self.rng.below(1000)).expect("small"),
         };
-        self.ask(now, Target::Controller, change(self.subject, value), Doing::Change(value));
+        self.ask(now, Target::Controller, change(self.subject, value), Operation::Change(value));
     }
 
-    fn ask(&mut self, now: Now, to: Target, request: Request, doing: Doing) {
+    fn ask(&mut self, now: Now, to: Target, request: Request, pending: Operation) {
         let number = self.host.engine.ask(now.at, to, request, TIMEOUT_MS);
-        self.doing.insert(number, doing);
-        self.asked_at = now.at;
+        self.pending.insert(number, pending);
+        self.sent_at = now.at;
     }
 
     fn answers(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
-            let Some(doing) = self.doing.remove(&number) else { continue };
-            match (doing, result) {
-                (Doing::Change(value), Ok(response)) if is_done(&response, value) => {
-                    self.known.insert(self.subject, (value, self.asked_at.plus_ms(TIMEOUT_MS)));
+            let Some(pending) = self.pending.remove(&number) else { continue };
+            match (pending, result) {
+                (Operation::Change(value), Ok(response)) if is_done(&response, value) => {
+                    self.known.insert(self.subject, (value, self.sent_at.plus_ms(TIMEOUT_MS)));
                 }
-                (Doing::Change(_), _) => {
+                (Operation::Change(_), _) => {
                     self.known.remove(&self.subject);
                     self.subject += 1;
                 }
-                (Doing::Look { subject, value, node }, Ok(response)) => {
+                (Operation::Verify { subject, value, node }, Ok(response)) => {
                     let seen = seen(&response);
                     assert_eq!(
                         seen,
@@ -140,7 +145,7 @@ impl Warden {
                     );
                     self.oracle.borrow_mut().rights_seen += 1;
                 }
-                (Doing::Look { .. }, Err(_)) => {}
+                (Operation::Verify { .. }, Err(_)) => {}
             }
         }
     }
@@ -151,7 +156,7 @@ fn change(subject: u32, value: i32) -> Request {
     let (name, principal) = (name(subject), Text::from(format!("User:{CLIENT}")));
     let (topic, any, literal, describe, deny) = (2, Text::from_static("*"), 3, 8, 2);
     match (kind(subject), value) {
-        (Kind::Rule, 0) => {
+        (Kind::Acl, 0) => {
             let filter = DeleteAclsFilter {
                 resource_type_filter: topic,
                 resource_name_filter: Some(name),
@@ -164,7 +169,7 @@ fn change(subject: u32, value: i32) -> Request {
             };
             DeleteAclsRequest { filters: vec![filter], ..Default::default() }.into()
         }
-        (Kind::Rule, _) => {
+        (Kind::Acl, _) => {
             let creation = AclCreation {
                 resource_type: topic,
                 resource_name: name,
@@ -207,15 +212,15 @@ fn is_done(response: &Response, value: i32) -> bool {
         Response::AlterClientQuotas(response) => response.entries.first().map(|entry| entry.error_code),
         _ => None,
     };
-    // There was none to be taken away.
+    // There was nothing to delete.
     code == Some(ErrorCode::NONE) || value == 0 && code == Some(ErrorCode::RESOURCE_NOT_FOUND)
 }
 
-/// The request that shows what a broker goes by.
-fn look(subject: u32) -> Request {
+/// The request that reveals the value that a broker applies.
+fn describe_request(subject: u32) -> Request {
     let name = name(subject);
     match kind(subject) {
-        Kind::Rule => {
+        Kind::Acl => {
             let topic = MetadataRequestTopic { name: Some(name), ..Default::default() };
             MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: false, ..Default::default() }.into()
         }

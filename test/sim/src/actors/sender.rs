@@ -9,38 +9,37 @@ use client::{Acks, Event, NotTaken, Place, Producer, ProducerOptions, ProducerRe
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{ErrorCode, Instant, Now, PartitionIndex, Rng, Text};
 
-/// `max.block.ms`: together with `delivery.timeout.ms` less than a story takes to heal.
+/// `max.block.ms`. Its sum with `delivery.timeout.ms` is below the scenario's time limit for recovery.
 const BLOCK_MS: u64 = 5000;
-/// Records that wait to be taken, before it waits itself.
+/// The most records that may wait for the producer to accept them.
 const WAITING_MAX: usize = 100;
-/// How often a probe sends, at most so many milliseconds apart.
+/// The longest interval between a probe's bursts.
 const PROBE_MS: u64 = 40;
 
 pub struct Sender {
     number: usize,
-    /// Its batches keep the numbers of their records.
+    /// Each batch carries the numbers of its records.
     host: Host<Producer<Vec<u64>>>,
     oracle: SharedOracle,
     rng: Rng,
     acks: Acks,
     once: bool,
-    /// Topics to send to.
     topics: Vec<Text>,
     /// Milliseconds between bursts, at most.
     pace_ms: u64,
     left: u64,
     next_burst: Instant,
     open: BTreeMap<u64, Open>,
-    /// What the producer has not taken yet, and until when it may.
+    /// Records that the producer has not accepted yet, with their deadlines.
     waiting: VecDeque<(ProducerRecord, u64, Instant)>,
     wait_ms: u64,
-    /// It begins when faults are over: all that it sends must get through.
+    /// Starts after the faults have ended, so every record must be acknowledged.
     is_proof: bool,
-    /// It goes on until it is told to stop, with records for each partition in turn.
+    /// Sends to each partition in turn until probing stops.
     is_probe: bool,
 }
 
-/// A record that has no answer yet.
+/// A record without a delivery result.
 struct Open {
     id: Id,
     topic: Text,
@@ -48,7 +47,7 @@ struct Open {
 }
 
 impl Sender {
-    /// One that shows that the cluster is well again.
+    /// A sender that verifies that the cluster has recovered.
     #[must_use]
     pub fn proof(
         number: usize,
@@ -61,7 +60,7 @@ impl Sender {
         Sender { is_proof: true, left, wait_ms, ..Sender::new(number, options, oracle, topics, seed) }
     }
 
-    /// One that shows how soon each partition takes records, as long as the oracle lets it.
+    /// A sender that measures how soon each partition accepts records, while the oracle's `is_probing` is set.
     #[must_use]
     pub fn probe(self) -> Sender {
         Sender { is_probe: true, left: u64::MAX, pace_ms: PROBE_MS, ..self }
@@ -89,13 +88,13 @@ impl Sender {
         }
     }
 
-    /// One that works through several times as long a story.
+    /// A sender for a scenario that lasts several times as long.
     #[must_use]
     pub fn lasting(self) -> Sender {
         Sender { left: 3 * self.left, pace_ms: 3 * self.pace_ms, ..self }
     }
 
-    /// One that sends `records` in all, in bursts at most `pace_ms` apart.
+    /// A sender of `records` records, in bursts at most `pace_ms` apart.
     #[must_use]
     pub fn limited(self, records: u64, pace_ms: u64) -> Sender {
         Sender { left: records, pace_ms, ..self }
@@ -112,7 +111,7 @@ impl Sender {
                 self.send(now);
             }
         }
-        self.hand_over(now);
+        self.send_waiting(now);
         if self.rng.one_in(10) {
             self.host.engine.flush(now);
         }
@@ -127,7 +126,7 @@ impl Sender {
             let count = self.oracle.borrow().partitions.get(&topic).copied().unwrap_or(0);
             (0..count).for_each(|index| self.send_to(now, topic.clone(), Some(PartitionIndex(index))));
         }
-        self.hand_over(now);
+        self.send_waiting(now);
     }
 
     fn send(&mut self, now: Now) {
@@ -166,11 +165,11 @@ impl Sender {
         self.waiting.push_back((message, id.0, now.at.plus_ms(self.wait_ms)));
     }
 
-    /// Hands over what waits, in the order of each topic.
-    fn hand_over(&mut self, now: Now) {
-        let mut held_up = BTreeSet::new();
+    /// Passes waiting records to the producer, preserving the order within each topic.
+    fn send_waiting(&mut self, now: Now) {
+        let mut blocked = BTreeSet::new();
         for (message, number, deadline) in std::mem::take(&mut self.waiting) {
-            let taken = match held_up.contains(&message.topic) {
+            let taken = match blocked.contains(&message.topic) {
                 true => Err(NotTaken::Full),
                 false => self.host.engine.send(now, &message).map(|taken| taken.ticket.push(number)),
             };
@@ -181,7 +180,7 @@ impl Sender {
                     self.delivered(number, Err(SendError::TimedOut { was_sent: false }));
                 }
                 Err(NotTaken::Full | NotTaken::Unknown(_)) => {
-                    held_up.insert(message.topic.clone());
+                    blocked.insert(message.topic.clone());
                     self.waiting.push_back((message, number, deadline));
                 }
             }
@@ -205,10 +204,10 @@ impl Sender {
         match result {
             Ok(place) => {
                 let by_all = self.acks == Acks::All;
-                let spot = (topic, place.partition);
-                oracle.acknowledged(&spot, place.offset, id, by_all);
+                let topic_partition = (topic, place.partition);
+                oracle.acknowledged(&topic_partition, place.offset, id, by_all);
                 if self.is_probe {
-                    let newest = oracle.taken.entry(spot).or_default();
+                    let newest = oracle.taken.entry(topic_partition).or_default();
                     *newest = sent_at.max(*newest);
                 }
             }
@@ -222,7 +221,7 @@ impl Sender {
     }
 }
 
-/// Whether a producer that does nothing wrong may be told this while the world breaks.
+/// Whether a correct producer may get this error under faults.
 fn is_expected(error: &SendError) -> bool {
     match error {
         SendError::TimedOut { .. } => true,
@@ -241,7 +240,7 @@ impl Actor for Sender {
             self.burst(now);
             self.next_burst = now.at.plus_ms(self.rng.below(self.pace_ms) + 1);
         } else if !self.waiting.is_empty() {
-            self.hand_over(now);
+            self.send_waiting(now);
         }
         self.deliveries();
         self.host.output(out);

@@ -236,7 +236,7 @@ impl TieredClient {
         self.ask(Target::Node(coordinator.leader), request, Pending::Commit);
     }
 
-    /// Starts the scans that the audit lacks. One that fails begins again.
+    /// Starts the scans that the audit lacks. A failed scan restarts.
     fn audit(&mut self, history: &mut History, places: &[Place]) {
         if std::mem::take(&mut history.repeats_change) || history.is_tiered.is_none() {
             let is_tiered = history.is_tiered.unwrap_or_else(|| self.rng.one_in(3));
@@ -276,13 +276,13 @@ impl TieredClient {
     fn answers(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
             if let Some((pending, response)) = self.pending.remove(&number).zip(result.ok()) {
-                self.answered(&mut self.history.clone().borrow_mut(), pending, &response);
+                self.on_response(&mut self.history.clone().borrow_mut(), pending, &response);
             }
         }
     }
 
     /// Returns `None` if the request has failed.
-    fn answered(&mut self, history: &mut History, pending: Pending, response: &Response) -> Option<()> {
+    fn on_response(&mut self, history: &mut History, pending: Pending, response: &Response) -> Option<()> {
         match (pending, response) {
             (Pending::Create, Response::CreateTopics(response)) => {
                 let code = response.topics[0].error_code;

@@ -10,19 +10,19 @@ use std::collections::VecDeque;
 use std::task::Poll;
 use types::{ErrorCode, Instant, Now, PartitionIndex, Rng, Text};
 
-/// Makes the options of a producer, anew for each of its lives.
+/// Builds a producer's options, again on each restart.
 pub type ProducerRecipe = Box<dyn Fn(&mut Rng) -> ProducerOptions>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Asking who it is, since this moment.
+    /// Initializing the producer id since this time.
     Beginning(Option<Instant>),
     Idle,
     Open,
     Ending(Ending),
 }
 
-/// What a producer has come to.
+/// The state of the producer after [`Transactor::advance`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     Busy,
@@ -30,16 +30,16 @@ pub enum Progress {
     Idle,
     Open,
     Committed,
-    /// The last transaction was given up.
+    /// The last transaction was aborted.
     Aborted,
-    /// The producer was of no more use, and nobody knows what became of its last transaction. Another has its place.
+    /// The producer had a fatal error and was replaced. The outcome of its last transaction is unknown.
     Replaced,
 }
 
 pub struct Transactor {
     pub host: Host<Producer<Vec<u64>>>,
     pub id: Text,
-    /// Among all actors of the ledger.
+    /// Unique among the ledger's actors.
     actor: usize,
     ledger: SharedLedger,
     recipe: ProducerRecipe,
@@ -62,14 +62,14 @@ impl Transactor {
         }
     }
 
-    /// Another process takes this one's place.
+    /// Replaces the producer, as after a crash.
     pub fn replace(&mut self, rng: &mut Rng, out: &mut Vec<ActorOutput>) {
         self.host.replace(Producer::new((self.recipe)(rng)), out);
         self.stage = Stage::Beginning(None);
         self.waiting.clear();
     }
 
-    /// Opens a transaction; false where that cannot be.
+    /// Begins a transaction. Returns false if the producer is not ready.
     pub fn begin(&mut self, now: Now) -> bool {
         if self.stage != Stage::Idle || self.host.engine.begin_transaction().is_err() {
             return false;
@@ -85,10 +85,10 @@ impl Transactor {
         value.extend(source.unwrap_or_default().to_be_bytes());
         let record = ProducerRecord::new(topic.clone(), Bytes::from(value)).partition(partition.0);
         self.waiting.push_back((record, number));
-        self.hand_over(now);
+        self.send_waiting(now);
     }
 
-    fn hand_over(&mut self, now: Now) {
+    fn send_waiting(&mut self, now: Now) {
         while let Some((record, number)) = self.waiting.pop_front() {
             match self.host.engine.send(now, &record) {
                 Ok(taken) => taken.ticket.push(number),
@@ -104,7 +104,7 @@ impl Transactor {
         }
     }
 
-    /// Goes on as far as it can. It is to be called each time that something was handled.
+    /// Makes as much progress as possible. Call it after each input.
     pub fn advance(&mut self, now: Now, rng: &mut Rng, out: &mut Vec<ActorOutput>) -> Progress {
         while self.host.engine.poll_delivery().is_some() {}
         while self.host.engine.poll_offsets().is_some() {}
@@ -127,18 +127,18 @@ impl Transactor {
                 Progress::Busy
             }
             Stage::Open => {
-                self.hand_over(now);
+                self.send_waiting(now);
                 Progress::Open
             }
             Stage::Ending(Ending::Commit) if !self.waiting.is_empty() => {
-                self.hand_over(now);
+                self.send_waiting(now);
                 Progress::Busy
             }
-            Stage::Ending(ending) => self.go_on_ending(now, ending, rng, out),
+            Stage::Ending(ending) => self.continue_ending(now, ending, rng, out),
         }
     }
 
-    fn go_on_ending(&mut self, now: Now, ending: Ending, rng: &mut Rng, out: &mut Vec<ActorOutput>) -> Progress {
+    fn continue_ending(&mut self, now: Now, ending: Ending, rng: &mut Rng, out: &mut Vec<ActorOutput>) -> Progress {
         if ending == Ending::Commit {
             self.ledger.borrow_mut().ask(self.transaction, self.actor);
         }
@@ -172,7 +172,7 @@ impl Transactor {
     }
 }
 
-/// What a producer that does nothing wrong is never told.
+/// Panics on errors that a correct producer never gets.
 fn check(error: &TransactionError) {
     let is_a_fault = [
         ErrorCode::INVALID_TXN_STATE,

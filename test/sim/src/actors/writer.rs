@@ -13,7 +13,7 @@ pub struct Writer {
     rng: Rng,
     topic: Text,
     partitions: u64,
-    /// How many records are still to be written in this transaction.
+    /// The records left to write in this transaction.
     left: u64,
     next_act: Instant,
     /// Milliseconds between acts, at most.
@@ -51,7 +51,7 @@ impl Writer {
                 self.transactor.begin(now);
             }
             Progress::Open if is_over && self.rng.one_in(3) => {
-                // Its process dies, and nobody takes its place: the coordinator must end what it began.
+                // The process dies without a successor, so the coordinator must abort its transaction.
                 self.is_done = true;
                 self.transactor.replace(&mut self.rng, out);
             }
@@ -63,7 +63,7 @@ impl Writer {
                 }
             }
             Progress::Open => match self.rng.below(12) {
-                // Longer than any time-out.
+                // May exceed any transaction timeout.
                 0 => self.next_act = now.at.plus_ms(self.rng.below(6000)),
                 1..4 => self.transactor.end(Ending::Abort),
                 4 => self.transactor.replace(&mut self.rng, out),

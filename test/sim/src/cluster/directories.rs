@@ -13,7 +13,7 @@ use log::{ErrorKind, Fault, MemoryDisk, Operation};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, PartitionIndex, Rng, Text};
 
-/// What the draw is told apart by.
+/// Separates this random stream from the scenario's.
 const SALT: u64 = 0x6a62_6f64;
 
 #[derive(Debug)]
@@ -21,13 +21,13 @@ pub struct Directories {
     rng: Rng,
     /// Present if directories become congested.
     congestion: Option<Rng>,
-    /// By process, how many log directories it has.
+    /// The number of log directories of each process.
     counts: Vec<usize>,
-    /// Whose directory fails now and then.
+    /// The process whose directory fails intermittently.
     victim: Option<usize>,
-    /// It is replaced by an empty one then, else it comes back as it was.
+    /// A failed directory is replaced by an empty one instead of returning intact.
     pub is_lost: bool,
-    /// The one that has failed.
+    /// The index of the failed directory.
     failed: Option<usize>,
 }
 
@@ -66,9 +66,9 @@ impl Directories {
         self.counts.iter().any(|count| *count > 1)
     }
 
-    /// The log directories of a process, the first of which is given.
-    pub fn of(&mut self, process: usize, home: MemoryDisk) -> Vec<MemoryDisk> {
-        let mut all = vec![home];
+    /// The log directories of a process, starting with `first_disk`.
+    pub fn of(&mut self, process: usize, first_disk: MemoryDisk) -> Vec<MemoryDisk> {
+        let mut all = vec![first_disk];
         for root in &ROOTS[1..self.counts[process]] {
             all.push(MemoryDisk::new(self.rng.next_u64()).named(root));
         }
@@ -88,7 +88,7 @@ impl Directories {
 }
 
 impl Cluster {
-    /// Somebody moves replicas about.
+    /// Adds the actor that moves replicas between log directories.
     pub(super) fn move_replicas(&mut self, world: &mut Sim) {
         if !self.directories.are_several() {
             return;
@@ -110,7 +110,7 @@ impl Cluster {
         world.trace.say(world.now().at, format_args!("disk {number} is congested: {is_congested}"));
     }
 
-    /// A directory fails, or is there again.
+    /// Randomly fails or repairs a directory.
     pub(super) fn directory_fault(&mut self, world: &mut Sim) {
         let Some(victim) = self.directories.victim else { return };
         match self.directories.failed {
@@ -122,7 +122,7 @@ impl Cluster {
 
     fn fail_directory(&mut self, world: &mut Sim, victim: usize) {
         let recently = Instant(world.now().at.0.saturating_sub(1_000_000));
-        // What is lost must be elsewhere.
+        // The data to be lost must be replicated elsewhere.
         if self.directories.is_lost && !self.scenario.oracle.borrow().ailments(&self.nodes(), recently).is_empty() {
             return;
         }
@@ -142,11 +142,11 @@ impl Cluster {
         }
         program.unmounted = rng.one_in(2).then_some(number);
         self.directories.failed = Some(number);
-        let words = format_args!("directory {number} of process {victim} fails, writes alone: {writes_only}");
-        world.trace.say(world.now().at, words);
+        let message = format_args!("directory {number} of process {victim} fails, writes alone: {writes_only}");
+        world.trace.say(world.now().at, message);
     }
 
-    /// The operator mends it, or puts an empty one in its place, and starts the broker again.
+    /// Repairs the directory or replaces it with an empty one, and restarts the broker.
     fn repair_directory(&mut self, world: &mut Sim) {
         let (Some(victim), Some(number)) = (self.directories.victim, self.directories.failed.take()) else { return };
         let program = &mut world.processes[victim].program;
@@ -162,7 +162,7 @@ impl Cluster {
         world.boot_later(victim, 1000 * self.directories.rng.below(500));
     }
 
-    /// A directory that has failed has taken its replicas down and nothing else; then it is repaired, too.
+    /// Checks that a lost directory has taken only its own replicas offline, then repairs any failed directory.
     pub(super) fn end_directory_faults(&mut self, world: &mut Sim) {
         if self.directories.is_lost && self.directories.fails() {
             let since = world.now().at;
@@ -182,20 +182,20 @@ impl Cluster {
         self.repair_directory(world);
     }
 
-    /// Of what is or may be in the failed directory, that replica need not be in sync.
+    /// Exempts the replicas that are or may be in the failed directory from the ISR check.
     fn excuse_failed(&mut self, world: &Sim) {
         let (Some(victim), Some(number)) = (self.directories.victim, self.directories.failed) else { return };
         let mut oracle = self.scenario.oracle.borrow_mut();
         let disks = &world.processes[victim].program.disks;
-        let folders = |at: usize| disks[at].files().into_iter().filter_map(|(path, _)| spot(&path));
-        let mut served: BTreeSet<Spot> = (0..disks.len()).filter(|at| *at != number).flat_map(folders).collect();
-        folders(number).for_each(|lost| _ = served.remove(&lost));
+        let partitions_on = |at: usize| disks[at].files().into_iter().filter_map(|(path, _)| topic_partition(&path));
+        let mut served: BTreeSet<Spot> = (0..disks.len()).filter(|at| *at != number).flat_map(partitions_on).collect();
+        partitions_on(number).for_each(|lost| _ = served.remove(&lost));
         oracle.excused = Some(Excused { node: node(victim), root: ROOTS[number], served });
     }
 }
 
 /// The partition that a file belongs to.
-fn spot(path: &str) -> Option<Spot> {
+fn topic_partition(path: &str) -> Option<Spot> {
     let (topic, index) = path.split_once('/')?.0.rsplit_once('-')?;
     Some((Text::from(topic), PartitionIndex(index.parse().ok()?)))
 }

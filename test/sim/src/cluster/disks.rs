@@ -7,7 +7,7 @@ use crate::world::Pace;
 use broker::{PartitionFate, Recovery};
 use log::MemoryDisk;
 
-/// A voter that has caught up on an empty disk has its vote back within this time.
+/// A voter that has caught up on an empty disk can vote again within this time.
 const VOTE_RESTORED_MS: u64 = 6_000;
 
 impl Cluster {
@@ -46,8 +46,8 @@ impl Cluster {
     pub(super) fn replace_disk(&mut self, world: &mut Sim, victim: usize) {
         self.crash_one(world, victim, Crash::PowerLoss);
         world.trace.say(world.now().at, format_args!("the disk of process {victim} is lost"));
-        let home = MemoryDisk::new(self.scenario.rng.next_u64());
-        world.processes[victim].program.disks = self.directories.of(victim, home);
+        let first_disk = MemoryDisk::new(self.scenario.rng.next_u64());
+        world.processes[victim].program.disks = self.directories.of(victim, first_disk);
     }
 
     fn recover_from(&mut self, world: &mut Sim, survivor: usize) {

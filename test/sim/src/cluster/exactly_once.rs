@@ -17,7 +17,7 @@ const TIMEOUT_MS_MAX: u64 = 5000;
 /// How long after that a coordinator may take to end it.
 const END_MS: u64 = 5000;
 
-/// What a cluster's brokers are told about transactions.
+/// The brokers' transaction settings.
 pub(super) fn settings(rng: &mut Rng, count: usize) -> Vec<(&'static str, String)> {
     vec![
         ("transaction.state.log.num.partitions", (1 + rng.below(3)).to_string()),
@@ -27,7 +27,7 @@ pub(super) fn settings(rng: &mut Rng, count: usize) -> Vec<(&'static str, String
     ]
 }
 
-/// The topics: one that is written, and one with copies of all that is in it.
+/// Plans an input topic and an output topic that receives a copy of each record.
 pub fn plan(scenario: &mut Scenario) {
     let partitions = 1 + i32::try_from(scenario.rng.below(3)).expect("small");
     scenario.topics.clear();
@@ -39,13 +39,13 @@ pub fn plan(scenario: &mut Scenario) {
             configs.push(("internal.segment.bytes".to_owned(), (2000 + scenario.rng.below(8000)).to_string()));
         }
         let name = Text::from_static(name);
-        // What is in them is the ledger's.
+        // The ledger checks these records, so the oracle does not.
         scenario.oracle.borrow_mut().natures.insert(name.clone(), Nature { fleeting: true, ..Nature::default() });
         scenario.topics.push(NewTopic { name, partitions, replicas: 1, configs });
     }
 }
 
-/// A client's connections. One of the older protocol does not learn which features the cluster has.
+/// A client's connection settings. An old client does not learn the cluster's features.
 fn client(rng: &mut Rng, hosts: &[String], is_old: bool) -> Options {
     let version_caps = if is_old { BTreeMap::from([(ApiKey::ApiVersions, 2)]) } else { BTreeMap::new() };
     Options { version_caps, ..options(rng, hosts) }
@@ -93,13 +93,13 @@ fn reader(hosts: &[String], group: Option<&Text>) -> Recipe {
 impl Cluster {
     pub(super) fn run_exactly_once(mut self, mut world: Sim) -> Outcome {
         let ledger = SharedLedger::default();
-        self.employ(&mut world, &ledger);
+        self.add_clients(&mut world, &ledger);
         self.inspect(&mut world);
         self.move_replicas(&mut world);
         self.faults(&mut world);
         self.heal(&mut world);
         self.finish(&mut world, &ledger);
-        // Who died at last is counted as in sync until its session is over.
+        // A broker that crashed last stays in the ISR until its session expires.
         world.run(world.now().at.plus_ms(SESSION_MS));
         self.wait_until_well(&mut world);
         self.compare(&world, &[WRITTEN, COPIED]);
@@ -112,8 +112,8 @@ impl Cluster {
         outcome
     }
 
-    /// Those who work with the cluster.
-    fn employ(&mut self, world: &mut Sim, ledger: &SharedLedger) {
+    /// Adds the clients.
+    fn add_clients(&mut self, world: &mut Sim, ledger: &SharedLedger) {
         let scenario = &mut self.scenario;
         scenario.administrate(world);
         let partitions = scenario.topics[0].partitions;
@@ -147,16 +147,16 @@ impl Cluster {
         }
     }
 
-    /// Nothing new begins: what is open ends, what was written is copied, and a last reader finds all of it.
+    /// Ends the workload: open transactions complete, all records are copied, and a final reader must find them all.
     fn finish(&mut self, world: &mut Sim, ledger: &SharedLedger) {
         ledger.borrow_mut().is_over = true;
         let since = world.now().at;
         // The writers' last transactions may have begun just now.
         let bound = since.plus_ms(2 * (TIMEOUT_MS_MAX + END_MS) + WELL_MS);
         loop {
-            let asked_at = world.now().at;
+            let requested_at = world.now().at;
             world.run(world.now().at.plus_ms(700));
-            let (unstable, uncopied) = (ledger.borrow().unstable(asked_at), ledger.borrow().uncopied());
+            let (unstable, uncopied) = (ledger.borrow().unstable(requested_at), ledger.borrow().uncopied());
             if unstable.is_empty() && uncopied.is_empty() {
                 break;
             }
@@ -171,11 +171,11 @@ impl Cluster {
         world.add_actor(Box::new(last));
         let bound = world.now().at.plus_ms(WELL_MS);
         loop {
-            // Only what was there before the ends were asked for is below them.
-            let (asked_at, seen) = (world.now().at, ledger.borrow().seen());
-            world.run(asked_at.plus_ms(700));
+            // The end offsets cover only records written before they were requested.
+            let (requested_at, seen) = (world.now().at, ledger.borrow().seen());
+            world.run(requested_at.plus_ms(700));
             let ledger = ledger.borrow();
-            if ledger.is_read(asked_at) && ledger.uncopied().is_empty() && ledger.seen() == seen {
+            if ledger.is_read(requested_at) && ledger.uncopied().is_empty() && ledger.seen() == seen {
                 break;
             }
             let (read, uncopied) = (&ledger.last.1, ledger.uncopied());

@@ -10,33 +10,33 @@ use log::{ErrorKind, Fault, Operation};
 use std::collections::BTreeMap;
 use types::{NodeId, Text};
 
-/// How long a partition may take no records after its leader's process is killed or its log has failed, in simulated time.
+/// How long a partition may be unwritable after its leader is killed or its log fails, in simulated time.
 const FAIL_OVER_MS: u64 = 1500;
 /// The number of the sender that measures it.
 const PROBE: usize = 1001;
 
 impl Cluster {
-    /// Kills a broker of a cluster that is well: all that it led takes records again within the bound.
+    /// Kills a broker of a healthy cluster. All partitions that it led must accept records again within the limit.
     pub(super) fn fail_over(&mut self, world: &mut Sim) {
-        // Enough must be in sync afterwards, and vote.
-        if self.count() < 3 || self.wipes || self.scenario.rng.one_in(2) || self.led_together().is_empty() {
+        // Enough in-sync replicas and voters must remain.
+        if self.count() < 3 || self.wipes || self.scenario.rng.one_in(2) || self.partitions_of_one_leader().is_empty() {
             return;
         }
-        // Delays that a healthy network has.
+        // No delay spikes.
         let pace = std::mem::replace(&mut world.pace, Pace { slow_one_in: u64::MAX, ..Pace::default() });
         self.probe(world);
         world.run(world.now().at.plus_ms(500));
         if self.scenario.kind == Kind::ZooKeeper {
-            // A quorum that has just begun gets its voters one after the other, and each asks once a second. Two of them, which
-            // it has meanwhile, cannot spare one.
+            // A new quorum adds its voters one at a time, and each retries once a second. While it has only two, it
+            // cannot tolerate a failure.
             world.run(world.now().at.plus_ms(3_000));
         }
         self.wait_until_well(world);
-        let led = self.led_together();
+        let led = self.partitions_of_one_leader();
         let leads = |process: &usize| led.values().next() == Some(&node(*process));
         let victim = (0..self.count()).find(leads).expect("brokers lead");
         self.crash_one(world, victim, Crash::Kill);
-        self.wait_until_taken(world, &led, "was killed");
+        self.wait_until_writable(world, &led, "was killed");
         self.wait_until_well(world);
         self.lose_log(world);
         self.scenario.oracle.borrow_mut().is_probing = false;
@@ -44,29 +44,31 @@ impl Cluster {
         self.wait_until_well(world);
     }
 
-    /// One log of a leader takes no more writes: others lead that partition, until the broker starts again.
+    /// Fails writes to one log of a leader. Another replica must lead the partition until the broker restarts.
     fn lose_log(&mut self, world: &mut Sim) {
-        let Some((spot, leader)) = self.led_together().pop_first() else { return };
+        let Some((topic_partition, leader)) = self.partitions_of_one_leader().pop_first() else { return };
         let process = (0..self.count()).find(|process| node(*process) == leader).expect("a broker leads");
-        let (path, kind, times) = (format!("{}-{}/", spot.0, spot.1), ErrorKind::Failed, u32::MAX);
-        let home = world.processes[process].program.disks[0].clone();
-        if !home.files().iter().any(|(file, _)| file.starts_with(&path)) {
-            // A directory that fails besides the home goes with all that is in it.
+        let (path, kind, times) =
+            (format!("{}-{}/", topic_partition.0, topic_partition.1), ErrorKind::Failed, u32::MAX);
+        let first_disk = world.processes[process].program.disks[0].clone();
+        if !first_disk.files().iter().any(|(file, _)| file.starts_with(&path)) {
+            // A failure in any directory but the first takes all its replicas offline.
             return;
         }
-        home.inject(Fault { operation: Operation::Write, path, kind, after: 0, times, torn_bytes: 0 });
-        self.wait_until_taken(world, &BTreeMap::from([(spot, leader)]), "could not write");
-        home.clear_faults();
+        first_disk.inject(Fault { operation: Operation::Write, path, kind, after: 0, times, torn_bytes: 0 });
+        self.wait_until_writable(world, &BTreeMap::from([(topic_partition, leader)]), "could not write");
+        first_disk.clear_faults();
         self.crash_one(world, process, Crash::Kill);
     }
 
-    /// Waits until partitions take records again, which has a bound.
-    fn wait_until_taken(&mut self, world: &mut Sim, led: &BTreeMap<Spot, NodeId>, what: &str) {
+    /// Waits until the partitions accept records again, and fails after `FAIL_OVER_MS`.
+    fn wait_until_writable(&mut self, world: &mut Sim, led: &BTreeMap<Spot, NodeId>, what: &str) {
         let since = world.now().at;
         let late = loop {
             world.run(world.now().at.plus_ms(20));
             let oracle = self.scenario.oracle.borrow();
-            let is_open = |spot: &&Spot| oracle.taken.get(*spot).is_none_or(|sent_at| *sent_at <= since);
+            let is_open =
+                |topic_partition: &&Spot| oracle.taken.get(*topic_partition).is_none_or(|sent_at| *sent_at <= since);
             let open: Vec<String> =
                 led.keys().filter(is_open).map(|(topic, index)| format!("{topic}-{index}")).collect();
             if open.is_empty() || world.now().at >= since.plus_ms(FAIL_OVER_MS) {
@@ -80,15 +82,17 @@ impl Cluster {
         assert!(late.is_empty(), "{FAIL_OVER_MS} ms after their leader {what}, {late:?} take no records");
     }
 
-    /// What one broker leads of the topics that stay, with that broker.
-    fn led_together(&mut self) -> BTreeMap<Spot, NodeId> {
+    /// The partitions of permanent topics that one random broker leads, with that broker.
+    fn partitions_of_one_leader(&mut self) -> BTreeMap<Spot, NodeId> {
         let oracle = self.scenario.oracle.borrow();
-        let stays = |spot: &Spot| oracle.partitions.get(&spot.0).is_some_and(|count| spot.1.0 < *count);
+        let stays = |topic_partition: &Spot| {
+            oracle.partitions.get(&topic_partition.0).is_some_and(|count| topic_partition.1.0 < *count)
+        };
         let all: BTreeMap<Spot, NodeId> = oracle
             .led_by
             .iter()
-            .filter(|(spot, _)| stays(spot))
-            .map(|(spot, (_, leader))| (spot.clone(), *leader))
+            .filter(|(topic_partition, _)| stays(topic_partition))
+            .map(|(topic_partition, (_, leader))| (topic_partition.clone(), *leader))
             .collect();
         let at = usize::try_from(self.scenario.rng.below(all.len() as u64)).expect("few");
         let Some(leader) = all.values().nth(at).copied() else { return all };
@@ -106,7 +110,7 @@ impl Cluster {
             cluster: Options { version_caps: BTreeMap::new(), ..options(rng, &self.scenario.hosts) },
             acks: Acks::All,
             idempotent: true,
-            // A segment may have no more than 3000.
+            // Segments may be as small as 3000 bytes.
             batch_bytes: 1500,
             ..ProducerOptions::default()
         };

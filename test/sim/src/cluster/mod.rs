@@ -29,39 +29,39 @@ use log::MemoryDisk;
 use std::collections::BTreeMap;
 use types::{Instant, NodeId, Offset, Rng, Text};
 
-/// The longest that a broker is counted on after its last word.
+/// The longest that a broker stays unfenced after its last heartbeat.
 const SESSION_MS: u64 = 9000;
-/// How long a cluster may take to be well again after the last fault, in simulated time.
+/// How long a cluster may take to become healthy after the last fault, in simulated time.
 const WELL_MS: u64 = 30_000;
-/// How long a cluster that is well may take for some new records.
+/// How long a healthy cluster may take to acknowledge new records.
 const PROOF_MS: u64 = 10_000;
 /// How long all brokers may take to stop.
 const STOP_MS: u64 = 10_000;
-/// How long it may take at most to see that every broker goes by the rights that there are.
+/// The time limit for verifying that the brokers apply the acknowledged ACLs, users and quotas.
 const RIGHTS_MS: u64 = 20_000;
-/// The number of the sender that shows it.
+/// The number of the sender that verifies recovery.
 const PROOF: usize = 1000;
 const OFFSETS: &str = "__consumer_offsets";
 const TRANSACTIONS: &str = "__transaction_state";
 
-/// What may go wrong in this world.
+/// The faults that a scenario injects.
 #[derive(Clone, Copy, Debug)]
 struct Weather {
     kills: bool,
     stops: bool,
-    /// Whose machine loses power: of all, or of one whose page cache alone is lost each time.
+    /// Which machines lose power.
     power: Power,
     cuts: bool,
     clocks: bool,
     pauses: bool,
-    /// Whose disk is full now and then.
+    /// The process whose disk fills up intermittently.
     full: Option<usize>,
-    /// Whose disk is lost for good, once: it comes back with an empty one, and must not vote before it has caught up.
+    /// The process that loses its disk once. It restarts with an empty one, and must not vote before it has caught up.
     wipe: Option<usize>,
 }
 
 impl Weather {
-    /// What this process holds and acknowledged must be elsewhere, and remembered there.
+    /// Restricts the faults so that other replicas keep the data of a process that will lose it.
     fn save_what_is_at(&mut self, process: usize) {
         self.full = None;
         self.power = if self.power == Power::Stays { Power::Stays } else { Power::GoesAt(process) };
@@ -71,9 +71,9 @@ impl Weather {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Power {
     Stays,
-    /// All that is acknowledged was synced.
+    /// Any machine; acknowledged records are fsynced.
     GoesAnywhere,
-    /// The others' page caches have what was not.
+    /// Only this machine; unsynced records survive in the others' page caches.
     GoesAt(usize),
 }
 
@@ -83,9 +83,9 @@ struct Cluster {
     directories: Directories,
     /// A voter comes back with an empty disk.
     wipes: bool,
-    /// Those who vote; the others follow.
+    /// The number of voters; the other nodes are observers.
     voters: usize,
-    /// By process: the end after which a start is planned.
+    /// By process: its exit count when a restart was last scheduled.
     booked: Vec<u64>,
     clients: usize,
 }
@@ -104,7 +104,7 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
         stops: rng.one_in(2),
         power: match rng.below(4) {
             0 => Power::GoesAnywhere,
-            // Alone it has nobody who remembers.
+            // A single broker has no replica to recover unsynced records from.
             1 if count > 1 => Power::GoesAt(usize::try_from(rng.below(count as u64)).expect("few")),
             _ => Power::Stays,
         },
@@ -169,7 +169,7 @@ impl Cluster {
         i16::try_from(self.count().min(3)).expect("few")
     }
 
-    /// Every topic has three replicas where there are three brokers, and most want two of them in sync.
+    /// Gives every topic up to three replicas. Most topics keep `min.insync.replicas=2`.
     fn shape_topics(&mut self) {
         let (replicas, power) = (self.replicas(), self.weather.power);
         for topic in &mut self.scenario.topics {
@@ -179,7 +179,7 @@ impl Cluster {
             if alone {
                 topic.configs.push(("min.insync.replicas".to_owned(), "1".to_owned()));
             }
-            // One in sync is enough: then its page cache must not be all that has it when its machine goes.
+            // With `min.insync.replicas=1`, a power loss would lose records that are only in the leader's page cache.
             if alone && matches!(power, Power::GoesAt(_)) || rng.one_in(6) {
                 topic.configs.push(("flush.messages".to_owned(), "1".to_owned()));
             }
@@ -261,10 +261,10 @@ impl Cluster {
             let own = ("node.id", node(process).to_string());
             let given = common.iter().chain([&own]).map(|(name, value)| (*name, value.as_str()));
             let settings = Settings::read(given);
-            let home = MemoryDisk::new(rng.next_u64());
+            let first_disk = MemoryDisk::new(rng.next_u64());
             programs.push(BrokerProgram {
                 kerberos: Default::default(),
-                disks: self.directories.of(process, home),
+                disks: self.directories.of(process, first_disk),
                 unmounted: None,
                 settings: settings.unwrap_or_else(|problems| panic!("the settings are refused: {problems:?}")),
                 shards: 1 + u16::try_from(rng.below(3)).expect("small"),
@@ -295,7 +295,7 @@ impl Cluster {
         self.clients = world.add_actor(Box::new(inspector)) + 1;
     }
 
-    /// Where it is in ZooKeeper, it need not stay there. Until three vote, though, no disk may be lost for good.
+    /// Sometimes migrates the metadata out of ZooKeeper, but not if a disk will be lost: that requires three voters.
     fn move_metadata(&mut self, world: &mut Sim) {
         let scenario = &mut self.scenario;
         if scenario.kind == Kind::ZooKeeper && scenario.rng.one_in(2) && self.weather.wipe.is_none() {
@@ -304,7 +304,7 @@ impl Cluster {
         }
     }
 
-    /// Rules, users and quotas change as well.
+    /// Adds the actor that changes ACLs, users and quotas.
     fn change_rights(&mut self, world: &mut Sim) {
         if self.scenario.kind != Kind::Rights {
             return;
@@ -315,7 +315,7 @@ impl Cluster {
         world.add_actor(Box::new(Warden::new(options, scenario.oracle.clone(), nodes, scenario.rng.next_u64())));
     }
 
-    /// Every broker goes by what was acknowledged.
+    /// Waits until the brokers were seen to apply the acknowledged ACLs, users and quotas.
     fn see_rights(&mut self, world: &mut Sim) {
         let since = world.now().at;
         while self.scenario.kind == Kind::Rights && self.scenario.oracle.borrow().rights_seen < 10 {
@@ -331,7 +331,7 @@ impl Cluster {
 
     /// Injects faults for two seconds and up to `more_ms`.
     fn faults_for(&mut self, world: &mut Sim, more_ms: u64) {
-        // First they find together.
+        // Let the cluster form first.
         let calm_ms = 300 + self.scenario.rng.below(1500);
         world.run(world.now().at.plus_ms(calm_ms));
         let until = world.now().at.plus_ms(2000 + self.scenario.rng.below(more_ms));
@@ -397,7 +397,7 @@ impl Cluster {
         }
     }
 
-    /// Ends a process, unless that would leave too few.
+    /// Crashes a process, unless too few would remain.
     fn crash(&mut self, world: &mut Sim, victim: usize, crash: Crash) {
         let down = world.processes.iter().filter(|process| !process.is_up()).count();
         if down < self.count().div_ceil(2) {
@@ -417,7 +417,7 @@ impl Cluster {
         }
     }
 
-    /// Cuts a broker off from another, from all others or from a client, one way or both.
+    /// Partitions a broker from another, from all others or from a client, in one or both directions.
     fn cut(&mut self, world: &mut Sim, victim: usize) {
         let rng = &mut self.scenario.rng;
         let others: Vec<Place> = match rng.below(4) {
@@ -435,9 +435,9 @@ impl Cluster {
         }
     }
 
-    /// A machine dies and another takes its place, with its name and an empty disk.
+    /// Replaces a machine with one that has the same node id and an empty disk.
     fn wipe(&mut self, world: &mut Sim) {
-        // Where it alone is in sync, what it holds is nowhere else.
+        // If it is the only in-sync replica, its data exists nowhere else.
         let recently = Instant(world.now().at.0.saturating_sub(1_000_000));
         if !self.scenario.oracle.borrow().ailments(&self.nodes(), recently).is_empty() {
             return;
@@ -447,7 +447,7 @@ impl Cluster {
         let (laggard, third) = ((victim + laggard) % 3, (victim + third) % 3);
         let is_tempted = self.scenario.rng.below(4) > 0;
         if is_tempted {
-            // One that lacks what the others committed would be elected if the one that forgot it had a vote.
+            // A voter that lacks committed records would be elected if the wiped node could vote.
             (0..self.count()).for_each(|other| world.part(Process(laggard), Process(other)));
             let behind_ms = 200 + self.scenario.rng.below(2500);
             world.run(world.now().at.plus_ms(behind_ms));
@@ -473,7 +473,7 @@ impl Cluster {
         disk.set_capacity_bytes(if is_full { used + self.scenario.rng.below(2000) } else { u64::MAX });
     }
 
-    /// Who is down comes back after a while.
+    /// Schedules a restart for each process that is down.
     fn book_starts(&mut self, world: &mut Sim) {
         for process in 0..self.count() {
             let ends = world.processes[process].ends();
@@ -486,9 +486,9 @@ impl Cluster {
         }
     }
 
-    /// All faults end.
+    /// Ends all faults and waits until the cluster is healthy.
     fn heal(&mut self, world: &mut Sim) {
-        // Who wakes up later would say of a moment that all is as it was when it fell asleep.
+        // A process that resumed later would report its stale state as current.
         world.run(world.awake_at());
         world.heal_all();
         for process in 0..self.count() {
@@ -519,7 +519,7 @@ impl Cluster {
         loop {
             world.run(world.now().at.plus_ms(200));
             self.accept_losses(world);
-            // A clean stop that was under way ends now.
+            // A controlled shutdown may have just completed.
             self.boot_all(world);
             let ailments = self.ailments(world);
             if ailments.is_empty() {
@@ -538,7 +538,7 @@ impl Cluster {
         if open > 0 && !oracle.is_probing {
             ailments.push(format!("{open} records have no answer"));
         }
-        // A stop that a fault delayed is no fault, and whoever it stops is started again.
+        // A shutdown that a fault delayed is not an error: wait for it, and the process is restarted.
         let stopping = (0..self.count()).filter(|process| world.processes[*process].is_stopping());
         ailments.extend(stopping.map(|process| format!("process {process} is stopping")));
         let missing = self.scenario.topics.iter().filter(|topic| !oracle.partitions.contains_key(&topic.name));
@@ -546,7 +546,7 @@ impl Cluster {
         ailments
     }
 
-    /// New clients get through to every topic, and nothing is refused.
+    /// Checks that a new producer can write to every topic without errors.
     fn prove(&mut self, world: &mut Sim) {
         let scenario = &mut self.scenario;
         let names: Vec<Text> = scenario.topics.iter().map(|topic| topic.name.clone()).collect();
@@ -567,7 +567,7 @@ impl Cluster {
         }
     }
 
-    /// All brokers stop, in any order. Where their metadata is in ZooKeeper, Kafka finds there what they decided last.
+    /// Stops all brokers in any order, and checks that Kafka would find the latest metadata in ZooKeeper.
     fn leave_to_kafka(&mut self, world: &mut Sim) {
         const RECONNECT_MS: u64 = 5000;
         // An outage can outlast the other faults, and a broker that stops without a session cannot update the mirror.
@@ -584,7 +584,7 @@ impl Cluster {
         while world.processes.iter().any(|process| process.is_up()) {
             assert!(world.now().at < since.plus_ms(STOP_MS), "{STOP_MS} ms are not enough for all brokers to stop");
             world.run(world.now().at.plus_ms(200));
-            // One whose start was planned before is here again.
+            // A restart that was scheduled earlier may have brought a broker back.
             let here = |process: &usize| world.processes[*process].is_up() && !world.processes[*process].is_stopping();
             let here: Vec<usize> = (0..self.count()).filter(here).collect();
             here.into_iter().for_each(|process| world.stop(process));
@@ -595,7 +595,7 @@ impl Cluster {
         assert!(late.is_empty(), "what Kafka reads in ZooKeeper is older than the cluster: {late:?}");
     }
 
-    /// What is committed lies in every replica, the same at the same offset. The oracle knows nothing of what is in `others`.
+    /// Checks that all replicas have the same committed records. The oracle does not track the topics in `others`.
     fn compare(&self, world: &Sim, others: &[&'static str]) {
         let mut oracle = self.scenario.oracle.borrow_mut();
         for internal in [OFFSETS, TRANSACTIONS] {
@@ -605,17 +605,17 @@ impl Cluster {
         let mut known: BTreeMap<Spot, BTreeMap<Offset, (NodeId, Stored)>> = BTreeMap::new();
         for process in 0..self.count() {
             let nature = |topic: &Text| oracle.natures.get(topic).copied().filter(|nature| !nature.fleeting);
-            for (spot, stored) in holdings(&world.processes[process].program.disks, nature) {
-                let values = known.entry(spot.clone()).or_default();
+            for (topic_partition, stored) in holdings(&world.processes[process].program.disks, nature) {
+                let values = known.entry(topic_partition.clone()).or_default();
                 for (offset, here) in &stored {
                     let (first, there) = *values.entry(*offset).or_insert((node(process), *here));
                     let (one, other) = (first, node(process));
-                    let (topic, index) = (&spot.0, spot.1);
+                    let (topic, index) = (&topic_partition.0, topic_partition.1);
                     assert_eq!(there, *here, "{one} and {other} hold different things at {offset} of {topic}-{index}");
                 }
-                if ![OFFSETS, TRANSACTIONS].iter().chain(others).any(|other| *spot.0 == **other) {
+                if ![OFFSETS, TRANSACTIONS].iter().chain(others).any(|other| *topic_partition.0 == **other) {
                     let numbered = stored.iter().filter_map(|(offset, stored)| Some((*offset, stored.id?))).collect();
-                    oracle.holds(node(process), &spot, &numbered);
+                    oracle.holds(node(process), &topic_partition, &numbered);
                 }
             }
         }

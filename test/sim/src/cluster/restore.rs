@@ -1,4 +1,4 @@
-//! ZooKeeper goes back in time under load. No broker may append to the older log, and one repair brings everything back.
+//! Restores ZooKeeper from a backup under load. No broker may append to the older log, and one repair must recover it.
 
 use super::{Cluster, node};
 use crate::node::Crash;
@@ -38,7 +38,7 @@ impl Cluster {
         self.boot_all(world);
     }
 
-    /// As an operator would: on one broker after the other, until it is the one with the newest copy.
+    /// As an operator would, tries each broker until one has the newest copy.
     fn repair_zookeeper(&self, world: &mut Sim) {
         let tree = world.zookeeper_tree_with_sessions();
         let plan_on = |process: usize| {

@@ -80,12 +80,12 @@ impl ShareHistory {
         ShareHistory { plan, partitions: BTreeMap::new(), sessions: Vec::new() }
     }
 
-    pub fn partition(&mut self, spot: &Spot) -> &mut PartitionHistory {
-        self.partitions.entry(spot.clone()).or_default()
+    pub fn partition(&mut self, topic_partition: &Spot) -> &mut PartitionHistory {
+        self.partitions.entry(topic_partition.clone()).or_default()
     }
 
-    pub fn delivery(&mut self, spot: &Spot, offset: i64, index: usize) -> &mut Delivery {
-        &mut self.partition(spot).deliveries.get_mut(&offset).expect("the offset was delivered")[index]
+    pub fn delivery(&mut self, topic_partition: &Spot, offset: i64, index: usize) -> &mut Delivery {
+        &mut self.partition(topic_partition).deliveries.get_mut(&offset).expect("the offset was delivered")[index]
     }
 
     pub fn open_session(&mut self) -> usize {
@@ -122,8 +122,9 @@ impl History {
     /// Checks what members saw. `healed_at` is a time from which there is no deposed leader.
     pub fn check_deliveries(&self, oracle: &Oracle, healed_at: Instant) {
         for (id, group) in &self.shares {
-            for (spot, partition) in &group.partitions {
-                let leader = |epoch| oracle.leader(self.topic_id(&spot.0), spot.1, LeaderEpoch(epoch));
+            for (topic_partition, partition) in &group.partitions {
+                let leader =
+                    |epoch| oracle.leader(self.topic_id(&topic_partition.0), topic_partition.1, LeaderEpoch(epoch));
                 let may_be_deposed = |late: &Delivery, confirmed_at: Instant| {
                     let mut earlier = partition.stored.leader_epochs.iter();
                     let led = |(epoch, seen_at): (&i32, &Instant)| {
@@ -132,9 +133,9 @@ impl History {
                     late.requested_at < healed_at && earlier.any(led)
                 };
                 for offset in partition.deliveries.keys() {
-                    let subject = Subject::new(id, group, spot, *offset);
+                    let subject = Subject::new(id, group, topic_partition, *offset);
                     subject.check_locks();
-                    if *offset >= self.deleted(spot) {
+                    if *offset >= self.deleted(topic_partition) {
                         subject.check_confirmations(may_be_deposed);
                     }
                 }
@@ -142,14 +143,16 @@ impl History {
         }
     }
 
-    /// Checks what became of each record that is still in its log.
+    /// Checks the outcome of each record that is still in its log.
     pub fn check_outcomes(&self, logs: &SourceLogs) {
         for (id, group) in &self.shares {
-            for (spot, records) in logs.records.iter().filter(|(spot, _)| group.partitions.contains_key(*spot)) {
-                for (offset, record) in records.range(self.deleted(spot)..) {
-                    let subject = Subject::new(id, group, spot, *offset);
+            for (topic_partition, records) in
+                logs.records.iter().filter(|(topic_partition, _)| group.partitions.contains_key(*topic_partition))
+            {
+                for (offset, record) in records.range(self.deleted(topic_partition)..) {
+                    let subject = Subject::new(id, group, topic_partition, *offset);
                     let is_own = |letter: &&super::logs::DeadLetter| {
-                        letter.offset == *offset && letter.spot == *spot && letter.group == *id
+                        letter.offset == *offset && letter.spot == *topic_partition && letter.group == *id
                     };
                     let letters: Vec<_> = logs.dead_letters.iter().filter(is_own).map(|one| &one.value).collect();
                     subject.check_contents(record, &letters);
@@ -163,27 +166,35 @@ impl History {
     pub fn incomplete(&self, logs: &SourceLogs) -> Vec<String> {
         let mut problems = Vec::new();
         for id in self.shares.keys() {
-            for (spot, records) in &logs.records {
-                let stored = logs.stored.get(&(id.clone(), spot.clone()));
+            for (topic_partition, records) in &logs.records {
+                let stored = logs.stored.get(&(id.clone(), topic_partition.clone()));
                 let is_open = |offset: &i64| stored.is_none_or(|stored| !stored.completed_at.contains_key(offset));
-                if let Some(offset) = records.range(self.deleted(spot)..).map(|(offset, _)| *offset).find(is_open) {
-                    problems.push(format!("offset {offset} of {} in {id}", label(spot)));
+                if let Some(offset) =
+                    records.range(self.deleted(topic_partition)..).map(|(offset, _)| *offset).find(is_open)
+                {
+                    problems.push(format!("offset {offset} of {} in {id}", label(topic_partition)));
                 }
             }
         }
         problems
     }
 
-    fn deleted(&self, spot: &Spot) -> i64 {
-        self.deleted_before.get(spot).copied().unwrap_or(0)
+    fn deleted(&self, topic_partition: &Spot) -> i64 {
+        self.deleted_before.get(topic_partition).copied().unwrap_or(0)
     }
 }
 
 impl<'a> Subject<'a> {
-    fn new(id: &Text, group: &'a ShareHistory, spot: &Spot, offset: i64) -> Subject<'a> {
-        let partition = &group.partitions[spot];
+    fn new(id: &Text, group: &'a ShareHistory, topic_partition: &Spot, offset: i64) -> Subject<'a> {
+        let partition = &group.partitions[topic_partition];
         let deliveries = partition.deliveries.get(&offset).map_or(&[][..], Vec::as_slice);
-        Subject { name: format!("offset {offset} of {} in {id}", label(spot)), offset, group, partition, deliveries }
+        Subject {
+            name: format!("offset {offset} of {} in {id}", label(topic_partition)),
+            offset,
+            group,
+            partition,
+            deliveries,
+        }
     }
 
     /// Every delivery with each one that was received later.

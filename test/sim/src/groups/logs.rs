@@ -55,10 +55,10 @@ pub struct LogMonitor {
     history: SharedHistory,
     /// The number of disks on which a committed record is certain to be found.
     copies_min: usize,
-    folders: Vec<String>,
+    directories: Vec<String>,
     /// The length of each segment at the last poll, by disk and path.
     lengths: BTreeMap<(usize, String), u64>,
-    /// The disks on which a batch was seen, by folder, base offset and checksum.
+    /// The disks on which a batch was seen, by directory, base offset and checksum.
     batches: BTreeMap<(usize, i64, u32), BTreeSet<usize>>,
     next_poll: Instant,
 }
@@ -66,25 +66,25 @@ pub struct LogMonitor {
 impl LogMonitor {
     pub fn new(disks: Vec<MemoryDisk>, history: SharedHistory, copies_min: usize, state_partitions: u64) -> LogMonitor {
         let state = (0..state_partitions).map(|index| format!("{SHARE_GROUP_STATE}-{index}"));
-        let folders = [format!("{DEAD_LETTERS}-0")].into_iter().chain(state).collect();
+        let directories = [format!("{DEAD_LETTERS}-0")].into_iter().chain(state).collect();
         let (lengths, batches) = Default::default();
-        LogMonitor { disks, history, copies_min, folders, lengths, batches, next_poll: Instant(0) }
+        LogMonitor { disks, history, copies_min, directories, lengths, batches, next_poll: Instant(0) }
     }
 
-    fn poll(&mut self, now: Instant, disk: usize, folder: usize) {
+    fn poll(&mut self, now: Instant, disk: usize, directory: usize) {
         let history = &mut *self.history.borrow_mut();
-        for path in segments(&self.disks[disk], &self.folders[folder]) {
+        for path in segments(&self.disks[disk], &self.directories[directory]) {
             let length = self.disks[disk].open(&path, Open::Read).and_then(|file| file.length()).expect("it is listed");
             // A follower may truncate a dead letter and append another of the same size between two polls.
-            if self.lengths.insert((disk, path.clone()), length) == Some(length) && folder != 0 {
+            if self.lengths.insert((disk, path.clone()), length) == Some(length) && directory != 0 {
                 continue;
             }
             for (header, batch) in Batches::new(&read(&self.disks[disk], &path)).map_while(Result::ok) {
-                let copies = self.batches.entry((folder, header.base_offset.0, header.crc)).or_default();
+                let copies = self.batches.entry((directory, header.base_offset.0, header.crc)).or_default();
                 if !copies.insert(disk) || !record::crc_matches(batch) {
                     continue;
                 }
-                match (folder, copies.len()) {
+                match (directory, copies.len()) {
                     (0, copies) if copies == self.copies_min => for_each_record(batch, |record| {
                         let DeadLetter { group, spot, offset, .. } = dead_letter(record);
                         history.share(&group).partition(&spot).dead_letter_at.entry(offset).or_insert(now);
@@ -104,8 +104,8 @@ impl LogMonitor {
 impl Actor for LogMonitor {
     fn handle(&mut self, now: Now, _: ActorInput, _: &mut Vec<ActorOutput>) {
         self.next_poll = now.at.plus_ms(POLL_MS);
-        for folder in 0..self.folders.len() {
-            (0..self.disks.len()).for_each(|disk| self.poll(now.at, disk, folder));
+        for directory in 0..self.directories.len() {
+            (0..self.disks.len()).for_each(|disk| self.poll(now.at, disk, directory));
         }
     }
 
@@ -165,10 +165,12 @@ impl SourceLogs {
         for other in disks[1..].iter().map(dead_letters) {
             logs.dead_letters.retain(|letter| other.contains(letter));
         }
-        let folders = disks[0].list("").expect("the root exists");
+        let directories = disks[0].list("").expect("the root exists");
         // A directory with a dot in its name is a stray replica, or is being deleted.
-        for folder in folders.iter().filter(|folder| folder.starts_with(SHARE_GROUP_STATE) && !folder.contains('.')) {
-            for_each_in_log(&disks[0], folder, |_, record| {
+        for directory in
+            directories.iter().filter(|directory| directory.starts_with(SHARE_GROUP_STATE) && !directory.contains('.'))
+        {
+            for_each_in_log(&disks[0], directory, |_, record| {
                 if let Some(record) = state_record(history, record) {
                     let key = (record.group.clone(), record.spot.clone());
                     logs.stored.entry(key).or_default().apply(Instant(0), &record);
@@ -182,24 +184,24 @@ impl SourceLogs {
 /// Counts dead letters and removed records, which show that a run reached these paths.
 pub fn count_records(disk: &MemoryDisk, figures: &mut Figures) {
     figures.dead_letters = dead_letters(disk).len() as u64;
-    for folder in disk.list("").expect("the root exists") {
-        let removed = match folder.rsplit_once('-') {
+    for directory in disk.list("").expect("the root exists") {
+        let removed = match directory.rsplit_once('-') {
             Some((CONSUMER_OFFSETS, _)) => &mut figures.compacted,
             Some((SHARE_GROUP_STATE, _)) => &mut figures.pruned,
             _ => continue,
         };
         let mut next = Offset::ZERO;
-        for_each_in_log(disk, &folder, |_, record| {
+        for_each_in_log(disk, &directory, |_, record| {
             *removed += u64::try_from(record.offset.minus(next)).unwrap_or(0);
             next = record.offset.next();
         });
     }
 }
 
-fn source_records(disk: &MemoryDisk, folder: &str) -> BTreeMap<i64, SourceRecord> {
+fn source_records(disk: &MemoryDisk, directory: &str) -> BTreeMap<i64, SourceRecord> {
     let mut all: BTreeMap<i64, SourceRecord> = BTreeMap::new();
     let mut open: BTreeMap<_, Vec<i64>> = BTreeMap::new();
-    for_each_in_log(disk, folder, |header, record| {
+    for_each_in_log(disk, directory, |header, record| {
         if header.attributes.is_control() {
             let is_commit = ControlType::of(record) == Some(ControlType::Commit);
             for offset in open.remove(&header.producer_id).unwrap_or_default() {
@@ -261,8 +263,8 @@ fn state_record(history: &History, record: &Record) -> Option<StateRecord> {
     }
 }
 
-fn for_each_in_log(disk: &MemoryDisk, folder: &str, mut visit: impl FnMut(&Header, &Record)) {
-    for path in segments(disk, folder) {
+fn for_each_in_log(disk: &MemoryDisk, directory: &str, mut visit: impl FnMut(&Header, &Record)) {
+    for path in segments(disk, directory) {
         for (header, batch) in Batches::new(&read(disk, &path)).map_while(Result::ok) {
             for_each_record(batch, |record| visit(&header, record));
         }
@@ -277,9 +279,9 @@ fn for_each_record(batch: &[u8], mut visit: impl FnMut(&Record)) {
 }
 
 /// The paths of a log's segments, oldest first.
-fn segments(disk: &MemoryDisk, folder: &str) -> Vec<String> {
-    let names = disk.list(folder).unwrap_or_default();
-    names.iter().filter(|name| name.ends_with(".log")).map(|name| format!("{folder}/{name}")).collect()
+fn segments(disk: &MemoryDisk, directory: &str) -> Vec<String> {
+    let names = disk.list(directory).unwrap_or_default();
+    names.iter().filter(|name| name.ends_with(".log")).map(|name| format!("{directory}/{name}")).collect()
 }
 
 fn read(disk: &MemoryDisk, path: &str) -> Vec<u8> {

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use types::{PartitionIndex, Text, TopicId};
 
-/// Shared by all actors of one world, which is one thread.
+/// Shared by all actors of a single-threaded world.
 pub type SharedHistory = Rc<RefCell<History>>;
 
 /// Partitions by topic name, or tasks by subtopology id.
@@ -81,6 +81,6 @@ impl History {
 }
 
 /// A partition or task as messages name it.
-pub fn label(spot: &Spot) -> String {
-    format!("{}-{}", spot.0, spot.1)
+pub fn label(topic_partition: &Spot) -> String {
+    format!("{}-{}", topic_partition.0, topic_partition.1)
 }

@@ -112,11 +112,12 @@ impl Ownership {
         let view = &self.views[&slot];
         let is_rival = |other: &&View| other.group == view.group && other.tenure != view.tenure;
         for other in self.views.values().filter(is_rival).filter(|_| view.group_type != GroupType::Share) {
-            let is_disputed = |spot: &&Spot| view.surely_claims(spot) && other.surely_claims(spot);
-            let Some(spot) = added.iter().find(is_disputed) else { continue };
+            let is_disputed =
+                |topic_partition: &&Spot| view.surely_claims(topic_partition) && other.surely_claims(topic_partition);
+            let Some(topic_partition) = added.iter().find(is_disputed) else { continue };
             let description = format!(
                 "{} of {} has two owners at {} us: {} in epoch {} and {} in epoch {}",
-                label(spot),
+                label(topic_partition),
                 view.group,
                 now.0,
                 other.id,
@@ -148,11 +149,11 @@ impl Ownership {
 
 impl View {
     /// The protocol cannot tell a late request from a new one, so one that omits a partition may have revoked it.
-    fn surely_claims(&self, spot: &Spot) -> bool {
+    fn surely_claims(&self, topic_partition: &Spot) -> bool {
         let revokes = |(epoch, owned): &(i32, Assignment)| {
-            (*epoch == 0 || *epoch >= self.previous_epoch) && !owned.contains(spot)
+            (*epoch == 0 || *epoch >= self.previous_epoch) && !owned.contains(topic_partition)
         };
-        self.owned.contains(spot) && !self.abandoned.iter().any(revokes)
+        self.owned.contains(topic_partition) && !self.abandoned.iter().any(revokes)
     }
 }
 
@@ -166,19 +167,19 @@ impl History {
             if view.changed_at >= since || view.heartbeat_at < since {
                 problems.push(format!("{id} of {group} is not stable in epoch {epoch}"));
             }
-            for spot in view.subscribed.iter().flat_map(|name| self.partitions(name)) {
-                owners.entry((group, spot)).or_default();
+            for topic_partition in view.subscribed.iter().flat_map(|name| self.partitions(name)) {
+                owners.entry((group, topic_partition)).or_default();
             }
-            for spot in &view.owned {
-                owners.entry((group, spot.clone())).or_default().push(view);
-                if !view.subscribed.contains(&spot.0) {
-                    problems.push(format!("{id} of {group} owns {} without subscribing to it", label(spot)));
+            for topic_partition in &view.owned {
+                owners.entry((group, topic_partition.clone())).or_default().push(view);
+                if !view.subscribed.contains(&topic_partition.0) {
+                    problems.push(format!("{id} of {group} owns {} without subscribing to it", label(topic_partition)));
                 }
             }
         }
-        for ((group, spot), views) in owners {
+        for ((group, topic_partition), views) in owners {
             if views.is_empty() || views.len() > 1 && views[0].group_type != GroupType::Share {
-                problems.push(format!("{} of {group} has {} owners", label(&spot), views.len()));
+                problems.push(format!("{} of {group} has {} owners", label(&topic_partition), views.len()));
             }
         }
         problems

@@ -21,10 +21,10 @@ pub(crate) fn run_kafka(disk: &MemoryDisk, rng: &mut Rng, is_compacted: impl Fn(
     }
     let is_killed = !rng.one_in(3);
     let mut kafka = Kafka { files: disk.files().into_iter().collect(), rng, is_killed };
-    for folder in disk.list("").expect("the disk works") {
-        let stems = kafka.files.keys().filter(|path| path.starts_with(&format!("{folder}/")));
+    for directory in disk.list("").expect("the disk works") {
+        let stems = kafka.files.keys().filter(|path| path.starts_with(&format!("{directory}/")));
         let stems: Vec<String> = stems.filter_map(|path| path.strip_suffix(".log")).map(str::to_owned).collect();
-        if folder.rsplit_once('-').is_some_and(|(topic, _)| is_compacted(topic)) {
+        if directory.rsplit_once('-').is_some_and(|(topic, _)| is_compacted(topic)) {
             kafka.compact(&stems);
         }
         if let Some(active) = stems.last().filter(|_| is_killed) {

@@ -20,32 +20,32 @@ use std::rc::Rc;
 use types::{Rng, Text};
 use wire::ApiKey;
 
-/// How long everything may take, in simulated time, to be well again after the last fault.
+/// The time limit for recovery after the last fault, in simulated time.
 const HEAL_MS: u64 = 60_000;
 
 /// How long a clean stop may take.
 const STOP_MS: u64 = 2000;
 
-/// What may happen to the broker.
+/// The scenario's topology and faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Connections break, threads stall; the broker runs on.
+    /// Connections break and threads stall, but the broker keeps running.
     Calm,
-    /// The process is killed; the page cache is what acknowledgements count on.
+    /// The process is killed; acknowledged records survive in the page cache.
     Kills,
     /// The machine loses power; acknowledgements wait for a sync (group commit).
     PowerLosses,
-    /// The disk is full now and then.
+    /// The disk fills up intermittently.
     FullDisk,
-    /// Calls to the disk fail, and the process is killed in the midst of its writes.
+    /// Disk operations fail, and the process is killed in the middle of writes.
     BadDisk,
-    /// Several brokers, and everything that can happen to them and between them.
+    /// Several brokers, with all process and network faults.
     Cluster,
-    /// The same with transactions: nothing is lost, doubled or half seen.
+    /// As `Cluster`, with transactions: no record is lost or duplicated, and no transaction is partly visible.
     Exact,
     /// As `Cluster`, with the metadata in a ZooKeeper.
     ZooKeeper,
-    /// As `Cluster`, with rules, users and quotas that change.
+    /// As `Cluster`, with changing ACLs, users and quotas.
     Rights,
     /// As `PowerLosses`, on compacted topics, and Kafka runs on the directory in between.
     Kafka,
@@ -78,7 +78,7 @@ impl Kind {
         }
     }
 
-    /// As the command line has it.
+    /// The command-line flag that selects this kind.
     #[must_use]
     pub fn flag(self) -> &'static str {
         match self {
@@ -99,7 +99,7 @@ impl Kind {
     }
 }
 
-/// What a simulation came to.
+/// The result of a simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outcome {
     pub kind: Kind,
@@ -115,11 +115,11 @@ pub(crate) struct Scenario {
     pub oracle: SharedOracle,
     pub topics: Vec<NewTopic>,
     pub fleeting: Vec<Text>,
-    /// Where clients begin.
+    /// The bootstrap servers.
     pub hosts: Vec<String>,
 }
 
-/// Runs the simulation of a seed; panics where a promise is broken.
+/// Runs the simulation of a seed, and panics if an invariant is violated.
 #[must_use]
 pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
     let mut rng = Rng::new(seed);
@@ -207,7 +207,7 @@ impl Scenario {
                 _ => {}
             }
             configs.push(("file.delete.delay.ms", rng.below(2000).to_string()));
-            // Drawn aside, so that each seed stays the story that it was. A record fits, a few do not.
+            // A separate random stream keeps existing seeds reproducible. The limit fits one record, but not a few.
             let mut aside = Rng::new(!rng.clone().next_u64());
             if aside.one_in(3) {
                 configs.push(("max.message.bytes", (600 + aside.below(2000)).to_string()));
@@ -265,7 +265,7 @@ impl Scenario {
         world
     }
 
-    /// Those who work with the broker.
+    /// Adds the admin client, producers and consumer groups.
     pub fn people(&mut self, world: &mut Sim) {
         let names: Vec<Text> = self.topics.iter().map(|topic| topic.name.clone()).collect();
         self.administrate(world);
@@ -321,7 +321,7 @@ impl Scenario {
         };
         let codec = Codec::ALL[usize::try_from(rng.below(9)).expect("small").saturating_sub(4)];
         let mut cluster = options(rng, &self.hosts);
-        // Brokers take zstd from those only who speak version 7 (KIP-110).
+        // zstd requires Produce version 7 (KIP-110).
         if codec == Codec::Zstd {
             cluster.version_caps.remove(&ApiKey::Produce);
         }
@@ -329,7 +329,7 @@ impl Scenario {
         ProducerOptions {
             cluster,
             acks,
-            // What a leader alone acknowledged may be lost with it, and then the sequence has a gap.
+            // A record acknowledged only by the leader may be lost with it, which leaves a gap in the sequence numbers.
             idempotent: idempotent && (self.kind != Kind::Cluster || acks == Acks::All),
             linger_ms: rng.below(20),
             batch_bytes: usize::try_from(200 + rng.below(2000)).expect("small"),
@@ -340,7 +340,7 @@ impl Scenario {
         }
     }
 
-    /// Lets the world run while things go wrong in it.
+    /// Runs the world while injecting faults.
     fn faults(&mut self, world: &mut Sim) {
         let until = world.now().at.plus_ms(1000 + self.rng.below(4000));
         let often = [20, 100, 400][usize::try_from(self.rng.below(3)).expect("small")];
@@ -381,7 +381,7 @@ impl Scenario {
         }
     }
 
-    /// A clean stop takes no longer than its bound.
+    /// Stops the broker cleanly, which must take less than `STOP_MS`.
     fn restart(&mut self, world: &mut Sim) {
         world.stop(0);
         let bound = world.now().at.plus_ms(STOP_MS);
@@ -402,7 +402,7 @@ impl Scenario {
         kafka_logs::run_kafka(&world.processes[0].program.disks[0], &mut self.rng, is_compacted);
     }
 
-    /// Some other process takes all space but a little, or gives it back.
+    /// Simulates another process that takes almost all disk space, or frees it.
     fn fill_disk(&mut self, world: &mut Sim) {
         let disk = &world.processes[0].program.disks[0];
         let used: u64 = disk.files().iter().map(|(_, bytes)| bytes.len() as u64).sum();
@@ -410,7 +410,7 @@ impl Scenario {
         disk.set_capacity_bytes(if is_full { used + self.rng.below(2000) } else { u64::MAX });
     }
 
-    /// The next calls to the disk of some kind fail; sometimes all of them, and then the process is killed.
+    /// Fails one disk operation, or all modifying operations and then kills the process.
     fn break_disk(&mut self, world: &mut Sim) {
         use Operation::{Change, Open, Read, Remove, Rename, Sync, Write};
         let disk = world.processes[0].program.disks[0].clone();
@@ -424,7 +424,7 @@ impl Scenario {
             fault(all[usize::try_from(world.rng.below(9)).expect("small")], 20, 1);
             return;
         }
-        // Dead from one write on, as far as the disk is concerned, and a little later altogether.
+        // The disk stops accepting changes shortly before the process dies.
         for operation in [Write, Sync, Rename, Remove, Change] {
             fault(operation, 4, u32::MAX);
         }
@@ -435,12 +435,12 @@ impl Scenario {
         disk.clear_faults();
     }
 
-    /// Nothing goes wrong any more: all that is open must come to its end in time.
+    /// Ends the faults. All pending records must get a result in time.
     fn heal(&mut self, world: &mut Sim) {
         self.oracle.borrow_mut().is_healing = true;
         world.processes[0].program.disks[0].set_capacity_bytes(u64::MAX);
         world.processes[0].program.disks[0].clear_faults();
-        // What a failing disk took off line comes back with the process, not before.
+        // Partitions that a disk failure took offline return only after a restart.
         if self.kind == Kind::BadDisk && world.processes[0].is_up() {
             world.crash(0, Crash::Kill);
         }
@@ -461,7 +461,7 @@ impl Scenario {
             world.boot_later(0, 0);
             world.run(world.now().at.plus_ms(1 + self.rng.below(100)));
         }
-        // Once more before the end: what is there must still be there.
+        // One more crash, which the data must survive.
         let last = match self.kind {
             Kind::Calm | Kind::FullDisk => None,
             Kind::Kills | Kind::Sasl | Kind::BadDisk => Some(Crash::Kill),
@@ -476,7 +476,7 @@ impl Scenario {
 
     pub fn audit(&mut self, world: &mut Sim) {
         let names = self.topics.iter().map(|topic| topic.name.clone()).collect();
-        // It must be told where a log begins, which old versions of Fetch do not say.
+        // The auditor needs the log start offset, which old versions of Fetch lack.
         let options = Options { version_caps: BTreeMap::new(), ..options(&mut self.rng, &self.hosts) };
         world.add_actor(Box::new(Auditor::new(&options, self.oracle.clone(), names)));
         let (halfway, bound) = (world.now().at.plus_ms(HEAL_MS / 2), world.now().at.plus_ms(HEAL_MS));
@@ -522,13 +522,13 @@ fn consumer_options(
 ) -> ConsumerOptions {
     let mut cluster = options(rng, hosts);
     if hosts.len() > 1 {
-        // Who is not told leader epochs, or cannot commit them, goes by the word of a leader that was cut off.
+        // A client that cannot receive or commit leader epochs would trust a deposed leader.
         let first = [(ApiKey::Metadata, 7), (ApiKey::Fetch, 9), (ApiKey::OffsetCommit, 6), (ApiKey::OffsetFetch, 5)];
         for (key, version) in first {
             cluster.version_caps.entry(key).and_modify(|cap| *cap = version.max(*cap));
         }
     }
-    // A static member says who it is in all of these, or in none (KIP-345).
+    // A static member must send its instance id in all of these requests or in none (KIP-345).
     if instance.is_some() {
         use ApiKey::{Heartbeat, JoinGroup, LeaveGroup, OffsetCommit, SyncGroup};
         let keys = [JoinGroup, SyncGroup, Heartbeat, LeaveGroup, OffsetCommit];

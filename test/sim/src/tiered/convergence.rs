@@ -62,18 +62,20 @@ impl History {
         let mut problems = Vec::new();
         for (partition, scan) in &audit.scans {
             let Some(topic) = self.live.get(partition).filter(|it| *it == TIERED || *it == BACKED_UP) else { continue };
-            let folder = format!("{topic}-{}/", partition.partition);
-            let segment = |path: &str| Some(Offset(path.strip_prefix(&folder)?.strip_suffix(".log")?.parse().ok()?));
+            let directory = format!("{topic}-{}/", partition.partition);
+            let segment = |path: &str| Some(Offset(path.strip_prefix(&directory)?.strip_suffix(".log")?.parse().ok()?));
             let segments: BTreeMap<_, _> =
                 files.iter().filter_map(|(path, bytes)| Some((segment(path)?, bytes.as_slice()))).collect();
             let is_tiered = topic == TIERED && self.is_tiered != Some(false);
             if !is_tiered
-                && disks.iter().any(|disk| log::has_remote_records(disk, folder.trim_end_matches('/')).unwrap_or(false))
+                && disks
+                    .iter()
+                    .any(|disk| log::has_remote_records(disk, directory.trim_end_matches('/')).unwrap_or(false))
             {
-                problems.push(format!("{folder} has remote records"));
+                problems.push(format!("{directory} has remote records"));
             }
             let problem = self.replica_problem((topic, *partition), scan, &segments);
-            problems.extend(problem.map(|problem| format!("{folder} {problem}")));
+            problems.extend(problem.map(|problem| format!("{directory} {problem}")));
         }
         problems
     }

@@ -7,11 +7,11 @@ use crate::node::{ConnId, Crash, Input, Node, Program};
 use bytes::Bytes;
 use types::{Instant, ShardId};
 
-/// How long a dial waits for an answer, as the broker's shell has it.
+/// The connect timeout, as in the broker's shell.
 pub(super) const DIAL_US: u64 = 2_000_000;
 
 impl<P: Program, A: Actor> World<P, A> {
-    /// Breaks one connection that is open, chosen by chance; what is under way is lost or still arrives.
+    /// Resets a random open connection. Data in flight is either lost or delivered.
     pub fn reset(&mut self) {
         let count = self.network.connections.len() as u64;
         let pick = usize::try_from(self.rng.below(count)).expect("below a usize");
@@ -22,7 +22,7 @@ impl<P: Program, A: Actor> World<P, A> {
         self.tell(id, End::Caller, lossy);
     }
 
-    /// Holds up all that is sent from now on over one connection, each way, for a while.
+    /// Delays new traffic on a random connection, in both directions.
     pub fn hold_up(&mut self, for_us: u64) {
         let count = self.network.connections.len() as u64;
         let pick = usize::try_from(self.rng.below(count)).expect("below a usize");
@@ -44,8 +44,8 @@ impl<P: Program, A: Actor> World<P, A> {
         let Some(process) = process.filter(|process| self.processes[*process].is_up()) else {
             return self.refuse(caller, link, at);
         };
-        let home = &self.processes[process];
-        let (run, count) = (home.run, home.shards.len());
+        let server = &self.processes[process];
+        let (run, count) = (server.run, server.shards.len());
         let shard = shard_id(usize::try_from(self.rng.below(count as u64)).expect("below a usize"));
         let id = self.network.open(caller, link, Door { process, run, shard }, self.at);
         let peer = match caller {
@@ -65,7 +65,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// A dial whose answer does not get through is given up.
+    /// Times out a connection that is not established yet.
     pub(super) fn dial_ends(&mut self, id: ConnId) {
         if self.network.get(id).is_some_and(|known| known.caller_open && !known.stands) {
             self.tell(id, End::Called, true);
@@ -90,7 +90,7 @@ impl<P: Program, A: Actor> World<P, A> {
         self.network.dials.remove(&(caller, link));
     }
 
-    /// Cuts bytes to pieces as the network likes and says how long each takes.
+    /// Splits bytes into random pieces, each with its delay.
     fn pieces(&mut self, bytes: &Bytes) -> Vec<(u64, Bytes)> {
         let mut pieces = Vec::new();
         let mut rest = bytes.clone();
@@ -128,11 +128,11 @@ impl<P: Program, A: Actor> World<P, A> {
         self.speaks_to_nobody(id);
     }
 
-    /// Something got through to one end of a connection, where somebody may still be.
+    /// Delivers an arrival to one end of a connection, if that end still exists.
     pub(super) fn land(&mut self, id: ConnId, end: End, what: Arrival) {
         let Some(known) = self.network.get(id) else { return };
         let door = match (end, known.caller) {
-            (End::Caller, Caller::Client(actor)) => return self.client_hears(actor, id, what),
+            (End::Caller, Caller::Client(actor)) => return self.deliver_to_client(actor, id, what),
             (End::Caller, Caller::Shard(door)) => door,
             (End::Called, _) => known.door,
         };
@@ -141,7 +141,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    fn client_hears(&mut self, actor: usize, id: ConnId, what: Arrival) {
+    fn deliver_to_client(&mut self, actor: usize, id: ConnId, what: Arrival) {
         let link = self.network.get(id).filter(|known| known.caller_open).map(|known| known.link);
         match what {
             Arrival::Connected => {
@@ -190,7 +190,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// Closes an end that was open; the caller's number of the connection.
+    /// Closes an end if it is open, and returns the caller's link id.
     fn closed(&mut self, id: ConnId, end: End) -> Option<LinkId> {
         let known = self.network.get(id).filter(|known| known.is_open(end))?;
         known.close(end);
@@ -228,7 +228,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// One end is closed; the other will hear of it.
+    /// Closes one end and notifies the other.
     pub(super) fn leaves(&mut self, id: ConnId, end: End, lossy: bool) {
         if let Some(known) = self.network.get(id) {
             known.close(end);
@@ -240,7 +240,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// An end learns that the connection is gone, after what is under way unless that is lost.
+    /// Notifies an end that the connection is closed, after the data in flight unless `lossy`.
     pub(super) fn tell(&mut self, id: ConnId, end: End, lossy: bool) {
         let soon = Instant(self.at.0 + self.network_delay());
         let Some(known) = self.network.get(id) else { return };
@@ -254,7 +254,7 @@ impl<P: Program, A: Actor> World<P, A> {
         self.schedule.plan(at, Event::Arrives { connection: id, at: end, what });
     }
 
-    /// What becomes of the connections of a process that has ended.
+    /// Breaks the connections of a process that has exited.
     pub(super) fn connections_end(&mut self, process: usize, crash: Crash) {
         self.network.dials.retain(|(caller, _), _| caller.place() != Place::Process(process));
         let is_dark = crash == Crash::PowerLoss && self.power_loss_is_silent;
@@ -274,7 +274,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// Gives a response its turn at the socket: often at once, sometimes only when the client has read what was before.
+    /// Writes a response to the socket, usually at once and sometimes after a delay, as with a slow reader.
     pub(super) fn write(&mut self, (process, run, shard): (usize, u64, ShardId), id: ConnId, frame: Option<Frame<P>>) {
         let wait = if self.rng.one_in(4) { self.network_delay() } else { 0 };
         let now = self.at;

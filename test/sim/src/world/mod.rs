@@ -18,13 +18,13 @@ use std::fmt;
 use types::{Instant, Now, Rng, ShardId, Timestamp};
 use zookeeper::{Keepers, Knock};
 
-/// The wall clock at the beginning: a Monday of 2026.
+/// The initial wall clock time: a Monday in 2026.
 const WALL_START_MS: i64 = 1_767_600_000_000;
 
-/// More events than can happen at one moment where everybody makes progress.
+/// More events than this at one instant indicate a livelock.
 const AT_ONCE_MAX: u64 = 10_000;
 
-/// How long things take, in microseconds; each delay is drawn between the two.
+/// The ranges from which delays are drawn, in microseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
     pub network_us: (u64, u64),
@@ -32,9 +32,9 @@ pub struct Pace {
     pub job_us: (u64, u64),
     /// Before a request reaches the bucket, and again before its result is back.
     pub remote_us: (u64, u64),
-    /// Once in so many sends, a send takes up to a hundred times as long.
+    /// One in this many sends takes up to a hundred times as long.
     pub slow_one_in: u64,
-    /// Once in so many sends, a send arrives in pieces.
+    /// One in this many sends arrives in pieces.
     pub pieces_one_in: u64,
 }
 
@@ -51,15 +51,15 @@ impl Default for Pace {
     }
 }
 
-/// What happens to the shard of a process.
+/// An event for one shard.
 enum Happening<N: Node> {
     Input(InputOf<N>),
-    /// The wake that was planned last; one that is not the last is passed over.
+    /// A timer, which is ignored unless it is the one scheduled last.
     Wake(Instant),
-    /// At the shard's end of a connection.
+    /// An arrival at the shard's end of a connection.
     Arrived(ConnId, End, Arrival),
     Run(Ticket, N::Job),
-    /// A response gets its turn at the socket; without one the connection is closed.
+    /// Writes a queued response, or closes the connection if `None`.
     Write(ConnId, Option<N::Frame>),
 }
 
@@ -88,12 +88,12 @@ enum Event<N: Node> {
         at: End,
         what: Arrival,
     },
-    /// What a cut held gets through to this end.
+    /// Delivers what a network partition held back from this end.
     GoOn {
         connection: ConnId,
         at: End,
     },
-    /// A connection that does not stand by now never will.
+    /// The connect timeout expires.
     DialEnds {
         connection: ConnId,
     },
@@ -101,7 +101,7 @@ enum Event<N: Node> {
         caller: Caller,
         link: LinkId,
     },
-    /// Nothing has come from the other end for as long as this end waits.
+    /// This end times out waiting for the other.
     Silence {
         connection: ConnId,
         at: End,
@@ -120,25 +120,25 @@ enum Event<N: Node> {
 struct ShardRoom<N: Node> {
     node: N,
     wake: Option<Instant>,
-    /// What waits while the shard's thread gets no processor.
+    /// The events that queue up while the shard's thread is stalled.
     stalled: Option<VecDeque<Happening<N>>>,
     stalled_until: Instant,
     stopped: bool,
 }
 
-/// One server process: what it is started from, and its shards while it runs.
+/// A server process: its program, and its shards while it runs.
 pub struct Process<P: Program> {
     pub program: P,
     run: u64,
     clock: Clock,
-    /// None of its threads gets a processor before, those of jobs neither.
+    /// None of its threads run before this time, including those of jobs.
     paused_until: Instant,
-    /// It was asked to stop and has not ended yet.
+    /// It was asked to stop and has not exited yet.
     is_stopping: bool,
-    /// Its machine is off: nobody answers there, not even to refuse.
+    /// Its machine is powered off, so connection attempts time out instead of being refused.
     is_dark: bool,
     shards: Vec<ShardRoom<P::Shard>>,
-    /// When the last message between two shards arrives, so that none overtakes another.
+    /// When the last message between two shards arrives, to keep messages in order.
     lanes: BTreeMap<(ShardId, ShardId), Instant>,
 }
 
@@ -153,7 +153,7 @@ impl<P: Program> Process<P> {
         self.is_stopping
     }
 
-    /// How often it has ended.
+    /// How often it has exited.
     #[must_use]
     pub fn ends(&self) -> u64 {
         self.run
@@ -172,15 +172,14 @@ pub struct World<P: Program, A: Actor> {
     pub pace: Pace,
     pub trace: Trace,
     pub processes: Vec<Process<P>>,
-    /// How far the wall clock is off, in milliseconds.
+    /// The wall clock skew of the whole world.
     pub wall_skew_ms: i64,
-    /// Whether a process may end itself or fail to start, because its disk fails.
+    /// Whether a process may exit or fail to start because of a disk failure.
     pub may_fail: bool,
-    /// Whether a power loss takes the machine off the network, so that others only find out by what does not come; else
-    /// its connections break at once.
+    /// Whether peers detect a power loss only by timeouts. Otherwise its connections break at once.
     pub power_loss_is_silent: bool,
     at: Instant,
-    /// How many events have happened at this moment.
+    /// The number of events at the current instant.
     at_once: u64,
     actors: Vec<ActorRoom<A>>,
     network: Network,
@@ -222,7 +221,7 @@ impl<P: Program, A: Actor> World<P, A> {
         self.shown(self.at, 0)
     }
 
-    /// Both clocks of somebody whose monotonic one shows `at`.
+    /// The monotonic and wall clock time for a monotonic time of `at`.
     fn shown(&self, at: Instant, wall_skew_ms: i64) -> Now {
         let since_ms = i64::try_from(at.0 / 1000).expect("a simulation is shorter than the universe");
         Now { at, wall: Timestamp(WALL_START_MS + since_ms + self.wall_skew_ms + wall_skew_ms) }
@@ -237,16 +236,16 @@ impl<P: Program, A: Actor> World<P, A> {
 
     /// Replaces every client.
     pub fn retire_actors(&mut self, retired: impl Fn() -> A) {
-        self.actors.iter_mut().for_each(|room| room.actor = retired());
+        self.actors.iter_mut().for_each(|slot| slot.actor = retired());
     }
 
-    /// The host that names a process on the simulated network.
+    /// The address of a process on the simulated network.
     #[must_use]
     pub fn host(process: usize) -> String {
         format!("10.0.0.{}", process + 1)
     }
 
-    /// Lets the world go on until `until`.
+    /// Processes events until `until`.
     pub fn run(&mut self, until: Instant) {
         while let Some((at, event)) = self.schedule.next(until) {
             self.at_once = if at == self.at { self.at_once + 1 } else { 0 };
@@ -266,7 +265,7 @@ impl<P: Program, A: Actor> World<P, A> {
         Instant(self.at.0 + delay)
     }
 
-    /// Now and then long enough for a leader to be replaced meanwhile.
+    /// Occasionally long enough for the leader to change meanwhile.
     fn after_remote_delay(&mut self) -> Instant {
         let delay = self.draw(self.pace.remote_us);
         Instant(self.at.0 + if self.rng.one_in(40) { delay * (1 + self.rng.below(60)) } else { delay })
@@ -340,7 +339,7 @@ fn shard_id(shard: usize) -> ShardId {
     ShardId(u16::try_from(shard).expect("a simulated process has few shards"))
 }
 
-/// The beginning of what something looks like to a programmer; put together only where it is printed.
+/// Truncated `Debug` output, formatted only when it is printed.
 struct Brief<'a, T>(&'a T);
 
 impl<T: fmt::Debug> fmt::Display for Brief<'_, T> {

@@ -7,18 +7,18 @@ use crate::network::{Arrival, Caller, Dial, End, Orphan, Place};
 use crate::node::{ConnId, Input, Program};
 use types::Instant;
 
-/// When a dial that got no answer is tried once more, as TCP does.
+/// When an unanswered connection attempt is retransmitted, as in TCP.
 const REDIAL_US: u64 = 1_000_000;
-/// How long the caller's end of a link stands without a sign of the other, as the broker's shell has it.
+/// How long the caller keeps a link to an unresponsive peer, as in the broker's shell.
 const LINK_SILENCE_US: (u64, u64) = (8_000_000, 10_000_000);
-/// The same for the called end, which nobody waits at.
+/// The same for the accepting end, which waits for no response.
 const CALLED_SILENCE_US: (u64, u64) = (120_000_000, 130_000_000);
-/// After a cut, what was sent before comes with the sender's next attempt; attempts get rarer, up to this.
+/// The longest retransmission back-off after a network partition heals.
 const ATTEMPT_US_MAX: u64 = 1_000_000;
 const SILENT: &str = "the other end is silent";
 
 impl<P: Program, A: Actor> World<P, A> {
-    /// From now on nothing gets from the one place to the other. Connections stand; what is sent waits.
+    /// Blocks traffic in one direction. Connections stay open, and sent data is held back.
     pub fn cut(&mut self, from: Place, to: Place) {
         if from == to || self.network.cuts.contains_key(&(from, to)) {
             return;
@@ -30,7 +30,7 @@ impl<P: Program, A: Actor> World<P, A> {
         self.schedule.plan(end, Event::CutSilence { from, to, since });
     }
 
-    /// Cuts both ways.
+    /// Blocks traffic in both directions.
     pub fn part(&mut self, one: Place, other: Place) {
         self.cut(one, other);
         self.cut(other, one);
@@ -49,14 +49,14 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// Ends all cuts.
+    /// Heals all network partitions.
     pub fn heal_all(&mut self) {
         for (from, to) in self.network.cuts.keys().copied().collect::<Vec<_>>() {
             self.heal(from, to);
         }
     }
 
-    /// Something would arrive at an end now, unless it is cut or comes behind what was.
+    /// Delivers an arrival, unless a network partition holds it or earlier data back.
     pub(super) fn arrives(&mut self, id: ConnId, end: End, what: Arrival) {
         let Some(known) = self.network.connections.get_mut(&id) else { return };
         let is_cut = self.network.cuts.contains_key(&known.way(end));
@@ -77,7 +77,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// Links across a cut end where it lasts: what they send is not acknowledged, or what would be does not come.
+    /// Times out the links across a lasting network partition, which blocks either their data or its acknowledgements.
     pub(super) fn cut_silence(&mut self, from: Place, to: Place, since: Instant) {
         if self.network.cuts.get(&(from, to)) != Some(&since) {
             return;
@@ -92,7 +92,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// Whether a dial gets no answer at all.
+    /// Whether a connection attempt gets no response.
     pub(super) fn is_unreachable(&self, caller: Caller, process: usize) -> bool {
         self.processes[process].is_dark || self.network.is_parted(caller.place(), Place::Process(process))
     }
@@ -105,7 +105,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// Nobody listens there: the caller hears of it at `at`, unless it hangs up before.
+    /// Refuses a connection. The caller is notified at `at`, unless it hangs up first.
     pub(super) fn refuse(&mut self, caller: Caller, link: LinkId, at: Instant) {
         match caller {
             Caller::Client(actor) => self.schedule.plan(at, Event::Actor { actor, input: ActorInput::Closed(link) }),
@@ -117,7 +117,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// Tries a dial again that got no answer, or gives it up.
+    /// Retries a pending connection attempt, or fails it.
     pub(super) fn redial(&mut self, caller: Caller, link: LinkId) {
         let Some(dial) = self.network.dials.remove(&(caller, link)) else { return };
         if dial.is_refused {
@@ -145,8 +145,8 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// The machine at one end of a connection is off. The other end stands until it has waited long enough, or until the
-    /// machine is back and denies all knowledge.
+    /// The machine at one end has lost power. The other end stays open until it times out, or until the machine
+    /// restarts and resets the connection.
     pub(super) fn goes_dark(&mut self, id: ConnId, end: End) {
         let Some(known) = self.network.get(id).filter(|known| known.is_open(end)) else { return };
         known.close(end);
@@ -170,7 +170,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// An end has sent something; where the other went with its machine, and that is back, it learns so.
+    /// Handles a send on a half-open connection: the sender gets a reset if the peer's machine is back.
     pub(super) fn speaks_to_nobody(&mut self, id: ConnId) {
         let Some(known) = self.network.get(id) else { return };
         let (gone, left) = if known.called_open { (End::Caller, End::Called) } else { (End::Called, End::Caller) };
@@ -183,14 +183,14 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// A machine has power again: it denies connections of its last run to those that still send.
+    /// Powers a machine on again. It resets the old connections on which peers have sent data.
     pub(super) fn machine_is_back(&mut self, process: usize) {
         if !std::mem::take(&mut self.processes[process].is_dark) {
             return;
         }
         let has_sent = |orphan: &Option<Orphan>| orphan.is_some_and(|orphan| orphan.has_sent);
         for end in [End::Caller, End::Called] {
-            // The end that is left; the other was at this process.
+            // `end` is the surviving end; the other was at this process.
             let place = Place::Process(process);
             let left =
                 self.network.ids(|known| known.is_open(end) && known.way(end).0 == place && has_sent(&known.orphan));

@@ -15,19 +15,19 @@ impl<P: Program, A: Actor> World<P, A> {
         self.machine_is_back(process);
         let (now, seed) = (self.now_of(process), self.rng.next_u64());
         self.trace.say(self.at, format_args!("process {process} starts"));
-        let home = &mut self.processes[process];
-        let nodes = match home.program.boot(now, seed) {
+        let server = &mut self.processes[process];
+        let nodes = match server.program.boot(now, seed) {
             Ok(nodes) => nodes,
             Err(reason) => {
                 assert!(self.may_fail, "process {process} does not start: {reason}");
                 return self.boot_later(process, 50_000);
             }
         };
-        home.shards = nodes
+        server.shards = nodes
             .into_iter()
             .map(|node| ShardRoom { node, wake: None, stalled: None, stalled_until: Instant(0), stopped: false })
             .collect();
-        let (run, count) = (home.run, home.shards.len());
+        let (run, count) = (server.run, server.shards.len());
         for shard in 0..count {
             let at = self.later(self.pace.shard_us);
             self.plan_shard((process, run, shard_id(shard)), at, Happening::Input(Input::Started));
@@ -39,84 +39,82 @@ impl<P: Program, A: Actor> World<P, A> {
         self.schedule.plan(Instant(self.at.0 + after_us), Event::Boot { process });
     }
 
-    /// Forgets the starts that are planned.
+    /// Cancels all scheduled starts.
     pub fn cancel_boots(&mut self) {
         self.schedule.cancel(|event| matches!(event, Event::Boot { .. }));
     }
 
-    /// Ends a process at once; its connections break.
+    /// Terminates a process and breaks its connections.
     pub fn crash(&mut self, process: usize, crash: Crash) {
         self.trace.note(self.at, "crash", process as u64, &[]);
         self.trace.say(self.at, format_args!("process {process} ends: {crash:?}"));
-        let home = &mut self.processes[process];
-        home.run += 1;
-        home.shards.clear();
-        home.lanes.clear();
-        home.paused_until = Instant(0);
-        home.is_stopping = false;
-        home.program.ended(crash, &mut self.rng);
+        let server = &mut self.processes[process];
+        server.run += 1;
+        server.shards.clear();
+        server.lanes.clear();
+        server.paused_until = Instant(0);
+        server.is_stopping = false;
+        server.program.ended(crash, &mut self.rng);
         self.connections_end(process, crash);
         self.keeper_left(process, crash);
     }
 
-    /// Asks a process to stop; it is down once all of its shards have said so.
+    /// Begins a clean shutdown, which completes when all shards have stopped.
     pub fn stop(&mut self, process: usize) {
         self.trace.say(self.at, format_args!("process {process} is asked to stop"));
-        let home = &mut self.processes[process];
-        home.is_stopping = home.is_up();
-        let (run, count) = (home.run, home.shards.len());
+        let server = &mut self.processes[process];
+        server.is_stopping = server.is_up();
+        let (run, count) = (server.run, server.shards.len());
         for shard in 0..count {
             let at = self.later(self.pace.shard_us);
             self.plan_shard((process, run, shard_id(shard)), at, Happening::Input(Input::Stop));
         }
     }
 
-    /// Gives one shard's thread no processor for a while.
+    /// Stalls one shard's thread.
     pub fn stall(&mut self, process: usize, shard: usize, for_us: u64) {
         let at = Instant(self.at.0 + for_us);
-        let home = &mut self.processes[process];
-        if let Some(room) = home.shards.get_mut(shard)
-            && room.stalled.is_none()
+        let server = &mut self.processes[process];
+        if let Some(slot) = server.shards.get_mut(shard)
+            && slot.stalled.is_none()
         {
-            room.stalled = Some(VecDeque::new());
-            room.stalled_until = at;
-            self.schedule.plan(at, Event::Go { process, run: home.run, shard: shard_id(shard) });
+            slot.stalled = Some(VecDeque::new());
+            slot.stalled_until = at;
+            self.schedule.plan(at, Event::Go { process, run: server.run, shard: shard_id(shard) });
         }
     }
 
-    /// When no process is paused any more.
+    /// When the last paused process resumes.
     #[must_use]
     pub fn awake_at(&self) -> Instant {
-        self.processes.iter().map(|home| home.paused_until).fold(self.at, Instant::max)
+        self.processes.iter().map(|server| server.paused_until).fold(self.at, Instant::max)
     }
 
-    /// Stops a process for a while as a signal does: neither its shards nor its jobs get a processor. Its machine goes on,
-    /// and takes in what comes over the network.
+    /// Pauses a process, like SIGSTOP: neither its shards nor its jobs run, but its kernel still receives data.
     pub fn pause(&mut self, process: usize, for_us: u64) {
         self.trace.say(self.at, format_args!("process {process} is paused for {for_us} us"));
         let until = Instant(self.at.0 + for_us);
-        let home = &mut self.processes[process];
-        if home.shards.is_empty() {
+        let server = &mut self.processes[process];
+        if server.shards.is_empty() {
             return;
         }
-        home.paused_until = home.paused_until.max(until);
-        for (shard, room) in home.shards.iter_mut().enumerate() {
-            room.stalled.get_or_insert_default();
-            room.stalled_until = room.stalled_until.max(until);
-            self.schedule.plan(until, Event::Go { process, run: home.run, shard: shard_id(shard) });
+        server.paused_until = server.paused_until.max(until);
+        for (shard, slot) in server.shards.iter_mut().enumerate() {
+            slot.stalled.get_or_insert_default();
+            slot.stalled_until = slot.stalled_until.max(until);
+            self.schedule.plan(until, Event::Go { process, run: server.run, shard: shard_id(shard) });
         }
     }
 
-    /// Lets a process's clocks run faster or slower than the world's from now on, in parts of a thousand.
+    /// Sets the rate of a process's clocks relative to the world's, in thousandths.
     pub fn set_clock_rate(&mut self, process: usize, rate: u64) {
         self.processes[process].clock.set_rate(self.at, rate);
-        // Timers that were set by the old rate may be late by the new one.
+        // Timers scheduled at the old rate may be late at the new one.
         for shard in 0..self.processes[process].shards.len() {
             self.plan_shard_wake(process, shard_id(shard));
         }
     }
 
-    /// Sets how far a process's wall clock is off.
     pub fn set_wall_skew(&mut self, process: usize, skew_ms: i64) {
         self.processes[process].clock.wall_skew_ms = skew_ms;
     }
@@ -129,19 +127,19 @@ impl<P: Program, A: Actor> World<P, A> {
     }
 
     pub(super) fn is_running(&self, door: Door) -> bool {
-        let home = &self.processes[door.process];
-        home.run == door.run && home.is_up()
+        let server = &self.processes[door.process];
+        server.run == door.run && server.is_up()
     }
 
     pub(super) fn go(&mut self, process: usize, run: u64, shard: ShardId) {
         if self.processes[process].run != run || !self.processes[process].is_up() {
             return;
         }
-        let room = &mut self.processes[process].shards[usize::from(shard.0)];
-        if self.at < room.stalled_until {
+        let slot = &mut self.processes[process].shards[usize::from(shard.0)];
+        if self.at < slot.stalled_until {
             return;
         }
-        let waited = room.stalled.take();
+        let waited = slot.stalled.take();
         for happening in waited.unwrap_or_default() {
             if self.processes[process].run == run && self.processes[process].is_up() {
                 self.shard_happens(process, shard, happening);
@@ -159,10 +157,10 @@ impl<P: Program, A: Actor> World<P, A> {
     }
 
     pub(super) fn shard_happens(&mut self, process: usize, shard: ShardId, happening: Happening<P::Shard>) {
-        let home = &mut self.processes[process];
-        let room = &mut home.shards[usize::from(shard.0)];
-        // A job runs on a thread of its own, whatever the shard's thread does meanwhile.
-        if self.at >= home.paused_until
+        let server = &mut self.processes[process];
+        let slot = &mut server.shards[usize::from(shard.0)];
+        // A job runs on its own thread, even while the shard's thread is stalled.
+        if self.at >= server.paused_until
             && let Happening::Run(ticket, job) = happening
         {
             let is_remote = P::Shard::is_remote(&job);
@@ -171,14 +169,14 @@ impl<P: Program, A: Actor> World<P, A> {
             let at = if is_remote { self.after_remote_delay() } else { self.later(self.pace.shard_us) };
             return self.plan_shard((process, run, shard), at, Happening::Input(Input::JobDone { ticket, done }));
         }
-        if let Some(waiting) = &mut room.stalled {
+        if let Some(waiting) = &mut slot.stalled {
             return waiting.push_back(happening);
         }
         match happening {
             Happening::Input(input) => self.shard_input(process, shard, input),
             Happening::Wake(at) => {
-                if room.wake == Some(at) {
-                    room.wake = None;
+                if slot.wake == Some(at) {
+                    slot.wake = None;
                     self.shard_input(process, shard, Input::Wake);
                 }
             }
@@ -197,9 +195,9 @@ impl<P: Program, A: Actor> World<P, A> {
         self.note_input(process, shard, &input);
         let now = self.now_of(process);
         let run = self.processes[process].run;
-        let room = &mut self.processes[process].shards[usize::from(shard.0)];
+        let slot = &mut self.processes[process].shards[usize::from(shard.0)];
         let mut outputs = Vec::new();
-        room.node.handle(now, input, &mut outputs);
+        slot.node.handle(now, input, &mut outputs);
         for output in outputs {
             if self.processes[process].run == run {
                 self.shard_output(process, shard, output);
@@ -209,19 +207,19 @@ impl<P: Program, A: Actor> World<P, A> {
     }
 
     fn plan_shard_wake(&mut self, process: usize, shard: ShardId) {
-        let home = &mut self.processes[process];
-        let Some(room) = home.shards.get_mut(usize::from(shard.0)) else { return };
-        let Some(at) = room.node.next_wake() else { return };
-        let at = home.clock.world(at).max(self.at);
-        if room.wake.is_none_or(|planned| at < planned) {
-            room.wake = Some(at);
+        let server = &mut self.processes[process];
+        let Some(slot) = server.shards.get_mut(usize::from(shard.0)) else { return };
+        let Some(at) = slot.node.next_wake() else { return };
+        let at = server.clock.world(at).max(self.at);
+        if slot.wake.is_none_or(|planned| at < planned) {
+            slot.wake = Some(at);
             let run = self.processes[process].run;
             self.plan_shard((process, run, shard), at, Happening::Wake(at));
         }
     }
 
     fn note_input(&mut self, process: usize, shard: ShardId, input: &InputOf<P::Shard>) {
-        let whom = (process as u64) << 32 | u64::from(shard.0);
+        let target = (process as u64) << 32 | u64::from(shard.0);
         let (what, bytes) = match input {
             Input::Started => ("started", Bytes::new()),
             Input::Opened { .. } => ("opened", Bytes::new()),
@@ -236,7 +234,7 @@ impl<P: Program, A: Actor> World<P, A> {
             Input::ZooKeeper(_) => ("zookeeper", Bytes::new()),
             Input::Stop => ("stop", Bytes::new()),
         };
-        self.trace.note(self.at, what, whom, &bytes);
+        self.trace.note(self.at, what, target, &bytes);
         if let (Input::Received { connection, frame }, true) = (input, self.trace.print) {
             let what = P::Shard::describe(frame);
             self.trace.say(self.at, format_args!("{process}/{shard} {} asks {}", connection.0, Brief(&what)));
@@ -304,9 +302,9 @@ impl<P: Program, A: Actor> World<P, A> {
     }
 
     fn shard_stopped(&mut self, process: usize, shard: ShardId) {
-        let home = &mut self.processes[process];
-        home.shards[usize::from(shard.0)].stopped = true;
-        if home.shards.iter().all(|room| room.stopped) {
+        let server = &mut self.processes[process];
+        server.shards[usize::from(shard.0)].stopped = true;
+        if server.shards.iter().all(|slot| slot.stopped) {
             self.crash(process, Crash::Stopped);
         }
     }

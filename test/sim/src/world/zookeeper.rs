@@ -8,11 +8,11 @@ use broker::zookeeper_log::{self, Failure, Operation, session_of};
 use std::collections::BTreeMap;
 use types::{Instant, ShardId};
 
-/// How long the session of a process lasts that is not heard of any more.
+/// The session timeout.
 const SESSION_US: u64 = 3_000_000;
-/// How late a process may learn that its session is over.
+/// How late a process may learn that its session has expired.
 const LATE_US: (u64, u64) = (100, 2_000_000);
-/// Once in so many answers, one is lost.
+/// One in this many responses is lost.
 const LOST_ONE_IN: u64 = 300;
 
 #[derive(Default)]
@@ -20,19 +20,19 @@ pub(super) struct Keepers {
     ensemble: Ensemble,
     /// By process: its run, and its session.
     sessions: BTreeMap<usize, (u64, u64)>,
-    /// When the last message to and from a process arrives, so that none overtakes another.
+    /// When the last message to or from a process arrives, to keep messages in order.
     lanes: BTreeMap<(usize, bool), Instant>,
-    away_until: Instant,
+    down_until: Instant,
 }
 
-/// What happens to the ZooKeeper.
+/// An event for ZooKeeper.
 pub(super) enum Knock {
-    /// A process wants a session.
+    /// A process requests a session.
     Open {
         process: usize,
         run: u64,
     },
-    Asked {
+    Request {
         process: usize,
         session: u64,
         token: u64,
@@ -44,9 +44,9 @@ pub(super) enum Knock {
 }
 
 impl<P: Program, A: Actor> World<P, A> {
-    /// A process connects.
+    /// Schedules a new session for a process.
     pub(super) fn connect_keeper(&mut self, process: usize) {
-        let at = self.later((500, 20_000)).max(self.keepers.away_until);
+        let at = self.later((500, 20_000)).max(self.keepers.down_until);
         let run = self.processes[process].run;
         self.schedule.plan(at, Event::Knock(Knock::Open { process, run }));
     }
@@ -56,69 +56,69 @@ impl<P: Program, A: Actor> World<P, A> {
         if u64::from(session_of(token)) != session {
             return;
         }
-        let at = self.keeper_lane(process, true);
-        self.schedule.plan(at, Event::Knock(Knock::Asked { process, session, token, operation }));
+        let at = self.next_arrival(process, true);
+        self.schedule.plan(at, Event::Knock(Knock::Request { process, session, token, operation }));
     }
 
-    fn keeper_lane(&mut self, process: usize, is_there: bool) -> Instant {
+    fn next_arrival(&mut self, process: usize, is_request: bool) -> Instant {
         let drawn = Instant(self.at.0 + self.network_delay());
-        let lane = self.keepers.lanes.entry((process, is_there)).or_default();
+        let lane = self.keepers.lanes.entry((process, is_request)).or_default();
         *lane = drawn.max(*lane);
         *lane
     }
 
-    fn tell_keeper_of(&mut self, process: usize, heard: zookeeper_log::Input) {
-        let at = self.keeper_lane(process, false);
+    fn notify(&mut self, process: usize, input: zookeeper_log::Input) {
+        let at = self.next_arrival(process, false);
         let run = self.processes[process].run;
-        self.plan_shard((process, run, ShardId(0)), at, Happening::Input(Input::ZooKeeper(heard)));
+        self.plan_shard((process, run, ShardId(0)), at, Happening::Input(Input::ZooKeeper(input)));
     }
 
-    fn tell_watchers(&mut self, told: Vec<Told>) {
-        for (session, token) in told {
-            let whose = self.keepers.sessions.iter().find(|(_, (_, known))| *known == session);
-            if let Some(process) = whose.map(|(process, _)| *process) {
-                self.tell_keeper_of(process, zookeeper_log::Input::Changed { token });
+    fn notify_watchers(&mut self, watches: Vec<Told>) {
+        for (session, token) in watches {
+            let owner = self.keepers.sessions.iter().find(|(_, (_, known))| *known == session);
+            if let Some(process) = owner.map(|(process, _)| *process) {
+                self.notify(process, zookeeper_log::Input::Changed { token });
             }
         }
     }
 
     pub(super) fn knock(&mut self, knock: Knock) {
-        let is_away = self.at < self.keepers.away_until;
+        let is_down = self.at < self.keepers.down_until;
         match knock {
             Knock::Open { process, run } => {
                 if self.processes[process].run != run || !self.processes[process].is_up() {
                     return;
                 }
-                if is_away {
+                if is_down {
                     return self.connect_keeper(process);
                 }
                 let session = self.keepers.ensemble.open();
                 self.keepers.sessions.insert(process, (run, session));
-                self.tell_keeper_of(process, zookeeper_log::Input::Session(u32::try_from(session).expect("few")));
+                self.notify(process, zookeeper_log::Input::Session(u32::try_from(session).expect("few")));
             }
-            Knock::Asked { process, session, token, operation } => {
+            Knock::Request { process, session, token, operation } => {
                 let is_lost = self.rng.one_in(LOST_ONE_IN);
-                // A broken connection takes the question with it, or the answer.
-                let (result, told) = if is_away || (is_lost && self.rng.one_in(2)) {
+                // A broken connection loses either the request or the response.
+                let (result, watches) = if is_down || (is_lost && self.rng.one_in(2)) {
                     (Err(Failure::Lost), Vec::new())
                 } else {
                     self.keepers.ensemble.ask(session, token, &operation)
                 };
-                self.tell_watchers(told);
+                self.notify_watchers(watches);
                 let result = if is_lost { Err(Failure::Lost) } else { result };
                 if self.keepers.sessions.get(&process).is_some_and(|(_, known)| *known == session) {
-                    self.tell_keeper_of(process, zookeeper_log::Input::Done { token, result });
+                    self.notify(process, zookeeper_log::Input::Done { token, result });
                 }
             }
             Knock::Ends { session } => {
-                let told = self.keepers.ensemble.expire(session);
-                self.tell_watchers(told);
-                let whose = self.keepers.sessions.iter().find(|(_, (_, known))| *known == session);
-                let Some((process, run)) = whose.map(|(process, (run, _))| (*process, *run)) else { return };
+                let watches = self.keepers.ensemble.expire(session);
+                self.notify_watchers(watches);
+                let owner = self.keepers.sessions.iter().find(|(_, (_, known))| *known == session);
+                let Some((process, run)) = owner.map(|(process, (run, _))| (*process, *run)) else { return };
                 self.keepers.sessions.remove(&process);
                 if self.processes[process].run == run && self.processes[process].is_up() {
-                    // Until it hears of it, it believes that it holds what it held.
-                    let at = self.later(LATE_US).max(self.keeper_lane(process, false));
+                    // Until it is notified, the process believes that it still owns its ephemeral znodes.
+                    let at = self.later(LATE_US).max(self.next_arrival(process, false));
                     self.keepers.lanes.insert((process, false), at);
                     let expired = Input::ZooKeeper(zookeeper_log::Input::Expired);
                     self.plan_shard((process, run, ShardId(0)), at, Happening::Input(expired));
@@ -128,7 +128,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// A process has ended; its session lasts a while longer, unless it was closed.
+    /// The session of a process that has exited lasts until its timeout, unless it was closed.
     pub(super) fn keeper_left(&mut self, process: usize, crash: Crash) {
         if let Some((_, session)) = self.keepers.sessions.remove(&process) {
             let after_us = if crash == Crash::Stopped { 1_000 } else { SESSION_US };
@@ -136,7 +136,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// Ends the session of a process that lives, as ZooKeeper does where it does not hear of it for too long.
+    /// Expires the session of a running process, as ZooKeeper does after missed heartbeats.
     pub fn end_session(&mut self, process: usize) {
         if let Some((_, session)) = self.keepers.sessions.get(&process).copied() {
             self.trace.say(self.at, format_args!("the session of process {process} is over"));
@@ -144,18 +144,18 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    /// A process gives its session up before ZooKeeper does: what is ephemeral stays for a while, and belongs to nobody.
+    /// A process abandons its session before ZooKeeper expires it, so its ephemeral znodes remain for a while.
     pub fn leave_session(&mut self, process: usize) {
         if let Some((run, session)) = self.keepers.sessions.remove(&process) {
             self.trace.say(self.at, format_args!("process {process} gives its session up"));
             self.schedule.plan(Instant(self.at.0 + SESSION_US), Event::Knock(Knock::Ends { session }));
-            self.tell_keeper_of(process, zookeeper_log::Input::Expired);
-            let at = self.keeper_lane(process, false);
+            self.notify(process, zookeeper_log::Input::Expired);
+            let at = self.next_arrival(process, false);
             self.schedule.plan(Instant(at.0 + 1_000), Event::Knock(Knock::Open { process, run }));
         }
     }
 
-    /// What ZooKeeper has, but for what goes with a session.
+    /// The persistent znodes.
     #[must_use]
     pub fn zookeeper_tree(&self) -> zookeeper_log::Tree {
         self.keepers.ensemble.tree()
@@ -190,20 +190,20 @@ impl<P: Program, A: Actor> World<P, A> {
         self.trace.say(self.at, format_args!("ZooKeeper is repaired"));
         let session = self.keepers.ensemble.open();
         for changes in [&rewrite.prepare, &rewrite.commit, &rewrite.cleanup] {
-            let (result, told) = self.keepers.ensemble.ask(session, 0, &Operation::Write(changes.clone()));
+            let (result, watches) = self.keepers.ensemble.ask(session, 0, &Operation::Write(changes.clone()));
             result.expect("nothing has changed since the repair was planned");
-            self.tell_watchers(told);
+            self.notify_watchers(watches);
         }
     }
 
     /// When the last outage of ZooKeeper ends.
     pub fn zookeeper_outage_end(&self) -> Instant {
-        self.keepers.away_until
+        self.keepers.down_until
     }
 
-    /// Nobody gets an answer from ZooKeeper for a while.
+    /// Starts a ZooKeeper outage.
     pub fn lose_zookeeper(&mut self, for_us: u64) {
         self.trace.say(self.at, format_args!("ZooKeeper is away for {for_us} us"));
-        self.keepers.away_until = Instant(self.at.0 + for_us);
+        self.keepers.down_until = Instant(self.at.0 + for_us);
     }
 }

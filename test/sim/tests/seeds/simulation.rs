@@ -20,7 +20,7 @@ fn invariants_hold_under_faults() {
     for kind in [Kind::Calm, Kind::Kills, Kind::PowerLosses, Kind::FullDisk, Kind::BadDisk] {
         (0..4).for_each(|seed| check(Some(kind), seed));
     }
-    // Of clusters more, for their worlds differ more: these have one to five brokers and up to three directories each.
+    // More seeds, because clusters vary more: these have one to five brokers with up to three directories each.
     (0..10).for_each(|seed| check(Some(Kind::Cluster), seed));
 }
 
@@ -54,7 +54,7 @@ fn remote_storage_invariants_hold_under_faults() {
 
 #[test]
 fn regression_seeds_pass() {
-    // Other tests are done long before: each core takes its share.
+    // This test takes much longer than the others, so it uses all cores.
     let (seeds, cores) = (known_seeds(), std::thread::available_parallelism().map_or(1, usize::from));
     std::thread::scope(|scope| {
         for first in 0..cores {

@@ -160,12 +160,18 @@ impl Member {
         let mut members: Vec<_> =
             response.members.iter().map(|one| (&one.member_id, decode(&one.metadata), Assignment::new())).collect();
         members.sort_by_key(|(id, ..)| *id);
-        let spots = TOPICS.into_iter().flat_map(|name| self.history.borrow().partitions(&Text::from_static(name)));
-        for (turn, spot) in spots.enumerate() {
-            let subscribers: Vec<usize> = (0..members.len()).filter(|at| members[*at].1.0.contains(&spot.0)).collect();
+        let topic_partitions =
+            TOPICS.into_iter().flat_map(|name| self.history.borrow().partitions(&Text::from_static(name)));
+        for (turn, topic_partition) in topic_partitions.enumerate() {
+            let subscribers: Vec<usize> =
+                (0..members.len()).filter(|at| members[*at].1.0.contains(&topic_partition.0)).collect();
             let Some(chosen) = subscribers.get(turn % subscribers.len().max(1)).copied() else { continue };
-            if members.iter().enumerate().all(|(at, (_, (_, owned), _))| at == chosen || !owned.contains(&spot)) {
-                members[chosen].2.insert(spot);
+            if members
+                .iter()
+                .enumerate()
+                .all(|(at, (_, (_, owned), _))| at == chosen || !owned.contains(&topic_partition))
+            {
+                members[chosen].2.insert(topic_partition);
             }
         }
         let topic = |(topic, partitions)| consumer_protocol_assignment::TopicPartition { topic, partitions };

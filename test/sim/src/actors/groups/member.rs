@@ -58,7 +58,7 @@ pub(super) struct Process {
     pub revocation: Option<(Assignment, Instant)>,
     /// The next heartbeat includes the fields that the coordinator should already have.
     pub sends_all: bool,
-    /// A membership request was given up, and may still reach the coordinator.
+    /// A membership request was abandoned, and may still reach the coordinator.
     has_abandoned: bool,
     /// That request has an older subscription. No broker can tell that it is late, so the member has to repeat its own.
     pub may_be_overwritten: bool,

@@ -27,7 +27,7 @@ fn by_name(assignment: &Assignment) -> BTreeMap<Text, Vec<i32>> {
 
 /// The inverse of [`by_name`].
 fn flatten<'a>(lists: impl IntoIterator<Item = (&'a Text, &'a Vec<i32>)>) -> Assignment {
-    let spots =
+    let topic_partitions =
         |(name, indexes): (&'a Text, &'a Vec<i32>)| indexes.iter().map(|at| (name.clone(), PartitionIndex(*at)));
-    lists.into_iter().flat_map(spots).collect()
+    lists.into_iter().flat_map(topic_partitions).collect()
 }

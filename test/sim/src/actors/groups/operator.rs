@@ -106,15 +106,17 @@ impl GroupOperator {
     fn delete_records(&mut self) -> Option<(Target, Request)> {
         let history = &mut *self.history.borrow_mut();
         let partitions = history.shares.values().flat_map(|share| &share.partitions);
-        let ends: Vec<_> =
-            partitions.filter_map(|(spot, one)| Some((spot, *one.deliveries.keys().next_back()?))).collect();
-        let (spot, end) = (!ends.is_empty()).then(|| pick(&mut self.rng, &ends))?;
+        let ends: Vec<_> = partitions
+            .filter_map(|(topic_partition, one)| Some((topic_partition, *one.deliveries.keys().next_back()?)))
+            .collect();
+        let (topic_partition, end) = (!ends.is_empty()).then(|| pick(&mut self.rng, &ends))?;
         let offset = (end + 3 - i64::try_from(self.rng.below(10)).expect("small")).max(0);
-        let leader = self.host.engine.cluster.topic(&spot.0)?.partition(spot.1)?.leader?;
-        let deleted = history.deleted_before.entry(spot.clone()).or_default();
+        let leader = self.host.engine.cluster.topic(&topic_partition.0)?.partition(topic_partition.1)?.leader?;
+        let deleted = history.deleted_before.entry(topic_partition.clone()).or_default();
         *deleted = offset.max(*deleted);
-        let partitions = vec![DeleteRecordsPartition { partition_index: spot.1.0, offset, ..Default::default() }];
-        let topic = DeleteRecordsTopic { name: spot.0.clone(), partitions, ..Default::default() };
+        let partitions =
+            vec![DeleteRecordsPartition { partition_index: topic_partition.1.0, offset, ..Default::default() }];
+        let topic = DeleteRecordsTopic { name: topic_partition.0.clone(), partitions, ..Default::default() };
         let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 500, ..Default::default() };
         Some((Target::Node(leader), request.into()))
     }

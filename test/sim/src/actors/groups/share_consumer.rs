@@ -106,16 +106,19 @@ impl ShareConsumer {
     /// The process ends with its requests in flight.
     pub fn crash(&mut self, history: &mut History) {
         for session in self.sessions.values().filter(|session| session.pending.is_some()) {
-            session.partitions.iter().for_each(|spot| history.share(&self.group).partition(spot).lost_fetches += 1);
+            session
+                .partitions
+                .iter()
+                .for_each(|topic_partition| history.share(&self.group).partition(topic_partition).lost_fetches += 1);
         }
     }
 
     pub fn advance(&mut self, now: Instant, assigned: &Assignment, (cluster, history): Context) {
         let mut wanted: BTreeMap<NodeId, BTreeSet<Spot>> = BTreeMap::new();
-        for spot in assigned {
-            cluster.want(now, &spot.0);
-            match cluster.topic(&spot.0).and_then(|topic| topic.partition(spot.1)?.leader) {
-                Some(leader) => drop(wanted.entry(leader).or_default().insert(spot.clone())),
+        for topic_partition in assigned {
+            cluster.want(now, &topic_partition.0);
+            match cluster.topic(&topic_partition.0).and_then(|topic| topic.partition(topic_partition.1)?.leader) {
+                Some(leader) => drop(wanted.entry(leader).or_default().insert(topic_partition.clone())),
                 None => cluster.refresh_soon(now),
             }
         }
@@ -168,7 +171,7 @@ impl ShareConsumer {
         let mut acks: BTreeMap<Spot, Vec<Ack>> = BTreeMap::new();
         let is_healing = history.is_healing;
         let share = history.share(&self.group);
-        session.held.retain(|(spot, offset), held| {
+        session.held.retain(|(topic_partition, offset), held| {
             if held.due > now {
                 return true;
             }
@@ -181,17 +184,21 @@ impl ShareConsumer {
                 4 if !is_healing && !is_closing => AckType::Renew,
                 _ => AckType::Accept,
             };
-            acks.entry(spot.clone()).or_default().push(Ack { offset: *offset, delivery: held.delivery, ack_type });
+            acks.entry(topic_partition.clone()).or_default().push(Ack {
+                offset: *offset,
+                delivery: held.delivery,
+                ack_type,
+            });
             if ack_type == AckType::Renew {
                 held.due = now.plus_ms(self.rng.below(share.plan.lock_ms));
             } else {
-                share.delivery(spot, *offset, held.delivery).ack = Some((ack_type, now));
+                share.delivery(topic_partition, *offset, held.delivery).ack = Some((ack_type, now));
             }
             ack_type == AckType::Renew
         });
         if is_closing {
-            for ((spot, offset), held) in std::mem::take(&mut session.held) {
-                let delivery = share.delivery(&spot, offset, held.delivery);
+            for ((topic_partition, offset), held) in std::mem::take(&mut session.held) {
+                let delivery = share.delivery(&topic_partition, offset, held.delivery);
                 delivery.locked_until = delivery.locked_until.min(now);
             }
         }
@@ -207,17 +214,26 @@ impl ShareConsumer {
     ) -> ShareFetchRequest {
         use share_fetch_request::{AcknowledgementBatch, FetchPartition, FetchTopic, ForgottenTopic};
         // A partition stays in the session for as long as it has records to acknowledge.
-        wanted.extend(session.held.keys().map(|(spot, _)| spot).chain(acks.keys()).cloned());
-        let listed = wanted.iter().filter(|spot| !session.partitions.contains(*spot) || acks.contains_key(*spot));
-        let partition = |spot: &Spot| FetchPartition {
-            partition_index: spot.1.0,
-            acknowledgement_batches: ack_batches(acks.get(spot), |first_offset, last_offset, acknowledge_types| {
-                AcknowledgementBatch { first_offset, last_offset, acknowledge_types, ..Default::default() }
-            }),
+        wanted.extend(session.held.keys().map(|(topic_partition, _)| topic_partition).chain(acks.keys()).cloned());
+        let listed = wanted.iter().filter(|topic_partition| {
+            !session.partitions.contains(*topic_partition) || acks.contains_key(*topic_partition)
+        });
+        let partition = |topic_partition: &Spot| FetchPartition {
+            partition_index: topic_partition.1.0,
+            acknowledgement_batches: ack_batches(
+                acks.get(topic_partition),
+                |first_offset, last_offset, acknowledge_types| AcknowledgementBatch {
+                    first_offset,
+                    last_offset,
+                    acknowledge_types,
+                    ..Default::default()
+                },
+            ),
             ..Default::default()
         };
         let topics = by_topic(listed, history, partition);
-        let forgotten = by_topic(session.partitions.difference(&wanted), history, |spot| spot.1.0);
+        let forgotten =
+            by_topic(session.partitions.difference(&wanted), history, |topic_partition| topic_partition.1.0);
         session.partitions = wanted;
         ShareFetchRequest {
             share_session_epoch: session.epoch,
@@ -233,11 +249,17 @@ impl ShareConsumer {
 
     fn acknowledge(&self, epoch: i32, acks: &BTreeMap<Spot, Vec<Ack>>, history: &History) -> ShareAcknowledgeRequest {
         use share_acknowledge_request::{AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch};
-        let partition = |spot: &Spot| AcknowledgePartition {
-            partition_index: spot.1.0,
-            acknowledgement_batches: ack_batches(acks.get(spot), |first_offset, last_offset, acknowledge_types| {
-                AcknowledgementBatch { first_offset, last_offset, acknowledge_types, ..Default::default() }
-            }),
+        let partition = |topic_partition: &Spot| AcknowledgePartition {
+            partition_index: topic_partition.1.0,
+            acknowledgement_batches: ack_batches(
+                acks.get(topic_partition),
+                |first_offset, last_offset, acknowledge_types| AcknowledgementBatch {
+                    first_offset,
+                    last_offset,
+                    acknowledge_types,
+                    ..Default::default()
+                },
+            ),
             ..Default::default()
         };
         let topic = |(topic_id, partitions)| AcknowledgeTopic { topic_id, partitions, ..Default::default() };
@@ -276,7 +298,10 @@ impl ShareConsumer {
             }
         };
         if !is_accepted && pending.acquires && !matches!(result, Err(Failure::NotSent)) {
-            session.partitions.iter().for_each(|spot| history.share(&self.group).partition(spot).lost_fetches += 1);
+            session
+                .partitions
+                .iter()
+                .for_each(|topic_partition| history.share(&self.group).partition(topic_partition).lost_fetches += 1);
         }
         errors.retain(|code| !code.is_ok());
         // Acknowledging an offset that a new leader has not delivered yet is an invalid request.
@@ -304,7 +329,7 @@ impl ShareConsumer {
         (response, errors): (&Response, &mut Vec<ErrorCode>),
         history: &mut History,
     ) -> bool {
-        let spot = |history: &History, id, index| {
+        let topic_partition = |history: &History, id, index| {
             (history.topic_name(id).expect("it was requested").clone(), PartitionIndex(index))
         };
         let code = match response {
@@ -312,14 +337,16 @@ impl ShareConsumer {
                 for (topic, data) in
                     response.responses.iter().flat_map(|one| one.partitions.iter().map(move |data| (one, data)))
                 {
-                    let (spot, ack_code) =
-                        (spot(history, topic.topic_id, data.partition_index), ErrorCode(data.acknowledge_error_code));
+                    let (topic_partition, ack_code) = (
+                        topic_partition(history, topic.topic_id, data.partition_index),
+                        ErrorCode(data.acknowledge_error_code),
+                    );
                     errors.extend([data.error_code, ack_code]);
-                    self.confirm(now, &spot, ack_code, pending, history);
+                    self.confirm(now, &topic_partition, ack_code, pending, history);
                     if !data.error_code.is_ok() {
-                        history.share(&self.group).partition(&spot).lost_fetches += 1;
+                        history.share(&self.group).partition(&topic_partition).lost_fetches += 1;
                     }
-                    self.hold(now, (node, session), pending, (&spot, data), history);
+                    self.hold(now, (node, session), pending, (&topic_partition, data), history);
                 }
                 response.error_code
             }
@@ -330,7 +357,7 @@ impl ShareConsumer {
                     errors.push(data.error_code);
                     self.confirm(
                         now,
-                        &spot(history, topic.topic_id, data.partition_index),
+                        &topic_partition(history, topic.topic_id, data.partition_index),
                         data.error_code,
                         pending,
                         history,
@@ -347,11 +374,11 @@ impl ShareConsumer {
         code.is_ok()
     }
 
-    fn confirm(&self, now: Instant, spot: &Spot, code: ErrorCode, pending: &Pending, history: &mut History) {
+    fn confirm(&self, now: Instant, topic_partition: &Spot, code: ErrorCode, pending: &Pending, history: &mut History) {
         let share = history.share(&self.group);
         let renewed_until = share.lock_end(pending.sent_at);
-        for ack in pending.acks.get(spot).into_iter().flatten().filter(|_| code.is_ok()) {
-            let delivery = share.delivery(spot, ack.offset, ack.delivery);
+        for ack in pending.acks.get(topic_partition).into_iter().flatten().filter(|_| code.is_ok()) {
+            let delivery = share.delivery(topic_partition, ack.offset, ack.delivery);
             if ack.ack_type != AckType::Renew {
                 delivery.confirmed_at = Some(now);
             } else if now < delivery.locked_until {
@@ -365,7 +392,7 @@ impl ShareConsumer {
         now: Instant,
         (node, session): (NodeId, &mut Session),
         pending: &Pending,
-        (spot, data): (&Spot, &PartitionData),
+        (topic_partition, data): (&Spot, &PartitionData),
         history: &mut History,
     ) {
         let mut values = values(&data.records);
@@ -378,9 +405,12 @@ impl ShareConsumer {
                 if is_healing { 1 } else { pick(&mut self.rng, &[1, 1, 1, 100, 300, 2 * share.plan.lock_ms]) };
             let due = now.plus_ms(self.rng.below(hold_ms));
             for offset in acquired.first_offset..=acquired.last_offset {
-                let all = share.partition(spot).deliveries.entry(offset).or_default();
+                let all = share.partition(topic_partition).deliveries.entry(offset).or_default();
                 let value = values.remove(&offset);
-                session.held.insert((spot.clone(), offset), Held { delivery: all.len(), is_gap: value.is_none(), due });
+                session.held.insert(
+                    (topic_partition.clone(), offset),
+                    Held { delivery: all.len(), is_gap: value.is_none(), due },
+                );
                 all.push(Delivery {
                     member: self.member.clone(),
                     node,
@@ -423,11 +453,13 @@ fn ack_batches<B>(acks: Option<&Vec<Ack>>, batch: impl Fn(i64, i64, Vec<i8>) -> 
 }
 
 fn by_topic<'a, P>(
-    spots: impl Iterator<Item = &'a Spot>,
+    topic_partitions: impl Iterator<Item = &'a Spot>,
     history: &History,
     partition: impl Fn(&Spot) -> P,
 ) -> std::collections::btree_map::IntoIter<TopicId, Vec<P>> {
     let mut topics: BTreeMap<TopicId, Vec<P>> = BTreeMap::new();
-    spots.for_each(|spot| topics.entry(history.topic_id(&spot.0)).or_default().push(partition(spot)));
+    topic_partitions.for_each(|topic_partition| {
+        topics.entry(history.topic_id(&topic_partition.0)).or_default().push(partition(topic_partition))
+    });
     topics.into_iter()
 }
