@@ -14,7 +14,7 @@ thread_local! {
 #[global_allocator]
 static COUNTING: Counting = Counting;
 
-/// Runs `work`; returns what it returned and the bytes it allocated in all, those it freed again too.
+/// Runs `work`, and returns its result and the total bytes allocated, including those freed again.
 pub fn count<T>(work: impl FnOnce() -> T) -> (T, usize) {
     ALLOCATED_BYTES.set(0);
     let outcome = work();
@@ -22,11 +22,11 @@ pub fn count<T>(work: impl FnOnce() -> T) -> (T, usize) {
 }
 
 fn add(bytes: usize) {
-    // A thread that is ending has no cell any more, and nothing to measure.
+    // A thread that is exiting has no cell any more, and nothing to measure.
     let _ = ALLOCATED_BYTES.try_with(|sum| sum.set(sum.get().saturating_add(bytes)));
 }
 
-// SAFETY: each call goes to the system's allocator with the arguments it came with, whose promises are the caller's.
+// SAFETY: each call is forwarded unchanged to the system allocator, and the caller upholds its contract.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         add(layout.size());

@@ -33,12 +33,12 @@ fn check<T: Debug + PartialEq>(
     decode: fn(&[u8]) -> Result<T, String>,
     encode: fn(&T) -> Bytes,
 ) -> bool {
-    let mut bytes = sealed(kind, body.as_bytes()).to_vec();
+    let mut bytes = with_header(kind, body.as_bytes()).to_vec();
     let intact = decode(&bytes).expect("the sample is valid");
     damage::damage(rng, &mut bytes, 0);
     assert!(decode(&bytes).ok().is_none_or(|decoded| decoded == intact), "a damaged {kind} was accepted");
 
-    let bytes = sealed(kind, &changed(rng, body));
+    let bytes = with_header(kind, &changed(rng, body));
     let (decoded, allocated) = allocations::count(|| decode(&bytes));
     assert!(allocated <= ALLOCATED_BYTES_PER_BYTE * bytes.len() + ALLOCATED_BYTES_FREE, "{allocated} bytes allocated");
     decoded.inspect(|decoded| assert!(decode(&encode(decoded)).is_ok(), "{decoded:?} is not decoded again")).is_ok()
@@ -54,10 +54,10 @@ fn read_partition(rng: &mut Rng) -> bool {
         (format!("{segments}/{:020}-3_0_7_1.index", 0), "index", INDEX),
     ];
     for (key, kind, body) in &documents {
-        bucket.objects().insert(key.clone(), sealed(kind, body.as_bytes()));
+        bucket.objects().insert(key.clone(), with_header(kind, body.as_bytes()));
     }
     let (key, kind, body) = pick(rng, &documents);
-    bucket.objects().insert(key.clone(), sealed(kind, &changed(rng, body)));
+    bucket.objects().insert(key.clone(), with_header(kind, &changed(rng, body)));
     let mut stray = format!("c=2f/{manifests}/3_0_7_0.claim").into_bytes();
     damage::damage(rng, &mut stray, 0);
     let stray = String::from_utf8_lossy(&stray);
@@ -87,7 +87,7 @@ fn changed(rng: &mut Rng, body: &str) -> Vec<u8> {
     body.split_inclusive([' ', '\n']).map(field).collect::<String>().into_bytes()
 }
 
-fn sealed(kind: &str, body: &[u8]) -> Bytes {
+fn with_header(kind: &str, body: &[u8]) -> Bytes {
     [format!("vltava-{kind} 1 {:08x}\n", record::crc32c(body)).as_bytes(), body].concat().into()
 }
 

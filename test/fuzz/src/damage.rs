@@ -2,14 +2,14 @@
 
 use types::Rng;
 
-/// Bytes of no meaning; often enough all the same, for runs of zeros are lists of empty things.
+/// Random bytes, often all equal, because runs of zeros decode as lists of empty elements.
 pub fn noise(rng: &mut Rng) -> Vec<u8> {
     let length = if rng.one_in(4) { rng.below(4096) } else { rng.below(64) };
     let same = rng.one_in(2).then(|| [0, 1, 2, 0x7f, 0xff][at(rng, 5)]);
     (0..length).map(|_| same.unwrap_or_else(|| byte(rng))).collect()
 }
 
-/// Damages what lies behind `from` in up to four places; leaves one case in eight as it is.
+/// Mutates the bytes after `from` in up to four places, and leaves one case in eight unchanged.
 pub fn damage(rng: &mut Rng, bytes: &mut Vec<u8>, from: usize) {
     for _ in 0..rng.below(4) + u64::from(!rng.one_in(2)) {
         if bytes.len() <= from {
@@ -38,7 +38,7 @@ fn overwrite(bytes: &mut [u8], place: usize, with: &[u8]) {
     bytes[place..place + count].copy_from_slice(&with[..count]);
 }
 
-/// A part of the bytes again and again, with a count before it that may be right.
+/// Repeats a slice of the bytes, preceded by a count that may match.
 fn repeat(rng: &mut Rng, bytes: &mut Vec<u8>, place: usize) {
     let end = (place + 1 + at(rng, 16)).min(bytes.len());
     let times = 1 + at(rng, 120);

@@ -23,24 +23,23 @@ use types::codec::{DecodeError, Reader, Writer};
 use wire::sample::{MESSAGES, Message};
 use wire::{ApiKey, Body, Request, RequestHeader, Response};
 
-/// Bytes that decoding may allocate in all for each byte it is given. The dearest elements take some 35 times as much in
-/// memory as on the wire when they are empty; a list that doubles without being filled holds twice that, and what it
-/// held before counts again.
+/// The most that decoding may allocate in total per input byte. The largest empty elements take about 35 times as much
+/// in memory as on the wire. A list that has just doubled holds twice that, and its earlier allocations count too.
 const ALLOCATED_BYTES_PER_BYTE: usize = 4 * 36;
 const ALLOCATED_BYTES_FREE: usize = 1024;
 
-/// What became of the cases.
+/// Statistics of the cases run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
     pub cases: u64,
-    /// Those whose bytes were a message nevertheless.
+    /// The cases that decoded successfully.
     pub valid: u64,
     /// The most that decoding allocated for each byte of a message of 256 bytes or more.
     pub worst: usize,
 }
 
 impl Tally {
-    /// Runs one case; a broken promise is a panic, whose message names the case.
+    /// Runs one case, and panics if a property is violated.
     pub fn run(&mut self, case: u64) {
         if case.is_multiple_of(16) {
             sasl::run(&mut Rng::new(case));
@@ -102,7 +101,7 @@ impl Subject {
         let mut bytes = Vec::new();
         if self.is_request {
             bytes.extend(self.key.number().to_be_bytes());
-            // A damaged version often enough that versions no one has are tried.
+            // Occasionally an unsupported version.
             let version = if rng.one_in(50) { self.version.wrapping_add(100) } else { self.version };
             bytes.extend(version.to_be_bytes());
             bytes.extend([0, 0, 0, 9, 0, 2, b'm', b'e']);
@@ -113,7 +112,7 @@ impl Subject {
             0 => bytes.extend(damage::noise(rng)),
             _ => bytes.extend(self.message.sample(rng, self.version)),
         }
-        // The header is damaged now and then; else the bodies would be seldom reached.
+        // The header is rarely mutated, or decoding would seldom reach the body.
         let from = if rng.one_in(20) { 0 } else { kept };
         damage::damage(rng, &mut bytes, from);
         bytes
@@ -136,7 +135,7 @@ fn pick<'a, T>(rng: &mut Rng, among: &'a [T]) -> &'a T {
     &among[usize::try_from(rng.below(count)).expect("below a length")]
 }
 
-/// What was decoded can be encoded, to the computed size, and that decodes to what encodes the same.
+/// Checks that a decoded message encodes to its computed size, and that a second round trip gives the same bytes.
 fn rewrite(body: &dyn Body, version: i16, subject: &Subject) {
     let first = encoded(body, version);
     let mut reader = Reader::new(first.clone());
@@ -160,7 +159,7 @@ fn encoded(body: &dyn Body, version: i16) -> Bytes {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn some_thousand_cases_hold() {
+    fn properties_hold_for_fixed_cases() {
         let mut tally = super::Tally::default();
         (0..20_000).for_each(|case| tally.run(case));
         assert!(tally.valid > 2_000, "too few cases are valid to try anything: {tally:?}");
