@@ -3,7 +3,7 @@
 use super::names;
 use super::schema::{Base, Field, Versions};
 
-/// Whether `version` lies in `range`, given that it lies in `within`; `None` where it always does.
+/// The condition that `version` lies in `range`, given that it lies in `within`; `None` if it always does.
 pub fn condition(range: Versions, within: Versions) -> Option<String> {
     let Versions { low, high } = range;
     match (low <= within.low, high >= within.high) {
@@ -15,7 +15,7 @@ pub fn condition(range: Versions, within: Versions) -> Option<String> {
     }
 }
 
-/// `body` where `condition` holds.
+/// Wraps `body` in an `if` when there is a condition.
 pub fn guarded(condition: Option<&str>, body: &str) -> String {
     match condition {
         Some(condition) => format!("if {condition} {{ {body} }}\n"),
@@ -23,7 +23,7 @@ pub fn guarded(condition: Option<&str>, body: &str) -> String {
     }
 }
 
-/// How a field is encoded in a structure: whether lengths are compact there (an expression).
+/// A field, and the expression for whether its lengths are compact.
 #[derive(Clone, Copy)]
 pub struct Encoding<'a> {
     pub field: &'a Field,
@@ -103,7 +103,7 @@ impl Field {
         if self.nullable.is_some() { format!("Some({plain})") } else { plain }
     }
 
-    /// Whether the field differs from its default: a tagged field is left out otherwise.
+    /// The condition that the field differs from its default. Otherwise a tagged field is omitted.
     pub fn differs(&self) -> String {
         let place = self.place();
         if self.nullable.is_some() {
@@ -122,7 +122,7 @@ impl Field {
     }
 }
 
-/// A number with its digits in groups, as Rust's style has it.
+/// Groups the digits of a long number with underscores.
 fn grouped(text: &str) -> String {
     let (sign, digits) = text.strip_prefix('-').map_or(("", text), |digits| ("-", digits));
     if digits.len() < 6 || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
@@ -176,7 +176,7 @@ impl Encoding<'_> {
             Base::Text => format!("r.nullable_text({compact})?"),
             Base::Bytes => format!("r.nullable_bytes({compact})?"),
             Base::Records => format!("r.nullable_bytes({compact})?.map(Records::Bytes)"),
-            // The mark before a structure: a signed byte in its place, a number that is not negative in a tag.
+            // A struct's null marker is a signed byte in a positional field, and an unsigned varint in a tagged one.
             Base::Struct(name) if self.field.tag.is_some() => {
                 format!("if r.uvarint()? == 0 {{ None }} else {{ Some({name}::decode(r, version)?) }}")
             }
@@ -187,7 +187,7 @@ impl Encoding<'_> {
         }
     }
 
-    /// `body`; what stands for an empty value where the field is null although its version does not allow that.
+    /// Wraps `body` to use an empty value if the field is null in a version that does not allow it.
     fn or_empty(&self, body: String, text: &str, other: &str) -> String {
         let nullable = self.field.nullable.and_then(|nullable| condition(nullable, self.field.versions));
         let Some(nullable) = nullable else { return body };
@@ -277,7 +277,7 @@ impl Encoding<'_> {
         }
     }
 
-    /// Whether the size is the same for every value, so that it can be summed now.
+    /// The size, if it is the same for every value and can be summed during generation.
     pub fn fixed(&self) -> Option<usize> {
         if self.field.array || self.field.nullable.is_some() { None } else { self.field.base.fixed() }
     }

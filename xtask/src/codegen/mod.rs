@@ -13,7 +13,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Text by path below the folder of one crate's generated code.
+/// File contents by path, relative to one crate's generated directory.
 type Files = BTreeMap<String, String>;
 
 const SCHEMA: &str = "pure/wire/schema";
@@ -23,7 +23,7 @@ const TARGETS: [(&str, &str); 3] = [
     ("metadata.kafka", "pure/metadata/src/generated"),
 ];
 
-/// With `--check`, fails where a written file is not what would be generated.
+/// With `--check`, fails if a generated file is stale.
 pub fn run(options: &[String]) -> Result<(), String> {
     let check = match options {
         [] => false,
@@ -58,7 +58,7 @@ fn generate(messages: &[Message]) -> Files {
     files
 }
 
-/// Formats all files in one run of rustfmt, for each run costs more than a file.
+/// Formats all files in one rustfmt run, because starting it costs more than formatting a file.
 fn format(root: &Path, files: Files) -> Result<Files, String> {
     let scratch = root.join("target/codegen");
     let world = |why: std::io::Error| format!("{}: {why}", scratch.display());
@@ -90,7 +90,7 @@ fn write(directory: &Path, files: &Files) -> Result<(), String> {
         fs::remove_file(directory.join(name)).map_err(world)?;
     }
     for (name, text) in files {
-        // A file that stays as it is keeps its time, so that nothing is built anew for it.
+        // An unchanged file keeps its modification time, so that it triggers no rebuild.
         if fs::read_to_string(directory.join(name)).is_ok_and(|old| old == *text) {
             continue;
         }

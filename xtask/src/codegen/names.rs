@@ -16,7 +16,7 @@ pub fn snake(name: &str) -> String {
     out
 }
 
-/// As `snake`, where a word of Rust's own needs its escape.
+/// Like `snake`, but escapes Rust keywords.
 pub fn field(name: &str) -> String {
     let name = snake(name);
     if ["type", "match", "as", "in", "ref", "self", "use", "where", "loop", "static"].contains(&name.as_str()) {

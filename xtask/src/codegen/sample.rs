@@ -1,12 +1,12 @@
-//! Tests of the generated code: the schema as data, from which random bytes of every message are made without the code
-//! under test, and the checks that read and rewrite them.
+//! Generates the tests of the generated code: the schema as data, which yields random encodings of every message
+//! independently of the code under test, and the round-trip checks.
 
 use super::names;
 use super::schema::{Base, Field, Message, Versions};
 use super::structs::HEADER;
 use std::fmt::Write;
 
-/// `sample.rs`: the schema as data behind the walk over it.
+/// `sample.rs`: the sampling code, followed by the schema as data.
 pub fn module(messages: &[Message]) -> String {
     let mut out = format!("{HEADER}\n{}", include_str!("sample/walk.rs.in"));
     out.push_str("pub static MESSAGES: &[Message] = &[\n");
@@ -63,7 +63,7 @@ fn row(message: &Message, field: &Field) -> String {
     row
 }
 
-/// `tests.rs`: each message's own part is small, for there are hundreds; the checks are compiled once.
+/// `tests.rs`: the code per message is small because there are hundreds, and the checks are compiled once.
 pub fn tests(messages: &[Message]) -> String {
     let mut out = format!("{HEADER}\n{}", include_str!("sample/tests.rs.in"));
     for message in messages {

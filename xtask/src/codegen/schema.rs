@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-/// Versions from `low` to `high`, both included.
+/// An inclusive range of versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Versions {
     pub low: i16,
@@ -34,7 +34,7 @@ impl Versions {
     }
 }
 
-/// A type whose values all take the same room: its word in the schema, in Rust, its size and its zero.
+/// A fixed-size type: its names in the schema and in Rust, its size and its zero value.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Fixed {
     word: &'static str,
@@ -81,7 +81,7 @@ impl Base {
         }
     }
 
-    /// Its name in Rust.
+    /// The Rust type.
     pub fn rust(&self) -> &str {
         match self {
             Base::Fixed(fixed) => fixed.rust,
@@ -92,7 +92,7 @@ impl Base {
         }
     }
 
-    /// The size of a value that always takes the same.
+    /// The size, if the type has a fixed one.
     pub fn fixed(&self) -> Option<usize> {
         if let Base::Fixed(fixed) = self { Some(fixed.bytes) } else { None }
     }
@@ -106,7 +106,7 @@ pub struct Field {
     pub versions: Versions,
     pub nullable: Option<Versions>,
     pub tag: Option<u32>,
-    /// In the inflexible encoding in every version (the client id of a request header).
+    /// Uses the non-flexible encoding in every version, like the client id of a request header.
     pub classic: bool,
     pub default: Option<String>,
 }
@@ -137,7 +137,7 @@ impl Message {
     }
 }
 
-/// One line: how deep it stands and its words.
+/// A schema line, with its indentation depth and tokens.
 struct Line<'a> {
     number: usize,
     depth: usize,
@@ -188,7 +188,7 @@ impl Parser<'_> {
                     let range = words.next().ok_or("flexible needs versions")?;
                     message.flexible = Some(Versions::parse(range, versions)?.low);
                 }
-                // Who answers it in Kafka is for readers.
+                // The listeners that serve it in Kafka are documentation only.
                 "on" | "broker" | "controller" => {}
                 "unstable" => message.unstable = true,
                 _ => return Err(format!("{word} means nothing for a message")),
@@ -271,7 +271,7 @@ fn field(words: &[&str], within: Versions) -> Result<Field, String> {
     Ok(field)
 }
 
-/// What the generated code relies on.
+/// Checks the assumptions of the generated code.
 fn check(message: &Message) -> Result<(), String> {
     let mut names = BTreeSet::new();
     for structure in &message.structs {

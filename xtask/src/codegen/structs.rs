@@ -40,7 +40,7 @@ struct Generator<'a> {
 }
 
 impl Generator<'_> {
-    /// Whether lengths are compact and tags are there, as an expression.
+    /// The expression for whether the version is flexible, with compact lengths and tagged fields.
     fn flexible(&self) -> &'static str {
         match self.message.flexible {
             None => "false",

@@ -60,7 +60,7 @@ pub fn add(messages: &[Message], files: &mut Files) {
     }
 }
 
-/// The facts of every API key, as one call of a macro for each use.
+/// A macro that passes the table of API keys to another macro.
 fn keys(messages: &[Message]) -> String {
     let mut out = String::from(HEADER);
     out.push_str("/// Calls `$each!` with `Key = number, min..=max, flexible from, unstable;`.\n");

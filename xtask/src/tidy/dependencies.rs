@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The table's place, and the one source of what is allowed.
-const MAP: &str = "ARCHITECTURE.md";
+/// The only source of the allowed dependencies.
+const ARCHITECTURE: &str = "ARCHITECTURE.md";
 
 /// A crate or module, and what it may depend on.
 struct Component {
@@ -14,22 +14,22 @@ struct Component {
     allowed: Vec<String>,
 }
 
-/// Names that are components of this repository; every other dependency comes from a registry.
+/// This repository's crates; every other dependency comes from a registry.
 const OWN: &str = "types wire record log quorum metadata coordinator replica sasl zookeeper_log broker client server vltava-client \
      operations web_console";
 
 pub fn check(root: &Path) -> Result<Findings, String> {
-    let map = fs::read_to_string(root.join(MAP)).map_err(|error| format!("{MAP}: {error}"))?;
+    let map = fs::read_to_string(root.join(ARCHITECTURE)).map_err(|error| format!("{ARCHITECTURE}: {error}"))?;
     let components = components(&map);
     let mut findings = Findings::new();
-    for home in ["pure", "shell"] {
-        for directory in super::directories(&root.join(home))? {
-            let path = format!("{home}/{directory}");
+    for layer in ["pure", "shell"] {
+        for directory in super::directories(&root.join(layer))? {
+            let path = format!("{layer}/{directory}");
             let manifest = root.join(&path).join("Cargo.toml");
             let text = fs::read_to_string(&manifest).map_err(|error| format!("{}: {error}", manifest.display()))?;
             match components.iter().find(|component| component.directory == path) {
                 Some(component) => findings.extend(forbidden(component, &text)),
-                None => findings.push(format!("{path}: this crate is not in the table of {MAP}")),
+                None => findings.push(format!("{path}: this crate is not in the table of {ARCHITECTURE}")),
             }
         }
     }
@@ -37,12 +37,12 @@ pub fn check(root: &Path) -> Result<Findings, String> {
     Ok(findings)
 }
 
-/// The crate that has components of its own, each a directory or a file of its source.
-const DIVIDED: &str = "pure/broker";
+/// The crate whose top-level modules are checked too.
+const MODULAR_CRATE: &str = "pure/broker";
 
 /// Dependencies between the modules of one crate.
 fn inside(root: &Path, components: &[Component]) -> Result<Findings, String> {
-    let source = root.join(DIVIDED).join("src");
+    let source = root.join(MODULAR_CRATE).join("src");
     let mut findings = Findings::new();
     let mut files = Vec::new();
     walk(&source, &mut files)?;
@@ -53,16 +53,17 @@ fn inside(root: &Path, components: &[Component]) -> Result<Findings, String> {
         if name.is_empty() {
             continue;
         }
-        let shown = format!("{DIVIDED}/src/{}", path.display());
-        let Some(component) = components.iter().find(|component| component.directory == format!("{DIVIDED}/{name}"))
+        let shown = format!("{MODULAR_CRATE}/src/{}", path.display());
+        let Some(component) =
+            components.iter().find(|component| component.directory == format!("{MODULAR_CRATE}/{name}"))
         else {
-            findings.push(format!("{shown}: {DIVIDED}/{name} is not in a table of {MAP}"));
+            findings.push(format!("{shown}: {MODULAR_CRATE}/{name} is not in a table of {ARCHITECTURE}"));
             continue;
         };
         let text = fs::read_to_string(&file).map_err(|error| format!("{}: {error}", file.display()))?;
         let stray =
             named(&text).into_iter().filter(|other| *other != name && !component.allowed.iter().any(|it| it == other));
-        findings.extend(stray.map(|other| format!("{shown}: {name} may not depend on `{other}`; see {MAP}")));
+        findings.extend(stray.map(|other| format!("{shown}: {name} may not depend on `{other}`; see {ARCHITECTURE}")));
     }
     Ok(findings)
 }
@@ -81,13 +82,13 @@ fn walk(directory: &Path, files: &mut Vec<PathBuf>) -> Result<(), String> {
     Ok(())
 }
 
-/// The components of its own crate that a file names.
+/// The top-level modules of its own crate that a file refers to.
 fn named(text: &str) -> BTreeSet<&str> {
     let ends = |rest: &str| rest.find(|letter: char| !letter.is_alphanumeric() && letter != '_').unwrap_or(rest.len());
     text.split("crate::").skip(1).map(|rest| &rest[..ends(rest)]).filter(|name| !name.is_empty()).collect()
 }
 
-/// The rows of the table: a component's directory in the first cell, the components it may name in the last.
+/// Parses the table rows: a component's directory in the first cell, its allowed dependencies in the last.
 fn components(map: &str) -> Vec<Component> {
     let quoted = |cell: &str| cell.split('`').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>();
     let row = |line: &str| {
@@ -104,7 +105,9 @@ fn forbidden(component: &Component, manifest: &str) -> Findings {
         .filter(|name| {
             OWN.split(' ').any(|own| own == *name) && !component.allowed.iter().any(|allowed| allowed == name)
         })
-        .map(|name| format!("{}/Cargo.toml: this crate may not depend on `{name}`; see {MAP}", component.directory))
+        .map(|name| {
+            format!("{}/Cargo.toml: this crate may not depend on `{name}`; see {ARCHITECTURE}", component.directory)
+        })
         .collect()
 }
 

@@ -71,7 +71,7 @@ fn string_end(source: &[u8], start: usize) -> usize {
     source.len()
 }
 
-/// The end of `r"..."` or `r##"..."##`; `start` itself where no raw string begins there.
+/// The end of `r"..."` or `r##"..."##`, or `start` if no raw string begins there.
 fn raw_string_end(source: &[u8], start: usize) -> usize {
     let hashes = source[start + 1..].iter().take_while(|byte| **byte == b'#').count();
     let open = start + 1 + hashes;
@@ -88,7 +88,7 @@ fn raw_string_end(source: &[u8], start: usize) -> usize {
     source.len()
 }
 
-/// The end of a character literal; `start` itself where the quote opens a lifetime or a label.
+/// The end of a character literal, or `start` if the quote opens a lifetime or a label.
 fn character_end(source: &[u8], start: usize) -> usize {
     let rest = &source[start + 1..];
     match rest {

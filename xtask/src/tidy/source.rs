@@ -6,19 +6,19 @@ use std::fs;
 use std::ops::Range;
 use std::path::Path;
 
-/// Folders that hold what is built, fetched or somebody else's.
+/// Directories with build output, data or third-party files.
 const SKIPPED: &[&str] = &["target", ".git", "data", "node_modules"];
 
-/// Files whose text is ours to keep tidy.
+/// The extensions of the files to check.
 const TEXT: &[&str] = &["rs", "md", "toml", "py", "sh", "java", "txt", "xml", "yml", "schema", "html", "css", "js"];
 
 pub struct Source {
     /// Relative to the root, with forward slashes.
     pub path: String,
     pub text: String,
-    /// The text without comments and strings; empty where the file is not Rust or is generated.
+    /// The text without comments and strings; empty if the file is not Rust or is generated.
     pub code: Vec<u8>,
-    /// The file is a test as a whole.
+    /// The whole file is test code.
     pub test: bool,
     pub generated: bool,
     /// Byte ranges of what `#[cfg(test)]` or `#[test]` guards.
@@ -30,7 +30,7 @@ impl Source {
         let generated = path.contains("/generated/") || text.lines().take(5).any(|line| line.contains("@generated"));
         let rust = path.ends_with(".rs");
         let code = if rust && !generated { mask(&text) } else { Vec::new() };
-        // Examples are for readers and are not the product either.
+        // Examples are not product code either.
         let test = ["/tests/", "/benches/", "/examples/"].iter().any(|directory| path.contains(directory))
             || path.ends_with("/tests.rs");
         let test_ranges = test_ranges(&code);
@@ -45,13 +45,13 @@ impl Source {
         1 + line_ends(&self.text.as_bytes()[..position])
     }
 
-    /// Where each word of the code begins that equals `word`.
+    /// The positions of `word` as a whole word in the code.
     pub fn words<'a>(&'a self, word: &'a str) -> impl Iterator<Item = usize> + 'a {
         words(&self.code, word)
     }
 }
 
-/// All files worth a check, in order of their paths.
+/// Loads all files to check, sorted by path.
 pub fn load(root: &Path) -> Result<Vec<Source>, String> {
     let mut sources = Vec::new();
     walk(root, root, &mut sources)?;
@@ -152,7 +152,7 @@ mod tests {
     use super::{Source, test_modules};
 
     #[test]
-    fn tests_are_told_from_the_product_and_generated_code_is_not_read() {
+    fn test_code_is_recognized_and_generated_code_is_skipped() {
         let text = "//! Doc.\nfn a() {\n}\n#[cfg(test)]\nmod tests {\n    fn b() {}\n}\n";
         let source = Source::new("pure/x/src/a.rs".to_owned(), text.to_owned());
         let is_test = |at: usize| source.test_ranges.iter().any(|range| range.contains(&at));

@@ -22,7 +22,7 @@ fn file_name(source: &Source, sources: &[Source]) -> Option<String> {
 
 fn lines(source: &Source) -> Findings {
     let mut findings = Findings::new();
-    // Tests hold expected output, whose spaces are meant.
+    // Trailing whitespace is intentional in the expected output of tests.
     for (index, line) in source.text.lines().enumerate().filter(|_| !source.generated && !source.test) {
         if line.ends_with([' ', '\t']) {
             findings.push(format!("{}:{}: white space at the end of the line", source.path, index + 1));
@@ -50,7 +50,7 @@ fn code(source: &Source) -> Findings {
             find(at, "an ignored test says why: `#[ignore = \"reason\"]`");
         }
     }
-    // In two pieces, so that this file may name what it forbids.
+    // Split in two, so that this file passes its own check.
     let hook = concat!("_for", "_test");
     for (at, _) in source.code.windows(hook.len()).enumerate().filter(|(_, found)| *found == hook.as_bytes()) {
         find(at, "observe through inputs, outputs and state views, not through a hook for tests");
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn loose_ends_are_found_and_mentions_of_them_are_not() {
+    fn violations_are_found_in_code_but_not_in_comments_or_strings() {
         assert_eq!(findings("//! Doc.\nfn a() {\n    todo!()\n}\n"), 1);
         assert_eq!(findings("//! Doc about todo!()\nconst A: &str = \"todo!()\";\n"), 0);
         assert_eq!(findings("//! Doc.\n#[ignore]\nfn a() {}\n#[ignore = \"slow\"]\nfn b() {}\n"), 1);
