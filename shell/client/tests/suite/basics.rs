@@ -9,7 +9,7 @@ use vltava_client::{
 };
 
 #[test]
-fn offsets_are_found_by_time_and_sought() {
+fn list_offsets_by_timestamp_and_seek() {
     with_client(async |client| {
         let at = |ms| ProducerRecord { timestamp: Some(Timestamp(ms)), ..record(0, "x") };
         assert_eq!(produce(&client, vec![at(1000), at(3000), at(2000)]).await?, [0, 1, 2].map(Offset));
@@ -41,7 +41,7 @@ fn offsets_are_found_by_time_and_sought() {
 }
 
 #[test]
-fn a_group_goes_on_where_it_was_set() {
+fn a_group_resumes_from_altered_offsets() {
     with_client(async |client| {
         produce(&client, vec![record(0, "a"), record(0, "b"), record(1, "c")]).await?;
         client.alter_offsets(readers(), BTreeMap::from([(spot(0), Offset(1))])).await?;
@@ -72,7 +72,7 @@ fn a_group_goes_on_where_it_was_set() {
 }
 
 #[test]
-fn commits_and_rebalances_are_told() {
+fn commit_succeeds_only_after_joining_the_group() {
     with_client(async |client| {
         produce(&client, vec![record(0, "a"), record(1, "b")]).await?;
         let group = GroupOptions { id: readers(), auto_commit_ms: None, ..GroupOptions::default() };
@@ -93,14 +93,14 @@ fn commits_and_rebalances_are_told() {
 }
 
 #[test]
-fn a_refusal_has_the_brokers_words() {
+fn errors_include_the_brokers_message() {
     with_client(async |client| {
         let set = vec![("max.message.bytes".into(), ConfigChange::Set("100".into()))];
         if if_known(client.alter_configs(Resource::Topic(topic()), set, false).await)?.is_none() {
             return Ok(());
         }
         let long = Box::leak("x".repeat(200).into_boxed_str());
-        // Apache Kafka answers before its logs know.
+        // Apache Kafka responds before the config reaches its logs.
         let end = Instant::now() + PATIENCE;
         let refused = loop {
             match produce(&client, vec![record(0, long)]).await {
@@ -120,7 +120,7 @@ fn a_refusal_has_the_brokers_words() {
 }
 
 #[test]
-fn nobody_home_is_told_at_once() {
+fn connect_reports_each_unreachable_server() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let free = || std::net::TcpListener::bind("127.0.0.1:0").and_then(|bound| bound.local_addr()).expect("a free port");
     let (one, other) = (free(), free());

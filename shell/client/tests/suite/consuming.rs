@@ -11,7 +11,7 @@ use vltava_client::{
     PartitionIndex, ProducerRecord, RebalanceListener, RecordStream, Reset, Spot, Timestamp, Told,
 };
 
-/// Writes the numbers from 0 on, into both partitions in turn; each number is the record's time, too.
+/// Produces the numbers from 0, alternating between both partitions. Each number also determines the timestamp.
 async fn write(client: &Client, count: i32) -> Result<(), Error> {
     let record = |number: i32| {
         let record = ProducerRecord::new(topic(), number.to_string()).partition(number % 2);
@@ -53,7 +53,7 @@ fn with_each_protocol(assignor: &Assignor, test: impl AsyncFn(Client, ConsumerOp
     }
 }
 
-/// Polls until `count` records have come: their places.
+/// Polls until `count` records have arrived, and returns their partitions and offsets, sorted.
 async fn places(consumer: &Consumer, count: usize) -> Result<Vec<(i32, i64)>, Error> {
     let mut places = Vec::new();
     while places.len() < count {
@@ -66,7 +66,7 @@ async fn places(consumer: &Consumer, count: usize) -> Result<Vec<(i32, i64)>, Er
 }
 
 #[test]
-fn a_poll_brings_several_partitions_up_to_its_maximum() {
+fn poll_returns_several_partitions_up_to_max_poll_records() {
     with_client(async |client| {
         write(&client, 20).await?;
         let options = ConsumerOptions { poll_records_max: 7, reset: Reset::Earliest, ..ConsumerOptions::default() };
@@ -105,7 +105,7 @@ fn a_poll_brings_several_partitions_up_to_its_maximum() {
 }
 
 #[test]
-fn without_a_policy_errors_say_what_to_do() {
+fn poll_fails_without_an_offset_reset_policy() {
     with_client(async |client| {
         write(&client, 4).await?;
         let consumer = client.consumer(ConsumerOptions { reset: Reset::None, ..ConsumerOptions::default() });
@@ -143,7 +143,7 @@ fn a_consumer_is_a_stream() {
     });
 }
 
-/// The next records of a stream: their places.
+/// The partitions and offsets of a stream's next records.
 async fn take(stream: &mut Pin<&mut RecordStream<'_>>, count: usize) -> Result<Vec<(i32, i64)>, Error> {
     let mut places = Vec::new();
     while places.len() < count {
@@ -155,10 +155,10 @@ async fn take(stream: &mut Pin<&mut RecordStream<'_>>, count: usize) -> Result<V
 }
 
 #[test]
-fn what_a_stream_has_not_given_is_neither_committed_nor_lost() {
+fn records_buffered_in_a_stream_are_neither_committed_nor_lost() {
     with_client(async |client| {
         write(&client, 20).await?;
-        // Automatic commits as everybody has them who changes nothing.
+        // Auto-commit is on by default.
         let group = GroupOptions { id: readers(), ..GroupOptions::default() };
         let options = ConsumerOptions { group: Some(group), reset: Reset::Earliest, ..ConsumerOptions::default() };
         let committed = async || {
@@ -170,7 +170,7 @@ fn what_a_stream_has_not_given_is_neither_committed_nor_lost() {
         let mut given = take(&mut pin!(consumer.stream()), 3).await?;
         consumer.commit_sync().await?;
         assert_eq!(committed().await?, 3, "after {given:?}");
-        // Another stream goes on after the first; what it reads is read from where somebody has sought.
+        // A second stream continues after the first, and honors `pause` and `seek`.
         {
             let mut stream = pin!(consumer.stream());
             given.extend(take(&mut stream, 1).await?);
@@ -209,11 +209,11 @@ fn what_a_stream_has_not_given_is_neither_committed_nor_lost() {
     });
 }
 
-/// Notes what it is told, and commits what is taken away.
+/// Records its callbacks, and commits when partitions are revoked.
 #[derive(Clone, Default)]
-struct Notes(Arc<Mutex<Vec<String>>>);
+struct RecordingListener(Arc<Mutex<Vec<String>>>);
 
-impl Notes {
+impl RecordingListener {
     fn note(&self, what: &str, spots: &[Spot]) {
         let spots: Vec<String> = spots.iter().map(|(_, partition)| partition.to_string()).collect();
         self.0.lock().expect("nobody panics").push(format!("{what} {}", spots.join(" ")));
@@ -228,7 +228,7 @@ impl Notes {
     }
 }
 
-impl RebalanceListener for Notes {
+impl RebalanceListener for RecordingListener {
     fn assigned<'a>(&'a mut self, _consumer: &'a Consumer, spots: &'a [Spot]) -> Told<'a> {
         self.note("assigned", spots);
         Box::pin(std::future::ready(()))
@@ -246,34 +246,34 @@ impl RebalanceListener for Notes {
 }
 
 #[test]
-fn listeners_commit_what_is_taken_away() {
+fn listeners_commit_revoked_partitions() {
     for (assignor, first, second) in
         [(Assignor::Range, "revoked 0 1", "assigned"), (Assignor::CooperativeSticky, "assigned ", "revoked")]
     {
         with_client(async |client| {
             write(&client, 10).await?;
             let one = client.consumer(options(assignor.clone()));
-            let notes = Notes::default();
+            let notes = RecordingListener::default();
             one.set_listener(notes.clone()).await;
             one.subscribe([topic()]).await?;
             places(&one, 10).await?;
             assert_eq!(notes.take(), ["assigned 0 1"]);
             let other = client.consumer(options(assignor.clone()));
-            let others = Notes::default();
+            let others = RecordingListener::default();
             other.set_listener(others.clone()).await;
             other.subscribe([topic()]).await?;
             let start = Instant::now();
-            // Listeners are told in the poll after.
-            let is_told = || notes.all().len() >= 2 && others.all().last().is_some_and(|last| last != "assigned ");
-            while one.assignment()?.len() != 1 || other.assignment()?.len() != 1 || !is_told() {
+            // Listeners are called in the next poll.
+            let is_notified = || notes.all().len() >= 2 && others.all().last().is_some_and(|last| last != "assigned ");
+            while one.assignment()?.len() != 1 || other.assignment()?.len() != 1 || !is_notified() {
                 assert!(start.elapsed() < PATIENCE, "{:?} {:?}", one.assignment(), other.assignment());
                 // What was committed is not read again.
                 assert!(one.poll(Duration::from_millis(50)).await?.is_empty());
                 assert!(other.poll(Duration::from_millis(50)).await?.is_empty());
             }
-            let told = notes.take();
-            assert!(told[0] == first && told[1].starts_with(second), "{told:?}");
-            // Which of them is whose depends on the ids that they were given.
+            let calls = notes.take();
+            assert!(calls[0] == first && calls[1].starts_with(second), "{calls:?}");
+            // Which member gets which partition depends on the member ids.
             let kept = one.assignment()?.into_iter().map(|(_, partition)| partition.0).sum::<i32>();
             assert_eq!(others.take().pop(), Some(format!("assigned {}", 1 - kept)));
             let spots = [spot(0), spot(1)];
@@ -287,12 +287,12 @@ fn listeners_commit_what_is_taken_away() {
 }
 
 #[test]
-fn who_does_not_poll_loses_its_place_and_gets_it_again() {
+fn exceeding_max_poll_interval_loses_partitions_and_rejoins() {
     with_each_protocol(&Assignor::Range, async |client, mut options| {
         write(&client, 4).await?;
         options.group.as_mut().expect("it has one").poll_interval_max_ms = 1000;
         let consumer = client.consumer(options);
-        let notes = Notes::default();
+        let notes = RecordingListener::default();
         consumer.set_listener(notes.clone()).await;
         consumer.subscribe([topic()]).await?;
         places(&consumer, 4).await?;
@@ -309,7 +309,7 @@ fn who_does_not_poll_loses_its_place_and_gets_it_again() {
 }
 
 #[test]
-fn patterns_take_in_topics_that_come_later() {
+fn pattern_subscription_reads_matching_topics() {
     with_each_protocol(&Assignor::Range, async |client, mut options| {
         options.cluster.metadata_max_age_ms = 300;
         let client = client.clone();
@@ -326,7 +326,7 @@ fn patterns_take_in_topics_that_come_later() {
 }
 
 #[test]
-fn a_static_member_that_comes_back_keeps_its_partitions() {
+fn a_rejoining_static_member_keeps_its_partitions() {
     with_each_protocol(&Assignor::CooperativeSticky, async |client, mut options| {
         write(&client, 4).await?;
         options.group.as_mut().expect("it has one").instance_id = Some("first".into());
@@ -364,7 +364,7 @@ fn configured(bootstrap: &str, options: &[(&str, &str)]) -> Result<Consumer, Err
 }
 
 #[test]
-fn assigned_partitions_are_committed_by_themselves() {
+fn manually_assigned_partitions_are_auto_committed() {
     with_cluster(async |bootstrap| {
         let client = Client::connect(&bootstrap).await?;
         write(&client, 6).await?;
@@ -372,9 +372,9 @@ fn assigned_partitions_are_committed_by_themselves() {
         consumer.assign([(spot(0), None), (spot(1), None)]).await?;
         places(&consumer, 6).await?;
         let all = BTreeMap::from([(spot(0), Offset(3)), (spot(1), Offset(3))]);
-        // A cluster whose first group this is makes the topic of its offsets first.
+        // The first group of a cluster has to wait for the offsets topic to be created.
         let started = Instant::now();
-        // `committed` asks over another connection, and may have its answer before the commit has its own.
+        // `committed` uses another connection, so its response may arrive before the commit's.
         while consumer.committed([spot(0), spot(1)]).await? != all || consumer.metrics().commits == 0 {
             assert!(started.elapsed() < PATIENCE, "nothing is committed: {:?}", consumer.metrics());
             assert!(consumer.poll(Duration::from_millis(100)).await?.is_empty());
@@ -390,7 +390,7 @@ fn assigned_partitions_are_committed_by_themselves() {
 }
 
 #[test]
-fn by_duration_begins_with_what_is_young() {
+fn by_duration_reset_skips_older_records() {
     with_cluster(async |bootstrap| {
         let client = Client::connect(&bootstrap).await?;
         write(&client, 4).await?;
@@ -402,7 +402,7 @@ fn by_duration_begins_with_what_is_young() {
     });
 }
 
-/// Polls both until each has one partition, and nothing is read twice.
+/// Polls both consumers until each has one partition, and checks that nothing is read twice.
 async fn share(one: &Consumer, other: &Consumer) -> Result<(), Error> {
     let start = Instant::now();
     while one.assignment()?.len() != 1 || other.assignment()?.len() != 1 {
@@ -414,7 +414,7 @@ async fn share(one: &Consumer, other: &Consumer) -> Result<(), Error> {
 }
 
 #[test]
-fn the_newer_protocol_shares_what_there_is() {
+fn consumer_protocol_distributes_partitions() {
     with_cluster(async |bootstrap| {
         let client = Client::connect(&bootstrap).await?;
         write(&client, 6).await?;

@@ -15,10 +15,10 @@ use wire::{
 };
 
 #[test]
-fn servers_that_do_not_answer_keep_nobody_from_the_one_that_does() {
+fn unresponsive_bootstrap_servers_are_skipped() {
     with_cluster(async |bootstrap| {
         let bind = || TcpListener::bind("127.0.0.1:0").expect("there is a free port");
-        // They take connections and say nothing.
+        // These accept connections but never respond.
         let silent: Vec<TcpListener> = (0..5).map(|_| bind()).collect();
         let gone = bind().local_addr().expect("it is bound");
         let mut servers: Vec<String> =
@@ -30,16 +30,16 @@ fn servers_that_do_not_answer_keep_nobody_from_the_one_that_does() {
         let consumer = client.consumer(ConsumerOptions { reset: Reset::Earliest, ..ConsumerOptions::default() });
         consumer.assign([(spot(0), None)]).await?;
         read(&consumer, 1).await?;
-        // Each of the three may have tried all others first.
+        // Each of the three clients may have tried all other servers first.
         assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
         Ok(())
     });
 }
 
 #[test]
-fn an_administrator_asks_again_while_that_may_help() {
+fn admin_client_retries_retriable_errors() {
     run(async {
-        // Two of each kind fail, by a lost connection and by an error that passes.
+        // Each request type fails twice: with a lost connection, then with a retriable error.
         let mut failures = [0; 4];
         let bootstrap = fake::broker(move |address, request| {
             let mut failed = |kind: usize| {
@@ -48,13 +48,13 @@ fn an_administrator_asks_again_while_that_may_help() {
             };
             Some(match request {
                 Request::Metadata(_) => fake::metadata(address, &[("rivers", Code::NONE)]),
-                Request::CreateTopics(asked) => {
+                Request::CreateTopics(request) => {
                     let error_code = match failed(0) {
                         1 => return None,
                         2 => Code::NOT_CONTROLLER,
                         _ => Code::NONE,
                     };
-                    let name = asked.topics[0].name.clone();
+                    let name = request.topics[0].name.clone();
                     let topic =
                         wire::create_topics_response::CreatableTopicResult { name, error_code, ..Default::default() };
                     CreateTopicsResponse { topics: vec![topic], ..Default::default() }.into()
@@ -73,13 +73,13 @@ fn an_administrator_asks_again_while_that_may_help() {
                     };
                     ListOffsetsResponse { topics: vec![topic], ..Default::default() }.into()
                 }
-                Request::FindCoordinator(asked) => {
+                Request::FindCoordinator(request) => {
                     let error_code = match failed(2) {
                         1 => return None,
                         2 => Code::COORDINATOR_NOT_AVAILABLE,
                         _ => Code::NONE,
                     };
-                    let key = asked.coordinator_keys[0].clone();
+                    let key = request.coordinator_keys[0].clone();
                     let found = wire::find_coordinator_response::Coordinator {
                         key,
                         node_id: 1,
@@ -88,13 +88,13 @@ fn an_administrator_asks_again_while_that_may_help() {
                     };
                     FindCoordinatorResponse { coordinators: vec![found], ..Default::default() }.into()
                 }
-                Request::DeleteGroups(asked) => {
+                Request::DeleteGroups(request) => {
                     let error_code = match failed(3) {
                         1 => return None,
                         2 => Code::COORDINATOR_LOAD_IN_PROGRESS,
                         _ => Code::NONE,
                     };
-                    let group_id = asked.groups_names[0].clone();
+                    let group_id = request.groups_names[0].clone();
                     let one = wire::delete_groups_response::DeletableGroupResult {
                         group_id,
                         error_code,
@@ -149,7 +149,7 @@ fn a_deletion_that_times_out_is_repeated_only_with_explicit_offsets() {
 }
 
 #[test]
-fn topics_that_brokers_refuse_are_told_of_by_polls() {
+fn poll_reports_unauthorized_and_invalid_topics() {
     for (code, expected) in [
         (Code::TOPIC_AUTHORIZATION_FAILED, ErrorCode::TOPIC_AUTHORIZATION_FAILED),
         (Code::INVALID_TOPIC_EXCEPTION, ErrorCode::INVALID_TOPIC_EXCEPTION),
@@ -171,7 +171,7 @@ fn topics_that_brokers_refuse_are_told_of_by_polls() {
 }
 
 #[test]
-fn a_topic_that_is_not_there_yet_is_waited_for() {
+fn consumer_waits_for_a_topic_to_be_created() {
     with_client(async |client| {
         let later = format!("{}-later", topic());
         let consumer = client.consumer(ConsumerOptions { reset: Reset::Earliest, ..ConsumerOptions::default() });
@@ -192,8 +192,8 @@ fn a_topic_that_is_not_there_yet_is_waited_for() {
     });
 }
 
-/// As in a cluster with ZooKeeper that was upgraded without its `inter.broker.protocol.version`: its brokers speak of ids in
-/// their newest fetches, and no topic has one.
+/// As in a ZooKeeper cluster that was upgraded without raising `inter.broker.protocol.version`: its newest Fetch
+/// versions use topic ids, but no topic has one.
 #[test]
 fn topics_without_ids_are_read_by_their_names() {
     run(async {
@@ -202,8 +202,8 @@ fn topics_without_ids_are_read_by_their_names() {
         let records = builder.finish();
         let bootstrap = fake::broker(move |address, request| match request {
             Request::Metadata(_) => Some(fake::metadata(address, &[("rivers", Code::NONE)])),
-            Request::Fetch(asked) => {
-                let mut topic = asked.topics.into_iter().next().expect("it has no session");
+            Request::Fetch(request) => {
+                let mut topic = request.topics.into_iter().next().expect("it has no session");
                 let is_new = topic.partitions.remove(0).fetch_offset == 0;
                 let part = match &*topic.topic {
                     "rivers" if is_new => {
@@ -214,9 +214,9 @@ fn topics_without_ids_are_read_by_their_names() {
                     _ => PartitionData { error_code: Code::UNKNOWN_TOPIC_ID, ..Default::default() },
                 };
                 let (name, topic_id) = (topic.topic, topic.topic_id);
-                let answer =
+                let topic_response =
                     FetchableTopicResponse { topic: name, topic_id, partitions: vec![part], ..Default::default() };
-                Some(FetchResponse { responses: vec![answer], ..Default::default() }.into())
+                Some(FetchResponse { responses: vec![topic_response], ..Default::default() }.into())
             }
             other => panic!("nobody asks this: {other:?}"),
         })

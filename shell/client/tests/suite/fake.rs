@@ -11,43 +11,42 @@ use wire::api_versions_response::ApiVersion;
 use wire::metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
 use wire::{ApiKey, ApiVersionsResponse, MetadataResponse, Request, RequestHeader, Response};
 
-type Answers = Arc<Mutex<dyn FnMut(Request) -> Option<Response> + Send>>;
+type Handler = Arc<Mutex<dyn FnMut(Request) -> Option<Response> + Send>>;
 
-/// Where it listens, as certificates have it.
+/// The host name in the test certificates.
 const HOST: &str = "localhost";
 
-/// Serves for as long as the runtime lives. Which versions it has it says itself; where there is no answer, the connection
-/// is closed.
-pub async fn broker(answer: impl FnMut(SocketAddr, Request) -> Option<Response> + Send + 'static) -> String {
-    listen(None, answer).await
+/// Serves until the runtime ends, and handles ApiVersions itself. Closes the connection if `respond` returns `None`.
+pub async fn broker(respond: impl FnMut(SocketAddr, Request) -> Option<Response> + Send + 'static) -> String {
+    listen(None, respond).await
 }
 
-/// The same behind TLS.
+/// Like `broker`, with TLS.
 pub async fn broker_with_tls(
     acceptor: TlsAcceptor,
-    answer: impl FnMut(SocketAddr, Request) -> Option<Response> + Send + 'static,
+    respond: impl FnMut(SocketAddr, Request) -> Option<Response> + Send + 'static,
 ) -> String {
-    listen(Some(acceptor), answer).await
+    listen(Some(acceptor), respond).await
 }
 
 async fn listen(
     acceptor: Option<TlsAcceptor>,
-    answer: impl FnMut(SocketAddr, Request) -> Option<Response> + Send + 'static,
+    respond: impl FnMut(SocketAddr, Request) -> Option<Response> + Send + 'static,
 ) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("there is a free port");
     let address = listener.local_addr().expect("it is bound");
-    let mut answer = answer;
-    let answers: Answers = Arc::new(Mutex::new(move |request| answer(address, request)));
+    let mut respond = respond;
+    let handler: Handler = Arc::new(Mutex::new(move |request| respond(address, request)));
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let (acceptor, answers) = (acceptor.clone(), answers.clone());
+            let (acceptor, handler) = (acceptor.clone(), handler.clone());
             tokio::spawn(async move {
                 match acceptor {
-                    None => serve(stream, answers).await,
+                    None => serve(stream, handler).await,
                     Some(acceptor) => {
-                        // Who does not trust this broker hangs up, and says why itself.
+                        // A client that does not trust this broker disconnects and reports the error itself.
                         let Ok(stream) = acceptor.accept(stream).await else { return };
-                        serve(stream, answers).await;
+                        serve(stream, handler).await;
                     }
                 }
             });
@@ -56,7 +55,7 @@ async fn listen(
     format!("{HOST}:{}", address.port())
 }
 
-async fn serve(mut stream: impl AsyncRead + AsyncWrite + Unpin, answers: Answers) {
+async fn serve(mut stream: impl AsyncRead + AsyncWrite + Unpin, handler: Handler) {
     while let Ok(length) = stream.read_u32().await {
         let mut frame = vec![0; usize::try_from(length).expect("it is short")];
         if stream.read_exact(&mut frame).await.is_err() {
@@ -68,7 +67,7 @@ async fn serve(mut stream: impl AsyncRead + AsyncWrite + Unpin, answers: Answers
         let request = Request::decode(key, &mut reader, version).expect("it is one of its version");
         let response = match request {
             Request::ApiVersions(_) => Some(versions()),
-            request => (answers.lock().expect("no answer panics"))(request),
+            request => (handler.lock().expect("no answer panics"))(request),
         };
         let Some(response) = response else { return };
         let frame = wire::encode_response(header.correlation_id, version, &response).buffer;
@@ -100,7 +99,7 @@ fn versions() -> Response {
     ApiVersionsResponse { api_keys: keys.iter().map(range).collect(), ..Default::default() }.into()
 }
 
-/// This broker as the only one, and topics of one partition or with what is wrong with them.
+/// A Metadata response with only this broker, and topics with one partition or an error.
 pub fn metadata(address: SocketAddr, topics: &[(&str, types::ErrorCode)]) -> Response {
     let broker =
         MetadataResponseBroker { node_id: 1, host: HOST.into(), port: address.port().into(), ..Default::default() };

@@ -18,7 +18,7 @@ thread_local! {
     static NAME: RefCell<Text> = RefCell::default();
 }
 
-/// This test's topic, of two partitions.
+/// This test's topic, which has two partitions.
 pub fn topic() -> Text {
     NAME.with_borrow(Clone::clone)
 }
@@ -36,22 +36,22 @@ pub fn record(partition: i32, value: &'static str) -> ProducerRecord {
     ProducerRecord::new(topic(), value).partition(partition)
 }
 
-/// Whether the cluster is not this repository's own.
+/// Whether the tests run against an external cluster.
 pub fn is_outside() -> bool {
     std::env::var_os("VLTAVA_CLIENT_BOOTSTRAP").is_some()
 }
 
-/// What a broker outside may be too old for.
-pub fn if_known<T>(asked: Result<T, Error>) -> Result<Option<T>, Error> {
-    match asked {
+/// Returns `None` if an external broker is too old for the request.
+pub fn if_known<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+    match result {
         Err(Error::Unsupported) if is_outside() => Ok(None),
-        asked => asked.map(Some),
+        result => result.map(Some),
     }
 }
 
 enum Cluster {
-    Outside(String),
-    Inside { server: Option<Server>, folder: PathBuf },
+    External(String),
+    InProcess { server: Option<Server>, directory: PathBuf },
 }
 
 impl Cluster {
@@ -60,23 +60,23 @@ impl Cluster {
         let name = format!("client-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
         NAME.set(name.as_str().into());
         if let Ok(bootstrap) = std::env::var("VLTAVA_CLIENT_BOOTSTRAP") {
-            return Cluster::Outside(bootstrap);
+            return Cluster::External(bootstrap);
         }
-        let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
+        let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
         let options = Options {
             listen: Some("127.0.0.1:0".to_owned()),
-            data_dir: Some(folder.clone()),
+            data_dir: Some(directory.clone()),
             set: vec!["vltava.http.listen=127.0.0.1:0".to_owned()],
             ..Options::default()
         };
         let config = Config::read(&options, &[]).expect("the settings of the test are valid");
-        Cluster::Inside { server: Some(Server::start(config).expect("nothing is in the way")), folder }
+        Cluster::InProcess { server: Some(Server::start(config).expect("nothing is in the way")), directory }
     }
 
     fn bootstrap(&self) -> String {
         match self {
-            Cluster::Outside(bootstrap) => bootstrap.clone(),
-            Cluster::Inside { server, .. } => {
+            Cluster::External(bootstrap) => bootstrap.clone(),
+            Cluster::InProcess { server, .. } => {
                 server.as_ref().expect("it runs until it is dropped").addresses()[0].to_string()
             }
         }
@@ -85,14 +85,14 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        let Cluster::Inside { server, folder } = self else { return };
+        let Cluster::InProcess { server, directory } = self else { return };
         let stopped = server.take().map(Server::stop);
-        let _ = std::fs::remove_dir_all(&*folder);
+        let _ = std::fs::remove_dir_all(&*directory);
         assert!(std::thread::panicking() || stopped.is_some_and(|stopped| stopped.is_ok()), "the broker does not stop");
     }
 }
 
-/// Runs a test that brings its own servers.
+/// Runs a test that starts its own servers.
 pub fn run(test: impl Future<Output = Result<(), Error>>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     assert_eq!(runtime.block_on(test), Ok(()));
@@ -104,11 +104,11 @@ pub fn with_cluster<F: Future<Output = Result<(), Error>>>(test: impl FnOnce(Str
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let done = runtime.block_on(async {
         let client = Client::connect(&cluster.bootstrap()).await?;
-        // Some tests date records long ago.
+        // Some tests use old timestamps.
         let configs = vec![("retention.ms".into(), "-1".into())];
         let new = NewTopic { name: topic(), partitions: Some(2), configs, ..NewTopic::default() };
         match client.create_topic(new.clone()).await {
-            // Kafka before 2.4 does not choose.
+            // Kafka before 2.4 needs an explicit replication factor.
             Err(Error::BadOption(_)) if is_outside() => {
                 client.create_topic(NewTopic { replication_factor: Some(1), ..new }).await?;
             }
@@ -138,7 +138,7 @@ pub async fn produce(client: &Client, records: Vec<ProducerRecord>) -> Result<Ve
     Ok(offsets)
 }
 
-/// Polls until `count` records have come.
+/// Polls until `count` records have arrived.
 pub async fn read(consumer: &Consumer, count: usize) -> Result<Vec<ConsumedRecord>, Error> {
     let mut records = Vec::new();
     while records.len() < count {

@@ -16,7 +16,7 @@ fn config(bootstrap: &str, options: &[(&str, &str)]) -> ProducerConfig {
 }
 
 #[test]
-fn a_record_comes_back_with_all_that_it_had() {
+fn records_round_trip_with_every_codec() {
     with_cluster(async |bootstrap| {
         let mut codecs = vec!["none", "gzip", "snappy", "lz4", "zstd"];
         for codec in codecs.clone() {
@@ -39,15 +39,15 @@ fn a_record_comes_back_with_all_that_it_had() {
         let consumer = client.consumer(ConsumerOptions::default());
         consumer.assign([(spot(1), Some(Offset(0)))]).await?;
         let read = read(&consumer, codecs.len()).await?;
-        let told: Vec<_> = read.iter().map(|record| record.headers[0].1.clone().expect("a value")).collect();
-        assert_eq!(told, codecs);
+        let headers_read: Vec<_> = read.iter().map(|record| record.headers[0].1.clone().expect("a value")).collect();
+        assert_eq!(headers_read, codecs);
         assert!(read.iter().all(|record| record.key == Some("key".into()) && record.value == Some("value".into())));
         Ok(())
     });
 }
 
 #[test]
-fn many_records_keep_their_order_under_memory_that_is_short() {
+fn records_keep_their_order_when_the_buffer_is_full() {
     with_cluster(async |bootstrap| {
         let options = [("buffer.memory", "65536"), ("batch.size", "4096"), ("linger.ms", "0")];
         let producer = Producer::new(config(&bootstrap, &options))?;
@@ -68,9 +68,9 @@ fn many_records_keep_their_order_under_memory_that_is_short() {
     });
 }
 
-/// What is too large as a whole goes in parts, and each record is told where it went.
+/// Each record of the split batch still gets its own offset.
 #[test]
-fn a_batch_that_is_too_large_goes_in_parts() {
+fn an_oversized_batch_is_split() {
     with_cluster(async |bootstrap| {
         let client = Client::connect(&bootstrap).await?;
         let set = vec![("max.message.bytes".into(), ConfigChange::Set("400".into()))];
@@ -80,7 +80,7 @@ fn a_batch_that_is_too_large_goes_in_parts() {
         let options = [("linger.ms", "1000"), ("compression.type", "lz4"), ("delivery.timeout.ms", "60000")];
         let producer = Producer::new(config(&bootstrap, &options))?;
         let mut offset = 0;
-        // Apache Kafka answers before its logs know.
+        // Apache Kafka responds before the config reaches its logs.
         while producer.metrics().batches_split == 0 {
             let mut sent = Vec::new();
             for number in 0..20_u32 {
@@ -101,9 +101,9 @@ fn a_batch_that_is_too_large_goes_in_parts() {
 }
 
 #[derive(Debug)]
-struct Home;
+struct CityPartitioner;
 
-impl Partitioner for Home {
+impl Partitioner for CityPartitioner {
     fn partition(&self, record: &ProducerRecord, topic: &Topic) -> Result<PartitionIndex, String> {
         match record.key.as_deref() {
             None => Err("a record needs a key".to_owned()),
@@ -114,10 +114,10 @@ impl Partitioner for Home {
 }
 
 #[test]
-fn partitioners_choose_and_refuse() {
+fn partitioners_choose_partitions_or_reject_records() {
     with_cluster(async |bootstrap| {
         let mut own = config(&bootstrap, &[]);
-        own.options.partitioning = Partitioning::Custom(Arc::new(Home));
+        own.options.partitioning = Partitioning::Custom(Arc::new(CityPartitioner));
         let producer = Producer::new(own)?;
         for (key, partition) in [("Pangyo", 0), ("Brno", 1), ("Pangyo", 0)] {
             let stored = producer.send(ProducerRecord::new(topic(), "x").key(key)).await?.await?;
@@ -138,7 +138,7 @@ fn partitioners_choose_and_refuse() {
 }
 
 #[test]
-fn what_cannot_be_sent_says_why() {
+fn send_errors_name_their_cause() {
     with_cluster(async |bootstrap| {
         let producer = Producer::new(config(&bootstrap, &[("max.block.ms", "300"), ("max.request.size", "1000")]))?;
         let large = producer.send(record(0, "x").key(vec![0; 2000])).await.expect_err("it is too large");
@@ -149,7 +149,7 @@ fn what_cannot_be_sent_says_why() {
         assert_eq!(producer.deliver(record(0, "x")).await?.partition, PartitionIndex(0));
         let nowhere = producer.send(record(7, "x")).await.expect_err("there is no such partition");
         assert!(nowhere.to_string().contains("no partition 7 of topic"), "{nowhere}");
-        // Nobody listens there: it is given up when the producer is closed.
+        // Nothing listens at this address, so the send times out and the producer closes cleanly.
         let dead =
             std::net::TcpListener::bind("127.0.0.1:0").and_then(|bound| bound.local_addr()).expect("a free port");
         let producer = Producer::new(config(&dead.to_string(), &[("max.block.ms", "200")]))?;
@@ -161,7 +161,7 @@ fn what_cannot_be_sent_says_why() {
 }
 
 #[test]
-fn types_are_sent_and_read() {
+fn typed_records_round_trip() {
     with_cluster(async |bootstrap| {
         let producer = TypedProducer::new(Producer::new(config(&bootstrap, &[]))?, number::<i64>, json::<Vec<&str>>);
         let record = ProducerRecord { topic: topic(), partition: Some(PartitionIndex(0)), ..ProducerRecord::default() };

@@ -8,21 +8,21 @@ use vltava_client::{
     ProducerRecord, Text,
 };
 
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Records are written and read for so long: some sessions end within it, and are begun anew.
-const USE: Duration = Duration::from_secs(6);
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// How long records are produced and consumed. Some sessions expire within it and re-authenticate.
+const WORKLOAD_DURATION: Duration = Duration::from_secs(6);
 
-fn files(beginning: &str) -> Vec<PathBuf> {
-    let folder = std::env::var("VLTAVA_CLIENT_SECURED").expect("VLTAVA_CLIENT_SECURED names a folder");
+fn files(prefix: &str) -> Vec<PathBuf> {
+    let directory = std::env::var("VLTAVA_CLIENT_SECURED").expect("VLTAVA_CLIENT_SECURED names a folder");
     let entries =
-        std::fs::read_dir(folder).expect("the folder can be read").map(|entry| entry.expect("it is there").path());
+        std::fs::read_dir(directory).expect("the folder can be read").map(|entry| entry.expect("it is there").path());
     let is_wanted = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        name.starts_with(beginning) && name.ends_with(".properties")
+        name.starts_with(prefix) && name.ends_with(".properties")
     };
     let mut files: Vec<PathBuf> = entries.filter(is_wanted).collect();
     files.sort();
-    assert!(!files.is_empty(), "there is no {beginning}*.properties");
+    assert!(!files.is_empty(), "there is no {prefix}*.properties");
     files
 }
 
@@ -31,7 +31,7 @@ fn run(test: impl Future<Output = Result<(), Error>>) {
     assert_eq!(runtime.block_on(test), Ok(()));
 }
 
-/// The admin client, the producer and the consumer of one file, for a time.
+/// Runs an admin client, a producer and a consumer with the settings of one file.
 async fn work(path: PathBuf) -> Result<usize, Error> {
     let client = Client::new(AdminConfig::from_file(&path)?).await?;
     let name = Text::from(path.file_stem().unwrap_or_default().to_string_lossy().as_ref());
@@ -40,14 +40,14 @@ async fn work(path: PathBuf) -> Result<usize, Error> {
     let consumer = Consumer::new(ConsumerConfig::from_file(&path)?)?;
     consumer.assign([((name.clone(), PartitionIndex(0)), Some(Offset(0)))]).await?;
     let (started, mut sent, mut read) = (Instant::now(), 0, 0);
-    while started.elapsed() < USE {
+    while started.elapsed() < WORKLOAD_DURATION {
         let stored = producer.send(ProducerRecord::new(name.clone(), "value")).await?.await?;
         assert_eq!(stored.offset, Some(Offset(sent)));
         sent += 1;
         while read < sent {
-            let came = i64::try_from(consumer.poll(PATIENCE).await?.iter().count()).expect("there are few");
-            assert!(came > 0, "a record comes");
-            read += came;
+            let received = i64::try_from(consumer.poll(TIMEOUT).await?.iter().count()).expect("there are few");
+            assert!(received > 0, "a record comes");
+            read += received;
         }
         client.overview().await?;
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -58,7 +58,7 @@ async fn work(path: PathBuf) -> Result<usize, Error> {
 
 #[test]
 #[ignore = "needs a secured cluster: the suite with foreign clients starts one"]
-fn each_good_way_in_works_and_goes_on_working() {
+fn valid_security_configs_work_across_reauthentication() {
     run(async {
         let tasks: Vec<_> = files("good-").into_iter().map(|path| (path.clone(), tokio::spawn(work(path)))).collect();
         for (path, task) in tasks {
@@ -71,17 +71,17 @@ fn each_good_way_in_works_and_goes_on_working() {
 
 #[test]
 #[ignore = "needs a secured cluster: the suite with foreign clients starts one"]
-fn each_bad_way_in_is_told_at_once_what_to_change() {
+fn invalid_security_configs_fail_fast_with_a_helpful_error() {
     run(async {
         let mut wrong = Vec::new();
         for path in files("bad-") {
             let text = std::fs::read_to_string(&path).expect("it can be read");
             let expected = text.lines().next().unwrap_or_default();
-            let (kind, words) = expected.trim_start_matches("# ").split_once(": ").expect("the first line says it");
+            let (kind, message) = expected.trim_start_matches("# ").split_once(": ").expect("the first line says it");
             let started = Instant::now();
             let error = Client::new(AdminConfig::from_file(&path)?).await.expect_err("it cannot come in");
-            let is_told = error.to_string().contains(words) && is_denied(&error) == (kind == "denied");
-            if !is_told || started.elapsed() > Duration::from_secs(9) {
+            let is_expected = error.to_string().contains(message) && is_denied(&error) == (kind == "denied");
+            if !is_expected || started.elapsed() > Duration::from_secs(9) {
                 wrong.push(format!("{}: {error:?} after {:?}", path.display(), started.elapsed()));
             }
             if kind == "denied" {
@@ -89,7 +89,7 @@ fn each_bad_way_in_is_told_at_once_what_to_change() {
                 let error = producer.send(ProducerRecord::new("none", "value")).await.expect_err("it cannot come in");
                 let consumer = Consumer::new(ConsumerConfig::from_file(&path)?)?;
                 consumer.assign([(("none".into(), PartitionIndex(0)), None)]).await?;
-                let polled = consumer.poll(PATIENCE).await.expect_err("it cannot come in");
+                let polled = consumer.poll(TIMEOUT).await.expect_err("it cannot come in");
                 if !is_denied(&error) || !is_denied(&polled) {
                     wrong.push(format!("{}: {error:?}, {polled:?}", path.display()));
                 }

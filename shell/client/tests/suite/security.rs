@@ -17,21 +17,21 @@ use types::ErrorCode as Code;
 use vltava_client::{AdminConfig, Client, Error};
 use wire::{Request, SaslAuthenticateResponse, SaslHandshakeResponse};
 
-/// What the commands of Kafka's guide make, `openssl req -new -x509`, `keytool -certreq` and `openssl x509 -req -CA`: an
-/// authority, a broker's certificate of version 1 that has its host in the common name alone, and a key store with both.
-const AUTHORITY: &str = include_str!("../guide/authority.pem");
+/// Generated with the commands in Kafka's documentation, `openssl req -new -x509`, `keytool -certreq` and `openssl x509
+/// -req -CA`: a CA, a version 1 broker certificate with its host only in the common name, and a key store with both.
+const CA: &str = include_str!("../guide/authority.pem");
 const BROKER: &str = include_str!("../guide/broker.pem");
 const BROKER_KEY: &str = include_str!("../guide/broker-key.pem");
 const STORE: &str = include_str!("../guide/store.p12.base64");
 
-/// Files for as long as a test runs.
+/// A temporary directory, removed on drop.
 pub struct Folder(pub PathBuf);
 
 impl Folder {
     pub fn new(name: &str) -> Folder {
-        let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&folder).expect("the build's folder can be written to");
-        Folder(folder)
+        let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
+        std::fs::create_dir_all(&directory).expect("the build's folder can be written to");
+        Folder(directory)
     }
 
     pub fn write(&self, name: &str, bytes: &[u8]) -> String {
@@ -47,7 +47,7 @@ impl Drop for Folder {
     }
 }
 
-/// A broker that shows this certificate, and has one topic.
+/// Starts a broker with this certificate and one topic.
 async fn broker(certificate: &str, key: &str) -> String {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).expect("it is a key");
@@ -63,67 +63,68 @@ async fn broker(certificate: &str, key: &str) -> String {
     .await
 }
 
-/// Asks for the topic, as `client.properties` with these lines would.
-async fn look(bootstrap: &str, options: &[(&str, &str)]) -> Result<(), Error> {
+/// Describes the topic with these client properties.
+async fn describe_topic(bootstrap: &str, options: &[(&str, &str)]) -> Result<(), Error> {
     let all = [("bootstrap.servers", bootstrap)];
     let client = Client::new(AdminConfig::from_map(all.into_iter().chain(options.iter().copied()))?).await?;
     client.topic("rivers").await.map(drop)
 }
 
-/// The PEM of an authority, and of a certificate and its key that it signed. `localhost` is the common name beside these.
+/// Returns a CA, a certificate that it signed and its key, as PEM. The certificate has the common name `localhost`, and
+/// `names` as subject alternative names.
 pub fn signed(names: &[&str]) -> [String; 3] {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it signs itself");
+    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it signs itself");
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     let (mut params, key) = (CertificateParams::new(names).expect("names"), KeyPair::generate().expect("a key"));
     params.distinguished_name.push(DnType::CommonName, "localhost");
-    let certificate = params.signed_by(&key, &authority).expect("it is signed");
-    [authority.pem(), certificate.pem(), key.serialize_pem()]
+    let certificate = params.signed_by(&key, &ca).expect("it is signed");
+    [ca.pem(), certificate.pem(), key.serialize_pem()]
 }
 
 #[test]
-fn certificates_of_kafkas_guide_are_taken() {
+fn certificates_from_kafkas_documentation_are_accepted() {
     run(async {
-        let folder = Folder::new("guide");
-        let trusted = folder.write("authority.pem", AUTHORITY.as_bytes());
+        let directory = Folder::new("guide");
+        let trusted = directory.write("authority.pem", CA.as_bytes());
         let bootstrap = broker(BROKER, BROKER_KEY).await;
-        look(&bootstrap, &[("security.protocol", "SSL"), ("ssl.truststore.location", &trusted)]).await
+        describe_topic(&bootstrap, &[("security.protocol", "SSL"), ("ssl.truststore.location", &trusted)]).await
     });
 }
 
 #[test]
-fn a_key_store_may_hold_the_authority_too() {
+fn a_key_store_may_also_contain_the_ca() {
     run(async {
-        let [authority, certificate, key] = signed(&["localhost"]);
-        let folder = Folder::new("store");
+        let [ca, certificate, key] = signed(&["localhost"]);
+        let directory = Folder::new("store");
         let letters: String = STORE.split_whitespace().collect();
         let options = [
             ("security.protocol", "SSL"),
-            ("ssl.truststore.location", &folder.write("authority.pem", authority.as_bytes())),
+            ("ssl.truststore.location", &directory.write("authority.pem", ca.as_bytes())),
             (
                 "ssl.keystore.location",
-                &folder.write("client.p12", &Base64::decode_vec(&letters).expect("it is base64")),
+                &directory.write("client.p12", &Base64::decode_vec(&letters).expect("it is base64")),
             ),
             ("ssl.keystore.password", "pencil"),
         ];
-        look(&broker(&certificate, &key).await, &options).await
+        describe_topic(&broker(&certificate, &key).await, &options).await
     });
 }
 
 #[test]
 fn a_broker_may_have_its_host_in_the_common_name_alone() {
     run(async {
-        let [authority, certificate, key] = signed(&[]);
-        let folder = Folder::new("name");
-        let trusted = folder.write("authority.pem", authority.as_bytes());
+        let [ca, certificate, key] = signed(&[]);
+        let directory = Folder::new("name");
+        let trusted = directory.write("authority.pem", ca.as_bytes());
         let options = [("security.protocol", "SSL"), ("ssl.truststore.location", trusted.as_str())];
-        look(&broker(&certificate, &key).await, &options).await
+        describe_topic(&broker(&certificate, &key).await, &options).await
     });
 }
 
 #[test]
-fn a_certificate_that_signs_itself_is_its_own_truststore() {
+fn a_self_signed_certificate_can_be_its_own_trust_store() {
     run(async {
         let mut params = CertificateParams::new(["localhost".to_owned()]).expect("a name");
         // As `openssl req -x509` does.
@@ -131,15 +132,15 @@ fn a_certificate_that_signs_itself_is_its_own_truststore() {
         params.distinguished_name.push(DnType::CommonName, "localhost");
         let key = KeyPair::generate().expect("a key");
         let certificate = params.self_signed(&key).expect("it signs itself").pem();
-        let folder = Folder::new("itself");
-        let trusted = folder.write("trusted.pem", certificate.as_bytes());
+        let directory = Folder::new("itself");
+        let trusted = directory.write("trusted.pem", certificate.as_bytes());
         let bootstrap = broker(&certificate, &key.serialize_pem()).await;
-        look(&bootstrap, &[("security.protocol", "SSL"), ("ssl.truststore.location", &trusted)]).await
+        describe_topic(&bootstrap, &[("security.protocol", "SSL"), ("ssl.truststore.location", &trusted)]).await
     });
 }
 
 #[test]
-fn an_oauth_server_that_is_busy_ends_no_client() {
+fn token_requests_are_retried_while_the_oauth_server_is_busy() {
     run(async {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("there is a free port");
         let url = format!("http://{}/token", listener.local_addr().expect("it is bound"));
@@ -150,20 +151,20 @@ fn an_oauth_server_that_is_busy_ends_no_client() {
                 ("200 OK", r#"{"access_token":"t0k3n","expires_in":3600}"#),
             ] {
                 let (mut stream, _) = listener.accept().await.expect("somebody connects");
-                let mut heard = Vec::new();
-                while !heard.ends_with(b"client_credentials") {
-                    assert!(stream.read_buf(&mut heard).await.expect("it can be read") > 0, "a request is whole");
+                let mut received = Vec::new();
+                while !received.ends_with(b"client_credentials") {
+                    assert!(stream.read_buf(&mut received).await.expect("it can be read") > 0, "a request is whole");
                 }
-                let answer = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-                stream.write_all(answer.as_bytes()).await.expect("it can be written");
+                let response = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+                stream.write_all(response.as_bytes()).await.expect("it can be written");
             }
         });
         let bootstrap = fake::broker(|address, request| match request {
             Request::SaslHandshake(_) => {
                 Some(SaslHandshakeResponse { mechanisms: vec!["OAUTHBEARER".into()], ..Default::default() }.into())
             }
-            Request::SaslAuthenticate(asked) => {
-                assert!(asked.auth_bytes.windows(5).any(|word| word == b"t0k3n"), "{asked:?}");
+            Request::SaslAuthenticate(request) => {
+                assert!(request.auth_bytes.windows(5).any(|word| word == b"t0k3n"), "{request:?}");
                 Some(SaslAuthenticateResponse::default().into())
             }
             Request::Metadata(_) => Some(fake::metadata(address, &[("rivers", Code::NONE)])),
@@ -177,6 +178,6 @@ fn an_oauth_server_that_is_busy_ends_no_client() {
             ("sasl.oauthbearer.client.credentials.client.id", "me"),
             ("sasl.oauthbearer.client.credentials.client.secret", "s"),
         ];
-        look(&bootstrap, &options).await
+        describe_topic(&bootstrap, &options).await
     });
 }

@@ -22,7 +22,7 @@ async fn is_open(client: &Client, partition: i32) -> Result<bool, Error> {
     Ok(each.iter().any(|producer| producer.transaction_start.is_some()))
 }
 
-/// Coordinators answer before all partitions know how a transaction has ended.
+/// Waits until a partition has no open transaction: the coordinator responds before the markers are written.
 async fn closes(client: &Client, partition: i32) -> Result<(), Error> {
     let end = Instant::now() + PATIENCE;
     while is_open(client, partition).await? {
@@ -31,7 +31,7 @@ async fn closes(client: &Client, partition: i32) -> Result<(), Error> {
     Ok(())
 }
 
-/// What is committed stays, with its offsets; what is aborted does not.
+/// Only committed transactions take effect, including their offsets.
 async fn commits_and_aborts(client: &Client, bootstrap: &str) -> Result<(), Error> {
     let producer = producer(bootstrap, "one")?;
     let early = producer.begin_transaction().expect_err("it was not initialized");
@@ -53,7 +53,7 @@ async fn commits_and_aborts(client: &Client, bootstrap: &str) -> Result<(), Erro
     }
     let again = producer.commit_transaction().await.expect_err("none is open");
     assert_eq!(again.group(), Some(ErrorGroup::Misuse), "{again}");
-    // An empty one ends as well.
+    // An empty transaction commits too.
     producer.begin_transaction()?;
     producer.commit_transaction().await?;
     producer.close().await;
@@ -64,7 +64,7 @@ async fn commits_and_aborts(client: &Client, bootstrap: &str) -> Result<(), Erro
     Ok(())
 }
 
-/// Whoever reads what is committed waits for what is open, and passes over what was aborted.
+/// A `read_committed` consumer waits for open transactions and skips aborted ones.
 async fn isolates(client: &Client, bootstrap: &str) -> Result<(), Error> {
     let end = client.list_offsets([spot(0)], OffsetAt::Latest).await?[&spot(0)];
     let consumer = client.consumer(ConsumerOptions { read_committed: true, ..ConsumerOptions::default() });
@@ -84,7 +84,7 @@ async fn isolates(client: &Client, bootstrap: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// A commit goes on though its future is dropped, and is told of when asked for again.
+/// A commit continues after its future is dropped, and a second call returns its result.
 async fn survives_dropped_futures(client: &Client, bootstrap: &str) -> Result<(), Error> {
     let producer = producer(bootstrap, "two")?;
     producer.init_transactions().await?;
@@ -98,7 +98,7 @@ async fn survives_dropped_futures(client: &Client, bootstrap: &str) -> Result<()
         assert!(sent.await?.offset.is_some());
         producer.commit_transaction().await?;
     }
-    // What is open is aborted at the end.
+    // Closing the producer aborts its open transaction.
     producer.begin_transaction()?;
     producer.send(record(1, "d")).await?.await?;
     assert!(is_open(client, 1).await?);
@@ -107,7 +107,7 @@ async fn survives_dropped_futures(client: &Client, bootstrap: &str) -> Result<()
     Ok(())
 }
 
-/// The one that comes later fences the one before, whose open transaction is aborted.
+/// A new producer fences the previous one, whose open transaction is aborted.
 async fn fences(client: &Client, bootstrap: &str) -> Result<(), Error> {
     let (first, second) = (producer(bootstrap, "three")?, producer(bootstrap, "three")?);
     first.init_transactions().await?;
@@ -117,7 +117,7 @@ async fn fences(client: &Client, bootstrap: &str) -> Result<(), Error> {
     second.begin_transaction()?;
     let sent = first.send(record(0, "f")).await?;
     let fenced = first.commit_transaction().await.expect_err("it is fenced");
-    // The leader of a partition knows an old epoch; that it is fenced is for the coordinator to say.
+    // The partition leader reports only a stale epoch; the coordinator reports the fencing.
     if fenced.group() == Some(ErrorGroup::Abortable) {
         assert_eq!(sent.await.expect_err("it is fenced").code(), Some(ErrorCode::INVALID_PRODUCER_EPOCH));
         let fenced = first.abort_transaction().await.expect_err("it is fenced");
@@ -134,7 +134,7 @@ async fn fences(client: &Client, bootstrap: &str) -> Result<(), Error> {
 }
 
 #[test]
-fn transactions_are_whole_in_every_version() {
+fn transactions_are_atomic_at_every_transaction_version() {
     with_cluster(async |bootstrap| {
         let client = Client::connect(&bootstrap).await?;
         let known = client.features().await?.features.get("transaction.version").copied().unwrap_or_default();
@@ -142,7 +142,7 @@ fn transactions_are_whole_in_every_version() {
             println!("the cluster has no transactions: nothing is tested");
             return Ok(());
         }
-        // Producers that live through a change of the level are tested by the engine.
+        // The state machine's tests cover a level change during a producer's lifetime.
         for level in [known.level, 1, 2, known.level] {
             let now = client.features().await?.features["transaction.version"].level;
             if level != now {
