@@ -5,7 +5,7 @@ use crate::world::World;
 use expect_test::expect;
 
 #[test]
-fn rules_are_made_seen_explained_and_removed() {
+fn acls_are_added_listed_explained_and_removed() {
     let world = World::with_rules();
     check(
         &world,
@@ -109,7 +109,7 @@ fn rules_are_made_seen_explained_and_removed() {
 }
 
 #[test]
-fn without_an_authorizer_that_is_said() {
+fn acl_commands_report_a_missing_authorizer() {
     let world = World::start();
     check(
         &world,

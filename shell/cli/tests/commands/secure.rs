@@ -3,7 +3,7 @@
 use crate::world::World;
 use std::fs;
 
-/// One of three, each of which is a broker and votes.
+/// The configuration of one of three combined broker and controller nodes.
 fn node(number: usize) -> String {
     let voters: Vec<String> = (0..3).map(|node| format!("{node}@127.0.0.1:PORT{}", node + 3)).collect();
     format!(
@@ -23,21 +23,21 @@ fn client_address(world: &World, node: usize) -> String {
     rest.split(',').next().expect("there is another").to_owned()
 }
 
-/// Restarts one node after the other while somebody writes to all partitions, and everything is written.
-fn restart_all(world: &mut World, as_whom: &str, files: &[String]) {
-    // Whoever begins while a node is away finds another.
+/// Performs a rolling restart while producing to all partitions. Every write must succeed.
+fn restart_all(world: &mut World, credentials: &str, files: &[String]) {
+    // A producer that starts while a node is down needs the other bootstrap servers.
     let all: Vec<String> = (0..3).map(|node| client_address(world, node)).collect();
     let writes =
-        format!("perf produce rivers --num-records 5000 --throughput 500 --bootstrap {} {as_whom}", all.join(","));
+        format!("perf produce rivers --num-records 5000 --throughput 500 --bootstrap {} {credentials}", all.join(","));
     let mut writing = vec![world.spawn(&writes)];
     for (node, file) in files.iter().enumerate() {
         world.restart(node, file);
-        let is_whole = |said: &str| said.contains("all in sync") && !said.contains("fenced");
-        let described = format!("cluster describe {as_whom}");
-        // A node that has just gone may count as there for a moment.
+        let is_healthy = |output: &str| output.contains("all in sync") && !output.contains("fenced");
+        let described = format!("cluster describe {credentials}");
+        // A node that has just stopped may briefly still appear live.
         while !(fs::read_to_string(file).is_ok()
-            && is_whole(&world.run(&described))
-            && is_whole(&world.run(&described)))
+            && is_healthy(&world.run(&described))
+            && is_healthy(&world.run(&described)))
         {
             assert!(world.is_patient(), "node {node}: {}", world.run(&described));
         }
@@ -59,8 +59,8 @@ fn a_cluster_is_secured_while_it_runs() {
     for node in 0..3 {
         let (config, to) = (world.file(&format!("{node}.properties")), world.file(&format!("secure-{node}")));
         let like = if node == 0 { String::new() } else { format!("--like {first}") };
-        let said = world.run(&format!("secure --config {config} --host 127.0.0.1 --gradually --to {to} {like}"));
-        assert!(said.contains("vltava.security.optional"), "{said}");
+        let output = world.run(&format!("secure --config {config} --host 127.0.0.1 --gradually --to {to} {like}"));
+        assert!(output.contains("vltava.security.optional"), "{output}");
     }
     let files = [0, 1, 2].map(|node| world.file(&format!("secure-{node}/server.properties")));
     restart_all(&mut world, "", &files);
@@ -84,18 +84,18 @@ fn a_cluster_is_secured_while_it_runs() {
 }
 
 #[test]
-fn a_certificate_that_somebody_has_is_tried_before_it_is_taken() {
+fn a_supplied_certificate_is_validated() {
     let world = World::without_broker();
-    let folder = format!("{}/secure-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id());
+    let directory = format!("{}/secure-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id());
     let [first, second] = ["first", "second"].map(|name| {
-        let to = format!("{folder}/{name}");
+        let to = format!("{directory}/{name}");
         let made = world.run(&format!("secure --host kafka.example.com --to {to}"));
         assert!(made.contains("authority.key"), "{made}");
         to
     });
-    let taken = |host: &str, authority: &str, to: &str| {
+    let taken = |host: &str, ca: &str, to: &str| {
         world.run(&format!(
-            "secure --host {host} --certificate {first}/broker.pem --authority {authority}/authority.pem --to {folder}/{to}"
+            "secure --host {host} --certificate {first}/broker.pem --authority {ca}/authority.pem --to {directory}/{to}"
         ))
     };
     let other = taken("kafka.example.org", &first, "a");
@@ -105,8 +105,8 @@ fn a_certificate_that_somebody_has_is_tried_before_it_is_taken() {
     let good = taken("kafka.example.com", &first, "b");
     assert!(good.contains("was written") && !good.contains("authority.key"), "{good}");
     let read = |path: String| fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
-    assert_eq!(read(format!("{folder}/b/broker.pem")), read(format!("{first}/broker.pem")));
-    let next = world.run(&format!("secure --host kafka.example.com --like {folder}/b --to {folder}/c"));
+    assert_eq!(read(format!("{directory}/b/broker.pem")), read(format!("{first}/broker.pem")));
+    let next = world.run(&format!("secure --host kafka.example.com --like {directory}/b --to {directory}/c"));
     assert!(next.contains("authority.key") && next.contains("--certificate"), "{next}");
-    fs::remove_dir_all(folder).expect("it is ours");
+    fs::remove_dir_all(directory).expect("it is ours");
 }

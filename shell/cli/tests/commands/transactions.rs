@@ -5,7 +5,7 @@ use crate::world::World;
 use expect_test::expect;
 use vltava_client::{Client, Options, PartitionIndex, ProducerOptions, ProducerRecord};
 
-/// A program's producer with a transaction open in both partitions of a topic.
+/// A producer with an open transaction in both partitions of a topic.
 async fn open(world: &World, id: &str) -> vltava_client::Producer {
     let client = Client::connect(world.bootstrap()).await.expect("the broker is there");
     let cluster = Options { client_id: "billing".into(), ..Options::default() };
@@ -26,7 +26,7 @@ async fn open(world: &World, id: &str) -> vltava_client::Producer {
 }
 
 #[test]
-fn one_that_is_open_is_seen_and_aborted() {
+fn an_open_transaction_is_listed_and_aborted() {
     let world = World::start();
     check(
         &world,
@@ -48,7 +48,7 @@ fn one_that_is_open_is_seen_and_aborted() {
     );
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the machine has threads");
     let producer = runtime.block_on(open(&world, "payer"));
-    // As wide as the ages in them.
+    // Column widths depend on the ages, so only check for words.
     let tables =
         ["transaction list", "kafka-transactions describe --transactional-id payer"].map(|line| world.run(line));
     for word in ["TRANSACTIONAL ID", "payer", "Ongoing", "vltava at 127.0.0.1", "payments-0, payments-1"] {
@@ -140,7 +140,7 @@ fn one_that_is_open_is_seen_and_aborted() {
 }
 
 #[test]
-fn one_is_aborted_in_a_single_partition() {
+fn a_transaction_is_aborted_in_a_single_partition() {
     let world = World::start();
     check(
         &world,

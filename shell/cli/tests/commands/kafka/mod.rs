@@ -263,7 +263,7 @@ fn moves() {
 }
 
 #[test]
-fn the_cluster_and_its_speed() {
+fn cluster_tools_and_perf_tests() {
     let world = World::start();
     world.run("topic create rivers --partitions 1");
     let script = "kafka-cluster cluster-id
@@ -282,7 +282,7 @@ fn the_cluster_and_its_speed() {
         kafka-storage format
         kafka-topic --list";
     let printed: String = script.lines().map(|line| world.run(line.trim())).collect();
-    // What differs from one run to the next.
+    // Mask the values that differ between runs.
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
     let port = world.bootstrap().rsplit(':').next().expect("it has a port");
     let words = printed.split_inclusive(|letter| !is_part(letter)).map(|word| {

@@ -86,36 +86,36 @@ impl Observer {
         Ok(())
     }
 
-    async fn logs(&mut self, spots: Vec<Spot>, state: &mut State) -> Result<(), Error> {
-        for ((topic, index), start) in self.client.list_offsets(spots.clone(), OffsetAt::Earliest).await? {
+    async fn logs(&mut self, topic_partitions: Vec<Spot>, state: &mut State) -> Result<(), Error> {
+        for ((topic, index), start) in self.client.list_offsets(topic_partitions.clone(), OffsetAt::Earliest).await? {
             state.extend(start.filter(|start| start.0 > 0).map(|start| format!("log start {topic}-{index} {start}")));
         }
-        for ((topic, index), producers) in self.client.producers(spots.clone()).await? {
+        for ((topic, index), producers) in self.client.producers(topic_partitions.clone()).await? {
             let starts = producers?.into_iter().filter_map(|producer| producer.transaction_start);
             state.extend(starts.map(|start| format!("open transaction {topic}-{index} {start}")));
         }
         // Topics of this name only provide volume.
-        let small = spots.into_iter().filter(|(topic, _)| !topic.starts_with("bulk"));
-        for (spot, end) in self.client.list_offsets(small, OffsetAt::Latest).await? {
+        let small = topic_partitions.into_iter().filter(|(topic, _)| !topic.starts_with("bulk"));
+        for (topic_partition, end) in self.client.list_offsets(small, OffsetAt::Latest).await? {
             let end = end.unwrap_or(Offset(0));
-            let from = self.read.insert(spot.clone(), end).unwrap_or(Offset(0));
+            let from = self.read.insert(topic_partition.clone(), end).unwrap_or(Offset(0));
             if from < end {
-                self.read_records(spot, from..end).await?;
+                self.read_records(topic_partition, from..end).await?;
             }
         }
         state.extend(self.records.iter().cloned());
         Ok(())
     }
 
-    async fn read_records(&mut self, spot: Spot, offsets: std::ops::Range<Offset>) -> Result<(), Error> {
+    async fn read_records(&mut self, topic_partition: Spot, offsets: std::ops::Range<Offset>) -> Result<(), Error> {
         let consumer = self.client.consumer(ConsumerOptions::default());
-        consumer.assign([(spot.clone(), Some(offsets.start))]).await?;
+        consumer.assign([(topic_partition.clone(), Some(offsets.start))]).await?;
         let text = |field: &Option<Bytes>| {
             field.as_ref().map_or("null".to_owned(), |bytes| format!("'{}'", bytes.escape_ascii()))
         };
         let started = std::time::Instant::now();
-        while consumer.position(&spot)? < Some(offsets.end) {
-            assert!(started.elapsed() < PATIENCE, "{spot:?} cannot be read");
+        while consumer.position(&topic_partition)? < Some(offsets.end) {
+            assert!(started.elapsed() < PATIENCE, "{topic_partition:?} cannot be read");
             for ((topic, index), record) in consumer.poll(std::time::Duration::from_millis(20)).await?.iter() {
                 let headers: String =
                     record.headers.iter().map(|(key, value)| format!(" {key}:{}", text(value))).collect();

@@ -8,7 +8,7 @@ use expect_test::expect;
 use std::io::{BufRead, BufReader, Write};
 use std::time::Duration;
 
-/// Sends a file with these bytes, and reads back what the topic has.
+/// Produces a file with these bytes, and consumes the topic.
 fn through(world: &World, name: &str, bytes: &[u8], options: &str) -> String {
     let file = world.file(name);
     std::fs::write(&file, bytes).expect("a file in a folder of its own");
@@ -18,13 +18,13 @@ fn through(world: &World, name: &str, bytes: &[u8], options: &str) -> String {
     world.run("topic delete t");
     format!(
         "{}{}",
-        sent.split_once('\n').map_or("", |(_, said)| said),
-        read.split_once('\n').map_or("", |(_, said)| said)
+        sent.split_once('\n').map_or("", |(_, printed)| printed),
+        read.split_once('\n').map_or("", |(_, printed)| printed)
     )
 }
 
 #[test]
-fn files_as_people_save_them_have_the_same_records() {
+fn encodings_and_line_endings_give_the_same_records() {
     let world = World::start();
     let text = "k\tPraha\nl\tČeské Budějovice\n";
     let windows = text.replace('\n', "\r\n");
@@ -46,7 +46,7 @@ fn files_as_people_save_them_have_the_same_records() {
     let empties = through(&world, "empties", format!("{windows}\r\n\r\n").as_bytes(), "-K \\t");
     assert!(empties.contains("; skipped 2 empty lines at the end (--exact sends them)\n"), "{empties}");
     assert!(empties.ends_with("[k|Praha]\n[l|České Budějovice]\n"), "{empties}");
-    // Those between others are records.
+    // Empty lines between others are records.
     assert!(through(&world, "between", b"a\n\nb\n", "").ends_with("[|a]\n[|]\n[|b]\n"));
     let exact = through(&world, "exact", b"\xef\xbb\xbfa\r\n\r\n", "--exact");
     assert!(exact.contains("sent 2 records (6 B)"), "{exact}");
@@ -67,7 +67,7 @@ fn lines_of_json_are_records_or_values() {
 }
 
 #[test]
-fn a_produce_that_ends_half_way_says_how_to_go_on() {
+fn a_failed_produce_prints_how_to_resume() {
     let world = World::start();
     let (file, lines) = (world.file("lines"), "{\"value\":1}\n{\"value\":2}\n\n{\"val\":3}\n{\"value\":4}\n");
     std::fs::write(&file, lines).expect("a file in a folder of its own");
@@ -127,7 +127,7 @@ fn the_whole_input_may_be_one_record() {
 }
 
 #[test]
-fn what_was_read_is_sent_before_it_is_stopped() {
+fn a_signal_flushes_the_lines_already_read() {
     let world = World::start();
     world.run("topic create t --partitions 1");
     let mut producer = world.spawn("produce t");
@@ -135,7 +135,7 @@ fn what_was_read_is_sent_before_it_is_stopped() {
     pipe.write_all(b"Vltava\nOtava\nnot en").expect("it reads");
     let mut reader = world.spawn("consume t -o beginning");
     let mut lines = BufReader::new(reader.stdout.take().expect("it is a pipe")).lines();
-    // From here on it has begun, so that a signal finds it at work.
+    // Once a record has arrived, the producer is running and handles signals.
     assert_eq!(lines.next().expect("it prints").expect("a pipe can be read"), "Vltava");
     world.stop(producer);
     assert_eq!(lines.next().expect("it prints").expect("a pipe can be read"), "Otava");
@@ -144,7 +144,7 @@ fn what_was_read_is_sent_before_it_is_stopped() {
 }
 
 #[test]
-fn who_stops_it_twice_does_not_wait_and_hears_where_to_go_on() {
+fn a_second_signal_exits_at_once_and_prints_how_to_resume() {
     let world = World::start();
     world.run("topic create t --partitions 1");
     let mut producer = world.spawn("produce t --file /dev/stdin");
@@ -154,18 +154,18 @@ fn who_stops_it_twice_does_not_wait_and_hears_where_to_go_on() {
     assert!(read.contains("Vltava"), "{read}");
     world.signal("STOP");
     pipe.write_all(b"Otava\nLabe\n").expect("it reads");
-    // Long enough for both lines to be on their way, and for each signal to be heard by itself.
+    // Long enough for both lines to be in flight, and for each signal to be handled separately.
     for _ in 0..2 {
         std::thread::sleep(Duration::from_millis(700));
         signal(&producer, "INT");
     }
     let output = producer.wait_with_output().expect("our own child can be waited for");
     world.signal("CONT");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{said}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{printed}");
     let stored = "1 record stored: all up to line 1; 2 more unconfirmed; to resume, run: ";
     assert_eq!(
-        said,
+        printed,
         format!(
             "vltava: interrupted before all records were acknowledged\n{stored}vltava produce t --file /dev/stdin --from-line 2\n"
         )
