@@ -4,11 +4,11 @@ use broker::log::{Disk, DiskFile, ErrorKind, Open};
 use server::disk::LocalDisk;
 use std::path::PathBuf;
 
-struct Folder(PathBuf);
+struct TempDir(PathBuf);
 
-impl Folder {
-    fn new(name: &str) -> Folder {
-        Folder(std::env::temp_dir().join(format!("vltava-disk-{}-{name}", std::process::id())))
+impl TempDir {
+    fn new(name: &str) -> TempDir {
+        TempDir(std::env::temp_dir().join(format!("vltava-disk-{}-{name}", std::process::id())))
     }
 
     fn disk(&self) -> LocalDisk {
@@ -16,16 +16,16 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
 #[test]
-fn pieces_are_written_one_after_the_other() {
-    let folder = Folder::new("pieces");
-    let file = folder.disk().open("log", Open::Create).expect("made");
+fn vectored_writes_are_contiguous() {
+    let directory = TempDir::new("pieces");
+    let file = directory.disk().open("log", Open::Create).expect("made");
     for count in [0, 1, 2, 8, 9, 3000] {
         let pieces: Vec<Vec<u8>> = (0..count).map(|at: usize| vec![at.to_le_bytes()[0]; at % 7]).collect();
         let slices: Vec<&[u8]> = pieces.iter().map(Vec::as_slice).collect();
@@ -40,8 +40,8 @@ fn pieces_are_written_one_after_the_other() {
 
 #[test]
 fn reserving_space_does_not_lengthen_a_file() {
-    let folder = Folder::new("reserve");
-    let file = folder.disk().open("log", Open::Create).expect("made");
+    let directory = TempDir::new("reserve");
+    let file = directory.disk().open("log", Open::Create).expect("made");
     file.preallocate(1 << 20).expect("reserved");
     file.write_at(0, &[b"abc"]).expect("written");
     assert_eq!(file.length(), Ok(3));
@@ -50,9 +50,9 @@ fn reserving_space_does_not_lengthen_a_file() {
 }
 
 #[test]
-fn names_are_listed_replaced_and_removed() {
-    let folder = Folder::new("names");
-    let disk = folder.disk();
+fn files_are_listed_replaced_and_removed() {
+    let directory = TempDir::new("names");
+    let disk = directory.disk();
     disk.create_folder("b/c").expect("made");
     disk.write_small("a", b"one", false).expect("written");
     disk.write_small("a", b"two", true).expect("written");
@@ -72,11 +72,11 @@ fn names_are_listed_replaced_and_removed() {
 }
 
 #[test]
-fn a_directory_has_one_owner_at_a_time_and_the_boot_one_name() {
-    let folder = Folder::new("owner");
-    let disk = folder.disk();
+fn a_directory_is_locked_and_the_boot_id_is_stable() {
+    let directory = TempDir::new("owner");
+    let disk = directory.disk();
     let boot = disk.boot_id();
-    assert!(LocalDisk::claim(&folder.0).is_err());
+    assert!(LocalDisk::claim(&directory.0).is_err());
     drop(disk);
-    assert_eq!(folder.disk().boot_id(), boot);
+    assert_eq!(directory.disk().boot_id(), boot);
 }

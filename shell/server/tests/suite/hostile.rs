@@ -8,28 +8,28 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-/// Long enough for any answer, short enough to fail a test.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Long enough for any response, short enough to fail a hanging test.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A broker of its own for one test, with its folder.
+/// A broker for one test, with its data directory.
 struct Broker {
     server: Option<Server>,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Broker {
     fn start(set: &[&str]) -> Broker {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        let folder = std::env::temp_dir().join(format!("vltava-hostile-{}-{number}", std::process::id()));
+        let directory = std::env::temp_dir().join(format!("vltava-hostile-{}-{number}", std::process::id()));
         let options = Options {
             listen: Some("127.0.0.1:0".to_owned()),
-            data_dir: Some(folder.clone()),
+            data_dir: Some(directory.clone()),
             set: set.iter().map(|set| (*set).to_owned()).collect(),
             ..Options::default()
         };
         let config = Config::read(&options, &[]).expect("the settings of the test are valid");
-        Broker { server: Some(Server::start(config).expect("nothing is in the way")), folder }
+        Broker { server: Some(Server::start(config).expect("nothing is in the way")), directory }
     }
 
     fn server(&self) -> &Server {
@@ -38,15 +38,15 @@ impl Broker {
 
     fn connect(&self) -> Client {
         let stream = TcpStream::connect(self.server().addresses()[0]).expect("the broker listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a duration");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a duration");
         stream.set_nodelay(true).expect("a TCP socket");
         Client { stream, correlation: 0 }
     }
 
-    /// A figure from /metrics.
+    /// A value from /metrics.
     fn metric(&self, name: &str) -> u64 {
         let mut stream = TcpStream::connect(self.server().http().expect("it is on")).expect("HTTP listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a duration");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a duration");
         stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").expect("sent");
         let mut page = String::new();
         stream.read_to_string(&mut page).expect("an answer");
@@ -60,7 +60,7 @@ impl Drop for Broker {
         if let Some(server) = self.server.take() {
             server.stop().expect("a clean stop in bounded time");
         }
-        let _ = std::fs::remove_dir_all(&self.folder);
+        let _ = std::fs::remove_dir_all(&self.directory);
     }
 }
 
@@ -69,7 +69,7 @@ struct Client {
     correlation: u32,
 }
 
-/// ApiVersions 0, the request that every broker answers.
+/// ApiVersions version 0, which every broker serves.
 fn api_versions(correlation: u32) -> Vec<u8> {
     let mut request = vec![0, 0, 0, 10, 0, 18, 0, 0];
     request.extend(correlation.to_be_bytes());
@@ -77,7 +77,7 @@ fn api_versions(correlation: u32) -> Vec<u8> {
     request
 }
 
-/// The same with `padding` bytes behind its last field, which a broker passes by.
+/// The same with `padding` trailing bytes, which a broker ignores.
 fn padded(correlation: u32, padding: usize) -> Vec<u8> {
     let mut request = api_versions(correlation);
     request.resize(request.len() + padding, 0xa5);
@@ -91,22 +91,22 @@ impl Client {
         self.stream.write_all(bytes).expect("the connection stands");
     }
 
-    /// The correlation id of the next answer.
-    fn answer(&mut self) -> u32 {
+    /// Reads the next response and returns its correlation id.
+    fn response(&mut self) -> u32 {
         let mut four = [0; 4];
         self.stream.read_exact(&mut four).expect("an answer");
-        let mut answer = vec![0; u32::from_be_bytes(four) as usize];
-        self.stream.read_exact(&mut answer).expect("a whole answer");
-        u32::from_be_bytes(*answer.first_chunk().expect("it begins with the correlation id"))
+        let mut response = vec![0; u32::from_be_bytes(four) as usize];
+        self.stream.read_exact(&mut response).expect("a whole answer");
+        u32::from_be_bytes(*response.first_chunk().expect("it begins with the correlation id"))
     }
 
-    fn ask(&mut self) {
+    fn round_trip(&mut self) {
         self.correlation += 1;
         self.send(&api_versions(self.correlation));
-        assert_eq!(self.answer(), self.correlation);
+        assert_eq!(self.response(), self.correlation);
     }
 
-    /// True where an answer came, false where the broker has closed the connection.
+    /// True if a response arrived, false if the broker closed the connection.
     fn is_served(&mut self) -> bool {
         matches!(self.stream.read(&mut [0; 4]), Ok(count) if count > 0)
     }
@@ -127,14 +127,14 @@ impl Client {
 fn a_bad_length_closes_its_own_connection_only() {
     let broker = Broker::start(&["socket.request.max.bytes=1000"]);
     let mut other = broker.connect();
-    other.ask();
+    other.round_trip();
     for length in [1001_i32, i32::MAX, -1, i32::MIN] {
         let mut hostile = broker.connect();
-        hostile.ask();
+        hostile.round_trip();
         hostile.send(&length.to_be_bytes());
         assert!(hostile.is_closed(), "{length}");
     }
-    other.ask();
+    other.round_trip();
 }
 
 #[test]
@@ -149,11 +149,11 @@ fn garbage_closes_its_own_connection_only() {
     let mut tls = broker.connect();
     tls.send(&[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc]);
     assert!(tls.is_closed());
-    other.ask();
+    other.round_trip();
 }
 
 #[test]
-fn a_request_cut_off_half_way_is_forgotten() {
+fn a_truncated_request_is_discarded() {
     let broker = Broker::start(&[]);
     for cut in 1..api_versions(1).len() {
         let mut hostile = broker.connect();
@@ -161,12 +161,12 @@ fn a_request_cut_off_half_way_is_forgotten() {
         hostile.stream.shutdown(Shutdown::Write).expect("it stands");
         assert!(hostile.is_closed(), "{cut}");
     }
-    broker.connect().ask();
+    broker.connect().round_trip();
     assert_eq!(broker.metric("vltava_request_memory_bytes"), 0);
 }
 
 #[test]
-fn half_open_giants_hold_almost_no_memory() {
+fn incomplete_large_requests_hold_almost_no_memory() {
     let broker = Broker::start(&["queued.max.request.bytes=104857600"]);
     let giants: Vec<Client> = (0..100)
         .map(|_| {
@@ -178,25 +178,25 @@ fn half_open_giants_hold_almost_no_memory() {
         .collect();
     let mut other = broker.connect();
     for _ in 0..10 {
-        other.ask();
+        other.round_trip();
     }
     assert!(broker.metric("vltava_request_memory_bytes") <= 100 * 64 * 1024);
     drop(giants);
 }
 
 #[test]
-fn a_byte_at_a_time_is_a_request_too() {
+fn a_request_sent_byte_by_byte_is_served() {
     let broker = Broker::start(&[]);
     let mut slow = broker.connect();
     for byte in [api_versions(1), api_versions(2)].concat() {
         slow.send(&[byte]);
     }
-    assert_eq!((slow.answer(), slow.answer()), (1, 2));
+    assert_eq!((slow.response(), slow.response()), (1, 2));
 }
 
-/// The system wakes the broker once enough of a large request is there, and that must never be more than what comes.
+/// The kernel wakes the broker at a low-water mark, which must never exceed the rest of the request.
 #[test]
-fn a_large_request_in_any_parts_is_answered() {
+fn a_large_request_is_served_however_it_is_split() {
     for set in [&[][..], &["socket.receive.buffer.bytes=4096"]] {
         let broker = Broker::start(set);
         let mut client = broker.connect();
@@ -210,28 +210,28 @@ fn a_large_request_in_any_parts_is_answered() {
                 client.send(&most[10..]);
                 std::thread::sleep(Duration::from_millis(1));
                 client.send(end);
-                assert_eq!(client.answer(), client.correlation, "{padding} bytes, {last} of them last");
-                client.ask();
+                assert_eq!(client.response(), client.correlation, "{padding} bytes, {last} of them last");
+                client.round_trip();
             }
         }
     }
 }
 
 #[test]
-fn pipelined_requests_are_answered_in_order() {
+fn pipelined_requests_get_responses_in_order() {
     let broker = Broker::start(&[]);
     let mut client = broker.connect();
     let requests: Vec<u8> = (0..1000).flat_map(api_versions).collect();
     let mut writer = client.stream.try_clone().expect("a second handle");
     let writing = std::thread::spawn(move || writer.write_all(&requests));
     for correlation in 0..1000 {
-        assert_eq!(client.answer(), correlation);
+        assert_eq!(client.response(), correlation);
     }
     writing.join().expect("no panic").expect("all sent");
 }
 
 #[test]
-fn large_and_small_requests_take_turns() {
+fn large_and_small_requests_can_be_interleaved() {
     let broker = Broker::start(&[]);
     let mut client = broker.connect();
     let paddings = [70_000, 0, 3 << 20, 16 << 10, 1, 1 << 20, (64 << 10) - 14, 1_000, 65_536, 0, 5 << 20, 2];
@@ -240,14 +240,14 @@ fn large_and_small_requests_take_turns() {
     let mut writer = client.stream.try_clone().expect("a second handle");
     let writing = std::thread::spawn(move || writer.write_all(&requests));
     for (correlation, _) in (0..).zip(paddings) {
-        assert_eq!(client.answer(), correlation);
+        assert_eq!(client.response(), correlation);
     }
     writing.join().expect("no panic").expect("all sent");
     assert_eq!(broker.metric("vltava_request_memory_bytes"), 0);
 }
 
 #[test]
-fn requests_that_hold_all_memory_between_them_still_finish() {
+fn requests_that_together_exhaust_memory_still_finish() {
     let broker = Broker::start(&["queued.max.request.bytes=500000", "socket.request.max.bytes=500000"]);
     let request = padded(1, 300_000);
     let mut clients: Vec<Client> = (0..20).map(|_| broker.connect()).collect();
@@ -260,7 +260,7 @@ fn requests_that_hold_all_memory_between_them_still_finish() {
             let rest = request[150_000..].to_vec();
             std::thread::spawn(move || {
                 client.send(&rest);
-                client.answer()
+                client.response()
             })
         })
         .collect();
@@ -271,11 +271,11 @@ fn requests_that_hold_all_memory_between_them_still_finish() {
 }
 
 #[test]
-fn a_reader_that_does_not_read_is_not_read_from() {
+fn a_client_that_does_not_read_gets_backpressure() {
     let broker = Broker::start(&[]);
     let mut slow = broker.connect();
     slow.stream.set_nonblocking(true).expect("a socket");
-    // Until neither side's buffers take any more: the broker holds a bounded part of the answers and reads no further.
+    // Fill both sides' buffers: the broker queues a bounded number of responses, then stops reading.
     let mut sent: Vec<u8> = Vec::new();
     let (mut correlation, mut refused) = (0, 0);
     while refused < 200 {
@@ -291,8 +291,8 @@ fn a_reader_that_does_not_read_is_not_read_from() {
             Err(error) => {
                 assert_eq!(error.kind(), ErrorKind::WouldBlock);
                 refused += 1;
-                // Another client's whole turn is the broker's chance to read on, if it would.
-                broker.connect().ask();
+                // Another client's round trip gives the broker time to read further, if it would.
+                broker.connect().round_trip();
             }
         }
     }
@@ -301,11 +301,11 @@ fn a_reader_that_does_not_read_is_not_read_from() {
     let mut writer = slow.stream.try_clone().expect("a second handle");
     let writing = std::thread::spawn(move || writer.write_all(&sent));
     for expected in 0..correlation {
-        assert_eq!(slow.answer(), expected);
+        assert_eq!(slow.response(), expected);
     }
     writing.join().expect("no panic").expect("all sent");
     slow.correlation = correlation;
-    slow.ask();
+    slow.round_trip();
 }
 
 #[test]
@@ -316,21 +316,21 @@ fn many_connections_are_served_at_once() {
         client.send(&api_versions(9));
     }
     for client in &mut clients {
-        assert_eq!(client.answer(), 9);
+        assert_eq!(client.response(), 9);
     }
     assert_eq!(broker.metric("vltava_connections"), 400);
 }
 
 #[test]
-fn an_address_has_as_many_connections_as_it_may() {
+fn max_connections_per_ip_is_enforced() {
     let broker = Broker::start(&["max.connections.per.ip=2"]);
     let mut first = broker.connect();
     let mut second = broker.connect();
-    first.ask();
-    second.ask();
+    first.round_trip();
+    second.round_trip();
     assert!(broker.connect().is_closed());
     drop(second);
-    // The broker learns of the close in its own time; until then it refuses.
+    // The broker refuses connections until it notices the close.
     loop {
         let mut third = broker.connect();
         third.send(&api_versions(3));
@@ -338,19 +338,19 @@ fn an_address_has_as_many_connections_as_it_may() {
             break;
         }
     }
-    first.ask();
+    first.round_trip();
 }
 
 #[test]
 fn beyond_max_connections_one_waits_until_another_closes() {
     let broker = Broker::start(&["max.connections=1"]);
     let mut first = broker.connect();
-    first.ask();
+    first.round_trip();
     let mut second = broker.connect();
     second.send(&api_versions(2));
-    first.ask();
+    first.round_trip();
     drop(first);
-    assert_eq!(second.answer(), 2);
+    assert_eq!(second.response(), 2);
 }
 
 #[test]
@@ -359,26 +359,29 @@ fn an_idle_connection_is_closed_and_a_busy_one_is_not() {
     let mut busy = broker.connect();
     let mut idle = broker.connect();
     let mut half = broker.connect();
-    idle.ask();
+    idle.round_trip();
     half.send(&api_versions(1)[..7]);
     for quiet in [&mut idle, &mut half] {
         quiet.stream.set_read_timeout(Some(Duration::from_millis(20))).expect("a duration");
         loop {
             match quiet.stream.read(&mut [0; 16]) {
                 Ok(0) => break,
-                Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => busy.ask(),
+                Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => busy.round_trip(),
                 other => panic!("{other:?}"),
             }
         }
     }
-    busy.ask();
+    busy.round_trip();
 }
 
 #[test]
 fn a_directory_serves_one_broker() {
     let broker = Broker::start(&[]);
-    let options =
-        Options { listen: Some("127.0.0.1:0".to_owned()), data_dir: Some(broker.folder.clone()), ..Options::default() };
+    let options = Options {
+        listen: Some("127.0.0.1:0".to_owned()),
+        data_dir: Some(broker.directory.clone()),
+        ..Options::default()
+    };
     let refusal = Server::start(Config::read(&options, &[]).expect("valid")).expect_err("the first one has it");
     assert!(refusal.contains("another broker uses the data directory"), "{refusal}");
 }

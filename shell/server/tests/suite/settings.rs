@@ -149,7 +149,7 @@ fn damaged_scram_users_are_refused_or_stable() {
 }
 
 #[test]
-fn the_strongest_place_wins() {
+fn the_source_with_the_highest_precedence_wins() {
     let name = "log.retention.ms";
     let mut given = Given::new().file("order", "log.retention.ms = 1\nnum.partitions: 7\nnode.id=5\n");
     assert_eq!((given.read().settings.i64(name), given.read().settings.i64("num.partitions")), (1, 7));
@@ -162,7 +162,7 @@ fn the_strongest_place_wins() {
 }
 
 #[test]
-fn a_problem_names_its_place_and_the_likely_name() {
+fn an_error_names_its_source_and_suggests_a_setting() {
     let given = Given::new()
         .file("wrong", "# of mine\nlog.retention.mss=1\nnum.partitions=many\n")
         .env("VLTAVA_NUM_PARTITION", "1")
@@ -182,7 +182,7 @@ fn a_problem_names_its_place_and_the_likely_name() {
 
 /// A file that was written for Kafka 3 with an authorizer and a plug-in.
 #[test]
-fn names_that_only_kafka_knows_are_told_of_once() {
+fn kafka_only_settings_produce_one_warning() {
     let text = "log.message.format.version=2.8\nsuper.users=User:admin\nranger.plugin.kafka.policy.rest.url=http://x\n";
     let config = Given::new().file("old", text).read();
     assert_eq!(config.notes.len(), 1, "{:?}", config.notes);
@@ -194,13 +194,13 @@ fn names_that_only_kafka_knows_are_told_of_once() {
     assert!(Given::new().set("port=9092").problems().contains("unknown setting port"));
 }
 
-/// Who asked for an authorizer never gets an open broker.
+/// A configured authorizer never results in an unprotected broker.
 #[test]
 fn an_authorizer_is_the_standard_one_or_none() {
     let standard = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let config = Given::new().set(standard).set("super.users=User:admin;User:CN=a,O=b").read();
     assert_eq!(config.notes, Vec::<String>::new());
-    // The name that a Kafka with ZooKeeper needs.
+    // The class name of Kafka with ZooKeeper.
     let config = Given::new().set("authorizer.class.name=kafka.security.authorizer.AclAuthorizer").read();
     assert_eq!(config.notes, Vec::<String>::new());
     let problems = Given::new().set("authorizer.class.name=com.example.Ranger").problems();
@@ -210,18 +210,17 @@ fn an_authorizer_is_the_standard_one_or_none() {
 }
 
 #[test]
-fn what_has_no_effect_is_said() {
+fn a_setting_without_effect_produces_a_warning() {
     let config = Given::new().set("num.io.threads=4").read();
     assert!(config.notes.iter().any(|note| note.contains("num.io.threads")), "{:?}", config.notes);
 }
 
-/// What Apache Kafka 4.3 ships as `config/server.properties`, at other ports. It names the node itself as the only one of its
-/// quorum.
+/// Apache Kafka 4.3's `config/server.properties`, with other ports. The node is the only member of its quorum.
 #[test]
-fn the_configuration_that_kafka_ships_serves() {
+fn kafkas_default_configuration_starts() {
     let free = || TcpListener::bind("127.0.0.1:0").expect("a free port").local_addr().expect("bound").port();
     let (clients, controllers) = (free(), free());
-    let folder = std::env::temp_dir().join(format!("vltava-shipped-{}", std::process::id()));
+    let directory = std::env::temp_dir().join(format!("vltava-shipped-{}", std::process::id()));
     let text = format!(
         "process.roles=broker,controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=localhost:{controllers}\n\
          listeners=PLAINTEXT://:{clients},CONTROLLER://:{controllers}\ninter.broker.listener.name=PLAINTEXT\n\
@@ -234,7 +233,7 @@ fn the_configuration_that_kafka_ships_serves() {
          share.coordinator.state.topic.replication.factor=1\nshare.coordinator.state.topic.min.isr=1\n\
          transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\nlog.retention.hours=168\n\
          log.segment.bytes=1073741824\nlog.retention.check.interval.ms=300000\n",
-        folder.display()
+        directory.display()
     );
     let mut given = Given::new().file("shipped", &text);
     given.options.data_dir = None;
@@ -246,17 +245,17 @@ fn the_configuration_that_kafka_ships_serves() {
     let server = Server::start(config).expect("it begins a cluster of its own");
     assert!(TcpStream::connect(("localhost", clients)).is_ok());
     server.stop().expect("a clean stop in bounded time");
-    std::fs::remove_dir_all(folder).expect("it was made");
+    std::fs::remove_dir_all(directory).expect("it was made");
 }
 
 #[test]
-fn variables_of_others_are_left_alone() {
+fn unrelated_environment_variables_are_ignored() {
     let given = Given::new().env("VLTAVA_LOG", "debug").env("VLTAVA_SERVICE_HOST", "10.0.0.1");
     given.env("VLTAVA_PORT_9092_TCP_ADDR", "10.0.0.1").env("VLTAVA_LOG_FORMAT", "json").read();
 }
 
 #[test]
-fn voters_are_nodes_that_can_be_told_apart_and_reached() {
+fn voters_must_be_distinct_and_routable() {
     let voters = |voters: &str| Given::new().with(|options| options.voters = Some(voters.to_owned()));
     let of_three = |voters: &str| {
         Given::new().with(|options| (options.voters, options.node_id) = (Some(voters.to_owned()), Some(2)))
@@ -295,7 +294,7 @@ fn nodes_to_join_are_addresses() {
 }
 
 #[test]
-fn other_nodes_have_a_listener_where_one_is_given() {
+fn peer_listen_adds_a_listener_for_other_nodes() {
     let peer = |peer: &str| Given::new().with(|options| options.peer_listen = Some(peer.to_owned()));
     assert!(Given::new().read().peer.is_none());
     assert_eq!(peer("h:1").read().peer.map(|peer| peer.address.to_string()), Some("h:1".into()));
@@ -303,7 +302,7 @@ fn other_nodes_have_a_listener_where_one_is_given() {
 }
 
 #[test]
-fn a_controller_alone_has_no_listener_for_clients() {
+fn a_dedicated_controller_has_no_client_listener() {
     let controller = || Given::new().set("process.roles=controller");
     let alone = controller().with(|options| options.peer_listen = Some(":9093".to_owned())).read();
     assert!(alone.is_controller_alone && alone.peer.is_none(), "{alone:?}");
@@ -322,7 +321,7 @@ fn a_controller_alone_has_no_listener_for_clients() {
 }
 
 #[test]
-fn every_address_is_told_to_others_as_one_of_them() {
+fn a_wildcard_listener_advertises_a_concrete_address() {
     for every in [":7", "0.0.0.0:7", "[::]:7"] {
         let config = Given::new().with(|options| options.listen = Some(every.to_owned())).read();
         let bound = config.bound(&["0.0.0.0:7".parse().expect("an address")]);
@@ -345,7 +344,7 @@ fn listeners_of_a_stock_configuration_are_understood() {
 }
 
 #[test]
-fn data_is_never_kept_under_tmp_by_itself() {
+fn the_default_data_directory_is_not_under_tmp() {
     let given = Given::new().env("HOME", "/home/somebody").with(|options| options.data_dir = None);
     assert!(!given.read().data_dirs[0].starts_with("/tmp"));
     assert_eq!(Given::new().read().data_dirs, [PathBuf::from("data")]);
@@ -353,16 +352,17 @@ fn data_is_never_kept_under_tmp_by_itself() {
     assert_eq!(several.read().data_dirs, [PathBuf::from("/disk1"), PathBuf::from("/disk2")]);
 }
 
-/// The sources that may act on a setting: without tests, comments, what only describes settings and what only checks them.
+/// The source files that may use a setting, without tests, comments, and the code that only defines or validates
+/// settings.
 fn sources() -> Vec<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let rooms =
-        ["log", "metadata", "coordinator", "replica", "quorum", "broker"].map(|room| format!("pure/{room}/src"));
-    let mut folders: Vec<PathBuf> = rooms.iter().map(|room| root.join(room)).collect();
-    folders.push(root.join("shell/server/src"));
+    let crates =
+        ["log", "metadata", "coordinator", "replica", "quorum", "broker"].map(|name| format!("pure/{name}/src"));
+    let mut directories: Vec<PathBuf> = crates.iter().map(|name| root.join(name)).collect();
+    directories.push(root.join("shell/server/src"));
     let mut sources = Vec::new();
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(&folder).expect("the rooms are there") {
+    while let Some(directory) = directories.pop() {
+        for entry in std::fs::read_dir(&directory).expect("the rooms are there") {
             let path = entry.expect("readable").path();
             let shown = path.strip_prefix(&root).expect("below").display().to_string();
             let checks =
@@ -371,7 +371,7 @@ fn sources() -> Vec<(String, String)> {
                 continue;
             }
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
                 continue;
             }
             if path.extension().is_none_or(|extension| extension != "rs") {
@@ -386,7 +386,7 @@ fn sources() -> Vec<(String, String)> {
     sources
 }
 
-/// Whether a text has the name of a setting, whole or put together as `"{prefix}.rate"`.
+/// Whether a text contains a setting's name, literally or composed as `"{prefix}.rate"`.
 fn names(text: &str, setting: &str) -> bool {
     let dots = setting.match_indices('.').map(|(at, _)| setting.split_at(at));
     text.contains(&format!("\"{setting}\""))
@@ -411,13 +411,13 @@ fn names_for_groups(text: &str, setting: &str) -> bool {
 }
 
 #[test]
-fn a_setting_acts_or_says_that_it_does_not() {
+fn every_setting_is_used_or_marked_inactive() {
     let mut sources = sources();
-    // Broker settings beside the configuration of a topic act through it.
+    // A broker setting that is a synonym of a topic config takes effect through that config.
     let topic = sources.iter_mut().find(|(path, _)| path.ends_with("config/topic.rs")).expect("it is there");
     let (before, rest) = topic.1.split_once("const SYNONYMS").expect("the table");
     let (table, after) = rest.split_once("\n];").expect("its end");
-    let beside: Vec<Vec<String>> = table
+    let synonyms: Vec<Vec<String>> = table
         .split("]),")
         .map(|entry| entry.split('"').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>())
         .filter(|entry| !entry.is_empty())
@@ -426,11 +426,11 @@ fn a_setting_acts_or_says_that_it_does_not() {
     let mut idle = Vec::new();
     for kind in [ResourceKind::Broker, ResourceKind::Topic] {
         for definition in definitions(kind).filter(|definition| definition.status == Status::Active) {
-            let through = beside.iter().find(|entry| entry[1..].iter().any(|name| name == definition.name));
+            let through = synonyms.iter().find(|entry| entry[1..].iter().any(|name| name == definition.name));
             let name = through.filter(|_| kind == ResourceKind::Broker).map_or(definition.name, |entry| &entry[0]);
             let changes = kind == ResourceKind::Broker && definition.mode != UpdateMode::ReadOnly;
-            // What the server read at its start would stay as it was.
-            // `DynamicSecurity` reads all security settings again.
+            // A value that the server reads only at startup would miss dynamic changes. `DynamicSecurity` rereads all
+            // security settings.
             let again = ["src/config/dynamic.rs", "src/config/security/", "src/security/tls/", "src/security/oauth/"];
             let acts =
                 |path: &str| !changes || path.starts_with("pure/") || again.iter().any(|again| path.contains(again));

@@ -13,8 +13,8 @@ const BASE: &[&str] = &[
     "controller.quorum.voters=1@localhost:9093",
 ];
 
-/// Where a start differs from Kafka's on purpose: how the settings begin that it is about, and why.
-const OURS: &[(&str, &str)] = &[
+/// Intentional differences from Kafka's startup validation: the prefix of the settings, and the reason.
+const INTENDED_DIFFERENCES: &[(&str, &str)] = &[
     ("alter.log.dirs.replication.quota.window.num=2147483647", "samples have a bound"),
     ("replication.quota.window.num=2147483647", "samples have a bound"),
     ("broker.id=-", "that is the value of one that is not set"),
@@ -37,8 +37,8 @@ const OURS: &[(&str, &str)] = &[
     ("unknown.setting=", "most likely it is misspelt"),
 ];
 
-/// The same for whole kinds of values: classes of Java are not looked for, and what is no number is no setting.
-fn is_of_java(given: &str) -> bool {
+/// Intentional differences for whole kinds of values: Java classes are not looked up, and NaN is rejected.
+fn is_java_specific(given: &str) -> bool {
     let (name, value) = given.split_once('=').unwrap_or_default();
     name.ends_with(".class") || name.ends_with(".class.name") || name.ends_with(".assignors") || value == "NaN"
 }
@@ -69,10 +69,10 @@ fn what_kafka_refuses_is_refused() {
         };
         for given in cases {
             let ours = refusal(&given);
-            if ours.is_none() == takes || is_of_java(&given) {
+            if ours.is_none() == takes || is_java_specific(&given) {
                 continue;
             }
-            match OURS.iter().find(|(begin, _)| given.starts_with(begin)) {
+            match INTENDED_DIFFERENCES.iter().find(|(begin, _)| given.starts_with(begin)) {
                 Some((begin, _)) => drop(used.insert(*begin)),
                 None => {
                     differ.push(format!("{given}: Kafka {}, but {ours:?}", if takes { "takes it" } else { "refuses" }))
@@ -81,12 +81,12 @@ fn what_kafka_refuses_is_refused() {
         }
     }
     assert!(differ.is_empty(), "{}", differ.join("\n"));
-    let stale: Vec<_> = OURS.iter().filter(|(begin, _)| !used.contains(begin)).collect();
+    let stale: Vec<_> = INTENDED_DIFFERENCES.iter().filter(|(begin, _)| !used.contains(begin)).collect();
     assert!(stale.is_empty(), "these are no differences any more: {stale:?}");
 }
 
 #[test]
-fn a_refusal_names_the_setting_its_value_and_the_way_out() {
+fn an_error_names_the_setting_its_value_and_the_fix() {
     for (given, problem) in [
         (
             "log.retention.hours=0",

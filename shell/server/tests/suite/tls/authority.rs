@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// When all end that have not yet: the first of January 2100.
+/// The expiry time of the valid certificates: 1 January 2100.
 pub const END_S: u64 = 4_102_444_800;
 
 pub struct Authority {
@@ -13,7 +13,7 @@ pub struct Authority {
     pub folder: PathBuf,
 }
 
-/// What a certificate is like.
+/// The attributes of a certificate.
 pub struct Kind {
     pub name: &'static str,
     pub organization: &'static str,
@@ -37,7 +37,7 @@ impl Authority {
         Authority::of(Rc::new(issuer))
     }
 
-    /// The same, with another folder.
+    /// The same CA with another directory.
     pub fn beside(&self) -> Authority {
         Authority::of(Rc::clone(&self.issuer))
     }

@@ -17,10 +17,10 @@ use vltava_client::{
     ProducerRecord, Text,
 };
 
-/// Long enough for any answer, short enough to fail a test.
+/// Long enough for any response, short enough to fail a hanging test.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A broker of its own for one test, with its folder and who signs its certificates.
+/// A broker for one test, with its CA and directory.
 struct Broker {
     server: Option<Server>,
     authority: Authority,
@@ -33,7 +33,7 @@ impl Broker {
         Broker::with(authority, set, None)
     }
 
-    /// As node 1, or one that joins another broker.
+    /// Starts node 1, or a node that joins another broker.
     fn with(authority: Authority, set: &[&str], joined: Option<(i32, &Broker)>) -> Broker {
         let listener = [
             "listeners=SSL://127.0.0.1:0".to_owned(),
@@ -67,7 +67,7 @@ impl Broker {
         stream
     }
 
-    /// What a client that trusts this authority sets, and with `name` one that shows a certificate.
+    /// The options of a client that trusts this CA and, with `name`, presents a certificate.
     fn options(&self, authority: &Authority, name: Option<&str>) -> Vec<(&'static str, String)> {
         let mut options = vec![
             ("bootstrap.servers", self.address()),
@@ -88,7 +88,7 @@ impl Broker {
         page
     }
 
-    /// A figure of this listener from /metrics.
+    /// This listener's value of a metric in /metrics.
     fn metric(&self, name: &str) -> u64 {
         let page = self.page("/metrics");
         let labelled = format!("{name}{{listener=\"SSL\"}}");
@@ -148,7 +148,7 @@ fn noise(bytes: usize) -> Vec<u8> {
 }
 
 #[test]
-fn records_of_any_size_go_in_and_out() {
+fn records_of_any_size_round_trip() {
     let broker = Broker::start(&["message.max.bytes=20000000"]);
     let sizes = [0, 1, 1000, 8 << 10, 16_384, 100_000, 5_000_000];
     let values: Vec<Vec<u8>> = sizes.into_iter().map(noise).collect();
@@ -166,15 +166,15 @@ fn records_of_any_size_go_in_and_out() {
 /// Held by tests that move the counter of `sealed_by_linux`.
 static KERNEL_COUNTER: std::sync::Mutex<()> = std::sync::Mutex::new(());
 
-/// How many connections Linux has sealed what leaves on, where it has TLS.
+/// The number of connections that use kernel TLS for sending, if the kernel supports it.
 fn sealed_by_linux() -> Option<u64> {
-    let figures = std::fs::read_to_string("/proc/net/tls_stat").ok()?;
-    figures.lines().find_map(|line| line.strip_prefix("TlsTxSw")?.trim().parse().ok())
+    let stats = std::fs::read_to_string("/proc/net/tls_stat").ok()?;
+    stats.lines().find_map(|line| line.strip_prefix("TlsTxSw")?.trim().parse().ok())
 }
 
-/// Where the system has no TLS, this broker seals as always.
+/// Without kernel TLS, the broker encrypts in user space as usual.
 #[test]
-fn the_system_may_seal_what_is_read() {
+fn kernel_tls_encrypts_fetch_responses() {
     let broker = Broker::start(&["vltava.ssl.in.kernel=true"]);
     let _alone = KERNEL_COUNTER.lock();
     let before = sealed_by_linux();
@@ -187,7 +187,7 @@ fn the_system_may_seal_what_is_read() {
 }
 
 #[test]
-fn who_a_client_is_its_certificate_says() {
+fn the_principal_comes_from_the_client_certificate() {
     let broker = Broker::start(&[
         "ssl.client.auth=required",
         "ssl.principal.mapping.rules=RULE:^CN=(.*?),O=Vltava.*$/$1/L,DEFAULT",
@@ -210,20 +210,20 @@ fn who_a_client_is_its_certificate_says() {
 }
 
 #[test]
-fn who_is_not_to_be_trusted_is_not_let_in() {
+fn untrusted_certificates_are_rejected() {
     let broker = Broker::start(&["ssl.client.auth=required"]);
-    let (ours, strangers) = (&broker.authority, Authority::new());
+    let (ours, other_ca) = (&broker.authority, Authority::new());
     ours.issue("good", &Kind::default());
     ours.issue("old", &Kind { has_expired: true, ..Kind::default() });
-    strangers.issue("stranger", &Kind::default());
-    let mut stranger = broker.options(ours, Some("good"));
-    stranger.retain(|(name, _)| *name != "ssl.keystore.location");
-    stranger.push(("ssl.keystore.location", strangers.path("stranger.pem")));
+    other_ca.issue("stranger", &Kind::default());
+    let mut untrusted = broker.options(ours, Some("good"));
+    untrusted.retain(|(name, _)| *name != "ssl.keystore.location");
+    untrusted.push(("ssl.keystore.location", other_ca.path("stranger.pem")));
     for (options, expected) in [
         (broker.options(ours, None), "set ssl.keystore.location"),
         (broker.options(ours, Some("old")), "this client's certificate has expired"),
-        (stranger, "set ssl.keystore.location"),
-        (broker.options(&strangers, Some("stranger")), "broker's certificate is not signed by a trusted CA"),
+        (untrusted, "set ssl.keystore.location"),
+        (broker.options(&other_ca, Some("stranger")), "broker's certificate is not signed by a trusted CA"),
     ] {
         let refused = run(work(&options, &[])).expect_err(expected);
         assert!(matches!(&refused, Error::Authentication(_)), "{refused:?}");
@@ -234,7 +234,7 @@ fn who_is_not_to_be_trusted_is_not_let_in() {
 }
 
 #[test]
-fn a_certificate_that_is_replaced_is_shown_without_a_restart() {
+fn a_replaced_certificate_is_reloaded_without_a_restart() {
     let broker = Broker::start(&[]);
     let (old, new) = (&broker.authority, Authority::new());
     assert_eq!(run(work(&broker.options(old, None), &[noise(10)])), Ok(()));
@@ -251,7 +251,7 @@ fn a_certificate_that_is_replaced_is_shown_without_a_restart() {
 }
 
 #[test]
-fn health_tells_of_a_certificate_that_has_ended() {
+fn health_reports_an_expired_certificate() {
     let authority = Authority::new();
     authority.issue("broker", &Kind { has_expired: true, ..Kind::default() });
     let broker = Broker::with(authority, &[], None);
@@ -262,19 +262,19 @@ fn health_tells_of_a_certificate_that_has_ended() {
 }
 
 #[test]
-fn who_speaks_no_tls_or_half_of_it_harms_nobody() {
+fn plaintext_and_incomplete_handshakes_do_not_affect_others() {
     let broker = Broker::start(&[]);
     let options = broker.options(&broker.authority, None);
     let mut plain = broker.connect();
     plain.write_all(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff]).expect("sent");
     assert_eq!(plain.read(&mut [0; 100]).unwrap_or(0), 0, "it is closed");
-    // The begin of a handshake, and no more.
+    // Incomplete handshakes.
     let mut halves: Vec<TcpStream> = (0..50).map(|_| broker.connect()).collect();
     for half in &mut halves {
         half.write_all(&[22, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3]).expect("sent");
     }
     assert_eq!(run(work(&options, &[noise(1000)])), Ok(()));
-    // A handshake of noise, and a record that is longer than any.
+    // A handshake of random bytes, and an oversized record.
     for bytes in [[&[22, 3, 1, 1, 0][..], &noise(256)].concat(), vec![22, 3, 1, 0xff, 0xff, 1, 2, 3]] {
         let mut garbage = broker.connect();
         garbage.write_all(&bytes).expect("sent");
@@ -296,7 +296,7 @@ fn a_malformed_record_gets_one_alert() {
 }
 
 #[test]
-fn nodes_reach_each_other_over_tls_alone() {
+fn nodes_communicate_with_only_tls_listeners() {
     let ours = Authority::new();
     let start = |joined: Option<(i32, &Broker)>| {
         let folder = ours.beside();
@@ -331,7 +331,7 @@ fn nodes_reach_each_other_over_tls_alone() {
     }
 }
 
-/// Speaks TLS on a connection, with nothing known of what is in it.
+/// Wraps a connection in TLS, independently of the application protocol.
 fn sealed(authority: &Authority, stream: TcpStream) -> rustls::StreamOwned<rustls::ClientConnection, TcpStream> {
     let truststore = Store { location: authority.path("ca.pem"), ..Store::default() };
     let config = vltava_client::stores::Options { truststore, ..Default::default() }.config().expect("it is right");
@@ -341,7 +341,7 @@ fn sealed(authority: &Authority, stream: TcpStream) -> rustls::StreamOwned<rustl
 }
 
 #[test]
-fn metrics_are_there_for_who_has_the_password() {
+fn metrics_require_the_password() {
     let broker = Broker::start(&["vltava.http.listen=https://127.0.0.1:0", "vltava.http.password=secret"]);
     let at = broker.server().http().expect("it is on");
     for (credentials, expected) in [
@@ -356,7 +356,7 @@ fn metrics_are_there_for_who_has_the_password() {
         let request = format!("GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{credentials}\r\n");
         stream.write_all(request.as_bytes()).expect("sent");
         let mut page = Vec::new();
-        // It may be closed without TLS's own goodbye.
+        // The connection may close without `close_notify`.
         let _ = stream.read_to_end(&mut page);
         let page = String::from_utf8_lossy(&page);
         assert!(page.starts_with(&format!("HTTP/1.1 {expected}")), "{credentials}: {page}");
@@ -365,13 +365,13 @@ fn metrics_are_there_for_who_has_the_password() {
     let mut plain = TcpStream::connect(at).expect("HTTP listens");
     plain.set_read_timeout(Some(PATIENCE)).expect("a duration");
     plain.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n").expect("sent");
-    let mut answer = Vec::new();
-    let _ = plain.read_to_end(&mut answer);
-    assert!(!String::from_utf8_lossy(&answer).contains("HTTP"), "nothing is said without TLS");
+    let mut response = Vec::new();
+    let _ = plain.read_to_end(&mut response);
+    assert!(!String::from_utf8_lossy(&response).contains("HTTP"), "nothing is said without TLS");
 }
 
 #[test]
-fn for_a_while_who_speaks_no_tls_may_be_let_in() {
+fn optional_security_admits_plaintext_clients() {
     let broker = Broker::start(&["vltava.security.optional=true", "ssl.client.auth=required"]);
     let (tls, plain) = (broker.options(&broker.authority, None), [("bootstrap.servers", broker.address())]);
     assert_eq!(run(work(&plain, &[noise(100_000)])), Ok(()));
@@ -381,14 +381,14 @@ fn for_a_while_who_speaks_no_tls_may_be_let_in() {
 }
 
 #[test]
-fn a_client_that_stops_reading_is_not_read_from_either() {
+fn a_client_that_stops_reading_gets_backpressure() {
     let broker = Broker::start(&[]);
     let stream = broker.connect();
     stream.set_write_timeout(Some(Duration::from_secs(1))).expect("a duration");
-    let mut deaf = sealed(&broker.authority, stream);
-    // ApiVersions 0, with a thousand bytes behind it that a broker passes by.
+    let mut stalled = sealed(&broker.authority, stream);
+    // ApiVersions version 0, with a thousand trailing bytes that a broker ignores.
     let request = [&[0, 0, 3, 0xf2, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff][..], &[0; 1000]].concat().repeat(64);
-    let sent = (0..10_000).take_while(|_| deaf.write_all(&request).is_ok()).count();
+    let sent = (0..10_000).take_while(|_| stalled.write_all(&request).is_ok()).count();
     assert!((1..10_000).contains(&sent), "{sent}");
     assert_eq!(run(work(&broker.options(&broker.authority, None), &[noise(1000)])), Ok(()));
 }
