@@ -26,11 +26,11 @@ async fn send(client: &Client, topic: &str, value: &'static str) -> Result<i64, 
 }
 
 #[test]
-fn starts_at_once_serves_and_remembers() {
+fn starts_quickly_and_keeps_records_across_restarts() {
     let begun = Instant::now();
     let mut broker = TestBroker::start();
     let taken = begun.elapsed();
-    // It takes a few milliseconds; a machine that builds beside it may need more.
+    // Startup takes a few milliseconds, but longer on a busy machine.
     assert!(taken < Duration::from_millis(500), "started in {taken:?}");
     run(async {
         let client = Client::connect(&broker.bootstrap_servers()).await?;
@@ -47,7 +47,7 @@ fn starts_at_once_serves_and_remembers() {
 }
 
 #[test]
-fn power_loss_takes_what_was_not_synced_and_no_more() {
+fn synced_records_survive_a_power_loss() {
     let mut broker = TestBroker::start();
     run(async {
         let client = Client::connect(&broker.bootstrap_servers()).await?;
@@ -62,14 +62,14 @@ fn power_loss_takes_what_was_not_synced_and_no_more() {
 }
 
 #[test]
-fn a_setting_that_is_unknown_is_named() {
+fn an_unknown_setting_panics_with_a_suggestion() {
     let refused = std::panic::catch_unwind(|| Options::new().set("num.partition", "3").start());
-    let words = refused.expect_err("it must not start").downcast::<String>().expect("words");
-    assert!(words.contains("num.partitions"), "{words}");
+    let message = refused.expect_err("it must not start").downcast::<String>().expect("words");
+    assert!(message.contains("num.partitions"), "{message}");
 }
 
 #[test]
-fn time_passes_when_it_is_told_to() {
+fn advancing_the_clock_triggers_retention() {
     let broker = Options::new().set("log.retention.check.interval.ms", "1000").start();
     run(async {
         let client = Client::connect(&broker.bootstrap_servers()).await?;
@@ -78,11 +78,13 @@ fn time_passes_when_it_is_told_to() {
             .create_topic(NewTopic { name: "rivers".into(), partitions: Some(1), configs, ..NewTopic::default() })
             .await?;
         send(&client, "rivers", "old").await?;
-        let spot = ("rivers".into(), PartitionIndex(0));
+        let topic_partition = ("rivers".into(), PartitionIndex(0));
         let end = Instant::now() + Duration::from_secs(20);
         broker.clock().advance(Duration::from_secs(7200));
         send(&client, "rivers", "new").await?;
-        while client.list_offsets([spot.clone()], OffsetAt::Earliest).await?[&spot] != Some(Offset(1)) {
+        while client.list_offsets([topic_partition.clone()], OffsetAt::Earliest).await?[&topic_partition]
+            != Some(Offset(1))
+        {
             assert!(Instant::now() < end, "retention does not see the time pass");
             broker.clock().advance(Duration::from_secs(60));
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -120,7 +122,7 @@ fn faults_of_disk_and_network_reach_the_client() {
 }
 
 #[test]
-fn records_that_nobody_answers_for_are_given_up_in_time() {
+fn unacknowledged_records_fail_at_the_delivery_timeout() {
     let broker = TestBroker::start();
     run(async {
         let client = Client::connect(&broker.bootstrap_servers()).await?;
@@ -129,7 +131,7 @@ fn records_that_nobody_answers_for_are_given_up_in_time() {
         producer.send(ProducerRecord::new("rivers", "Vltava")).await?.await?;
         broker.network().cut();
         let sending = producer.send(ProducerRecord::new("rivers", "Elbe")).await?;
-        // The connection itself is given up after half a minute.
+        // The connection itself times out only after 30 s.
         let done = tokio::time::timeout(Duration::from_secs(10), sending).await;
         assert!(matches!(done, Ok(Err(_))), "{done:?}");
         Ok(())
