@@ -11,7 +11,7 @@ use types::codec::Writer;
 use wire::{Records, Response};
 
 const HEADER_BYTES: usize = 61;
-/// The most that a fetched batch may open to here.
+/// The largest decompressed size of a fetched batch.
 const PLAIN_BYTES_MAX: usize = 64 << 20;
 const SNAPPY_BLOCK_BYTES: usize = 32 << 10;
 
@@ -29,7 +29,7 @@ pub struct Batch {
     pub base_offset: i64,
     pub magic: u8,
     pub codec: Codec,
-    /// Bits beside the codec's.
+    /// The attribute bits other than the codec.
     pub flags: i16,
     pub base_timestamp: i64,
     pub max_timestamp: i64,
@@ -37,29 +37,29 @@ pub struct Batch {
     pub last_offset_delta: i32,
     pub count: i32,
     pub records: Vec<Record>,
-    /// What is wrong with the bytes themselves.
+    /// Corruption of the encoded bytes.
     pub damage: Damage,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
     None,
-    /// The checksum is another batch's.
+    /// The checksum is wrong.
     Checksum,
-    /// What is compressed is no records.
+    /// The payload is not records.
     Garbage,
-    /// What is compressed is compressed already.
+    /// The payload is compressed twice.
     Twice,
-    /// What is said to be compressed is plain.
+    /// The payload is uncompressed, whatever the codec says.
     Plain,
     /// Bytes follow the last record.
     Trailing,
-    /// The last record is cut.
+    /// The last record is truncated.
     Cut,
 }
 
 impl Batch {
-    /// A sound batch: its records follow each other, and its header says what is in them.
+    /// A valid batch, whose header matches its consecutive records.
     #[must_use]
     pub fn of(codec: Codec, base_timestamp: i64, records: Vec<Record>) -> Batch {
         let count = i32::try_from(records.len()).expect("few records");
@@ -79,7 +79,7 @@ impl Batch {
         }
     }
 
-    /// A batch as some client makes it.
+    /// A random valid batch, as some client would build it.
     #[must_use]
     pub fn sound(dice: &mut Dice, timestamp: i64) -> Batch {
         let count = dice.pick(&[1, 1, 2, 3, 10, 40]);
@@ -87,7 +87,7 @@ impl Batch {
         let codec = dice.pick(&Codec::ALL);
         let mut batch = Batch::of(codec, timestamp, records);
         match dice.range(0, 7) {
-            // sarama and older librdkafka leave the header's maximum where it was at first.
+            // sarama and older librdkafka leave the maximum timestamp at its initial value.
             0 => batch.max_timestamp = batch.base_timestamp,
             1 => batch.max_timestamp = -1,
             2 => batch.max_timestamp = 0,
@@ -96,17 +96,17 @@ impl Batch {
         batch
     }
 
-    /// A batch with something wrong in it.
+    /// A random batch with a defect.
     #[must_use]
     pub fn unsound(dice: &mut Dice, timestamp: i64, recompressed: bool) -> Batch {
         let mut batch = Batch::sound(dice, timestamp);
         let fault = dice.range(0, 17);
-        // Where Kafka compresses records anew it also gives them other offsets and times than they came with, and fails at
-        // an epoch of -1. Vltava does not ask where a batch goes to judge it.
+        // When Kafka recompresses records it also rewrites their offsets and timestamps, and fails on an epoch of -1.
+        // Vltava's validation does not depend on the topic's compression.
         if recompressed && matches!(fault, 8 | 10 | 14 | 15) {
             return batch;
         }
-        // Wrong offsets in plain batches are refused, which Kafka does only where it opens them.
+        // Vltava rejects wrong offsets in uncompressed batches too, but Kafka only when it decompresses.
         if batch.codec == Codec::None && matches!(fault, 6..=8 | 15) {
             batch.codec = Codec::Gzip;
         }
@@ -121,8 +121,8 @@ impl Batch {
             7 => batch.last_offset_delta += dice.pick(&[-1, 1, 100]),
             8 => batch.records.iter_mut().for_each(|record| record.offset_delta = 0),
             9 => batch.magic = dice.pick(&[0, 1, 3]),
-            // The broker dates records, not the producer. Where the header then lies about the latest of them, Kafka does not
-            // find it by its time, and Vltava does.
+            // The LogAppendTime flag. If the header's maximum timestamp is then wrong, Vltava finds the latest record
+            // by time and Kafka does not.
             10 => {
                 batch.flags = 1 << 3;
                 if batch.max_timestamp != -1 {
@@ -136,7 +136,7 @@ impl Batch {
             14 => batch.producer = dice.pick(&[(5, 0, -1), (5, -1, 0), (-1, 0, 0), (-1, -1, 0), (123_456, 0, 0)]),
             15 => batch.records.reverse(),
             16 => {
-                // Kafka fails where it compresses records anew that are dated before 1970.
+                // Kafka fails to recompress records with timestamps before 1970.
                 batch.base_timestamp = dice.pick(&[-1, 0, 5]);
                 batch.records.iter_mut().for_each(|record| record.timestamp_delta = record.timestamp_delta.abs());
             }
@@ -145,7 +145,7 @@ impl Batch {
         batch
     }
 
-    /// What is in the batch, as a report tells it.
+    /// A summary of the batch for reports.
     #[must_use]
     pub fn told(&self) -> String {
         let Batch { base_offset, magic, codec, flags, base_timestamp, max_timestamp, producer, .. } = self;
@@ -279,7 +279,7 @@ fn compressed(codec: Codec, plain: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Puts words in the place of the batches that a fetch brought: what their headers say and what is in them.
+/// Replaces the batches of a Fetch response with a description of their headers and contents.
 #[must_use]
 pub fn described(mut response: Response) -> Response {
     if let Response::Fetch(fetch) = &mut response {
@@ -298,7 +298,7 @@ fn describe(bytes: &Bytes) -> String {
     for batch in batches.by_ref() {
         match batch {
             Ok((header, batch)) => text += &describe_batch(&header, batch),
-            // Behind whole batches nobody misses it.
+            // A partial batch after complete ones is irrelevant.
             Err(Invalid::Truncated { .. }) if !text.is_empty() => {}
             Err(Invalid::Truncated { .. }) => text += "the beginning of a batch",
             Err(other) => write!(text, "and no batch: {other}").expect("a String takes every write"),
@@ -319,7 +319,7 @@ fn describe_batch(header: &Header, batch: &[u8]) -> String {
         header.producer_epoch,
         header.base_sequence,
     );
-    // Codecs make other bytes of the same records from one version to the next.
+    // Compressed bytes differ between codec versions, so compare the records.
     match content(batch, header.attributes.is_control()) {
         Ok(content) => write!(text, "crc {:x}, content {content:x}]", u8::from(record::crc_matches(batch))),
         Err(why) => write!(text, "unreadable: {why}]"),
@@ -328,14 +328,14 @@ fn describe_batch(header: &Header, batch: &[u8]) -> String {
     text
 }
 
-/// A checksum of what the records are.
+/// A checksum of the decoded records.
 fn content(batch: &[u8], is_control: bool) -> Result<u32, Invalid> {
     let mut records = record::records(batch, PLAIN_BYTES_MAX)?;
     let mut all = Vec::new();
     while let Some(record) = records.next_record()? {
         let timestamp = moment(record.timestamp.0);
         if is_control {
-            // A marker's value has its coordinator's epoch, which is each cluster's own.
+            // A marker's value has the coordinator epoch, which differs between clusters.
             write!(all, "{} {timestamp} {:?};", record.offset, record.key).expect("memory takes it");
             continue;
         }
@@ -345,7 +345,7 @@ fn content(batch: &[u8], is_control: bool) -> Result<u32, Invalid> {
     Ok(record::crc32c(&all))
 }
 
-/// A time, or that it is the moment of the run.
+/// The timestamp, or "now" if it is close to the current time.
 fn moment(timestamp: i64) -> String {
     let now = crate::side::now_ms();
     if (timestamp - now).abs() < crate::side::NOW_MS { "now".to_owned() } else { timestamp.to_string() }
@@ -356,7 +356,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sound_batches_are_taken() {
+    fn valid_batches_are_accepted() {
         for seed in 0..2000 {
             let batch = Batch::sound(&mut Dice::new(seed), 1_600_000_000_000);
             let rules = record::Rules { client: true, ..record::Rules::default() };

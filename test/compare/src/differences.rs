@@ -4,7 +4,7 @@ use crate::side::Exchange;
 
 const LISTED: &str = include_str!("../differences.txt");
 
-/// A field of an answer in which the two brokers disagree.
+/// A response field in which the two brokers differ.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Difference {
     pub key: String,
@@ -14,10 +14,10 @@ pub struct Difference {
     pub vltava: String,
 }
 
-/// What is accepted: patterns with `*` for a key, a field and both values, and the reason.
+/// An intended difference: patterns with `*` for the API key, the field and both values, and the reason.
 pub struct Accepted {
     patterns: [String; 4],
-    /// What the question must hold for it.
+    /// The pattern that the request must match.
     asked: String,
     pub reason: String,
 }
@@ -37,7 +37,7 @@ pub fn accepted() -> Result<Vec<Accepted>, String> {
     .collect()
 }
 
-/// Fields in which two answers to the same question differ and that no accepted difference explains.
+/// The fields in which two responses to the same request differ, except for the intended differences.
 #[must_use]
 pub fn between(kafka: &Exchange, vltava: &Exchange, accepted: &[Accepted]) -> Vec<Difference> {
     let absent = "absent";
@@ -78,7 +78,7 @@ impl Accepted {
     }
 }
 
-/// Whether `value` is what the pattern says, in which `*` stands for anything.
+/// Whether `value` matches the pattern, in which `*` is a wildcard.
 fn matches(pattern: &str, value: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == value,

@@ -4,7 +4,7 @@ use crate::buckets::Buckets;
 use conform::broker::Broker;
 use conform::kafka::Kafka;
 
-/// What both are told beside their addresses.
+/// The settings of both brokers, other than their addresses.
 const SETTINGS: &[&str] = &[
     "num.partitions=1",
     "offsets.topic.num.partitions=5",
@@ -45,7 +45,7 @@ const SETTINGS: &[&str] = &[
     "group.streams.max.session.timeout.ms=600000",
 ];
 
-/// Where the two are, and what it takes to start them anew.
+/// The addresses of both brokers, and the handles to restart them.
 pub struct Peers {
     kafka: Option<Kafka>,
     vltava: Option<Broker>,
@@ -55,7 +55,7 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Starts those for which no address is given.
+    /// Starts each broker for which no address is given.
     #[must_use]
     pub fn start(kafka: Option<String>, vltava: Option<String>) -> Peers {
         Peers::start_with(kafka, vltava, None)
@@ -85,7 +85,7 @@ impl Peers {
         self.kafka.is_some() && self.vltava.is_some()
     }
 
-    /// Ends both as an operator does and starts them on their data once more, where they are ours to start.
+    /// Restarts both brokers cleanly on their data, if this process started them.
     pub fn restart(&mut self) {
         if let (Some(kafka), Some(vltava)) = (&mut self.kafka, &mut self.vltava) {
             vltava.stop();
@@ -94,7 +94,7 @@ impl Peers {
         }
     }
 
-    /// What our broker said last, for the report of a failure.
+    /// The end of Vltava's log, for a failure report.
     #[must_use]
     pub fn log_tail(&self) -> String {
         self.vltava.as_ref().map(Broker::log_tail).unwrap_or_default()

@@ -10,14 +10,14 @@ impl Dice {
         Dice(Rng::new(seed))
     }
 
-    /// One of these.
+    /// A random element.
     pub fn pick<T: Clone>(&mut self, values: &[T]) -> T {
         let count = u64::try_from(values.len()).expect("counts fit 64 bits");
         let at = usize::try_from(self.0.below(count)).expect("below the count");
         values[at].clone()
     }
 
-    /// A number from `low` up to and with `high`.
+    /// A number in `low..=high`.
     pub fn range(&mut self, low: i64, high: i64) -> i64 {
         let span = u64::try_from(high - low + 1).expect("low is not above high");
         low + i64::try_from(self.0.below(span)).expect("below the span")
@@ -33,7 +33,7 @@ impl Dice {
         self.0.one_in(times)
     }
 
-    /// A version of a request: any of them, the newest most often.
+    /// A random request version, biased towards the newest.
     pub fn version(&mut self, versions: std::ops::RangeInclusive<i16>) -> i16 {
         let (low, high) = (*versions.start(), *versions.end());
         if self.one_in(3) {

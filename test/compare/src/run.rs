@@ -10,21 +10,21 @@ use std::time::{Duration, Instant};
 
 /// Restarting Kafka is slow, so only one of this many seeds runs the scenario that does it.
 const SEEDS_BETWEEN_RESTARTS: u64 = 50;
-/// Exchanges before a difference that its report shows.
+/// How many exchanges before a difference its report shows.
 const SHOWN_BEFORE: usize = 30;
 
 pub struct Options {
     pub seconds: u64,
     pub from: u64,
-    /// How many seeds, where that is the limit and not time.
+    /// The maximum number of seeds.
     pub seeds: u64,
-    /// A story's name, or all.
+    /// The scenario to run; `None` runs all.
     pub story: Option<String>,
-    /// Goes on after a difference and counts each kind.
+    /// Continues after a difference and counts each kind.
     pub go_on: bool,
 }
 
-/// Runs stories until the time is over or, unless told to go on, until answers differ. Says how many agreed.
+/// Runs scenarios until a limit is reached or, without `go_on`, until responses differ. Returns how many passed.
 pub fn run(options: &Options, all: &[(&str, Story)], peers: &mut Peers, accepted: &[Accepted]) -> Result<u64, String> {
     let stories: Vec<&(&str, Story)> =
         all.iter().filter(|(name, _)| options.story.as_ref().is_none_or(|wanted| wanted == name)).collect();
@@ -45,7 +45,7 @@ pub fn run(options: &Options, all: &[(&str, Story)], peers: &mut Peers, accepted
             if *name == RELOADS && !(is_due && peers.can_restart()) {
                 continue;
             }
-            match tell(*story, name, seed, peers, accepted) {
+            match run_scenario(*story, name, seed, peers, accepted) {
                 None => passed += 1,
                 Some((kind, report)) => {
                     let report =
@@ -75,12 +75,18 @@ fn summary(passed: u64, kinds: &BTreeMap<String, (u64, String)>) -> Result<u64, 
     Err(format!("{}\n{passed} passed, {failed} failed", lines.join("\n")))
 }
 
-/// Tells one story to both at once. A difference comes as its kind and as a report.
-fn tell(story: Story, name: &str, seed: u64, peers: &mut Peers, accepted: &[Accepted]) -> Option<(String, String)> {
-    // Names of a seed's topics stay free for it alone, also where a seed is told twice to the same brokers.
+/// Runs one scenario against both brokers concurrently. Returns the kind and the report of the first difference.
+fn run_scenario(
+    story: Story,
+    name: &str,
+    seed: u64,
+    peers: &mut Peers,
+    accepted: &[Accepted],
+) -> Option<(String, String)> {
+    // Keeps topic names unique, even if a seed runs twice against the same brokers.
     let salt = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |since| since.as_millis());
     let prefix = format!("{name}-{seed}-{:07}-", salt % 10_000_000);
-    let tell_one = |address: String, bucket, restarts| {
+    let run_on_side = |address: String, bucket, restarts| {
         let mut side = Side::new(&address, &prefix, restarts);
         side.bucket = bucket;
         story(&mut side, &mut Dice::new(seed));
@@ -88,10 +94,10 @@ fn tell(story: Story, name: &str, seed: u64, peers: &mut Peers, accepted: &[Acce
     };
     let [kafka, vltava] = std::thread::scope(|scope| {
         let (restarts, requested) = std::sync::mpsc::channel();
-        let told = [0, 1].map(|at| {
+        let exchanges = [0, 1].map(|at| {
             let (address, restarts) = (peers.addresses[at].clone(), restarts.clone());
             let bucket = peers.buckets.as_ref().map(|buckets| buckets.directories()[at].clone());
-            scope.spawn(move || tell_one(address, bucket, restarts))
+            scope.spawn(move || run_on_side(address, bucket, restarts))
         });
         drop(restarts);
         // A side that waits keeps the channel open, so the second request has a deadline in case the other side failed.
@@ -99,7 +105,7 @@ fn tell(story: Story, name: &str, seed: u64, peers: &mut Peers, accepted: &[Acce
             let _second = requested.recv_timeout(Duration::from_secs(300));
             peers.restart();
         }
-        told.map(|one| one.join().expect("a story does not panic"))
+        exchanges.map(|one| one.join().expect("a story does not panic"))
     });
     let at = kafka.iter().zip(&vltava).position(|(one, other)| {
         one.key != other.key || one.version != other.version || !between(one, other, accepted).is_empty()
@@ -112,22 +118,22 @@ fn tell(story: Story, name: &str, seed: u64, peers: &mut Peers, accepted: &[Acce
     (one != other).then(|| ("length".to_owned(), format!("{name} {seed}: {one} answers and {other}")))
 }
 
-/// What tells one fault from another: the request, and the first field with both values.
+/// Classifies a difference by its API key and its first field with both values.
 fn kind(exchange: &Exchange, differences: &[Difference]) -> String {
     let Some(first) = differences.first() else { return format!("{} another question", exchange.key) };
     let short = |value: &str| value.chars().take(60).collect::<String>();
     format!("{} {} kafka {} vltava {}", exchange.key, first.path, short(&first.kafka), short(&first.vltava))
 }
 
-fn report(name: &str, seed: u64, told: &[Exchange], ours: &Exchange, differences: &[Difference]) -> String {
-    let (last, before) = told.split_last().expect("a difference is in an exchange");
+fn report(name: &str, seed: u64, exchanges: &[Exchange], ours: &Exchange, differences: &[Difference]) -> String {
+    let (last, before) = exchanges.split_last().expect("a difference is in an exchange");
     let mut lines = vec![format!("story {name}, seed {seed}: after {} answers that agree", before.len())];
     for exchange in &before[before.len().saturating_sub(SHOWN_BEFORE)..] {
         lines.push(format!("  {} v{} {}", exchange.key, exchange.version, clip(&exchange.asked, 400)));
-        lines.push(format!("    said {}", clip(&said(exchange), 600)));
+        lines.push(format!("    said {}", clip(&format_response(exchange), 600)));
     }
     lines.push(format!("* {} v{} {}", last.key, last.version, clip(&last.asked, 1500)));
-    lines.push(format!("    Kafka said {}", clip(&said(last), 4000)));
+    lines.push(format!("    Kafka said {}", clip(&format_response(last), 4000)));
     for difference in differences.iter().take(12) {
         let Difference { place, kafka, vltava, .. } = difference;
         lines.push(format!("    {place}\n      kafka  {}\n      vltava {}", clip(kafka, 600), clip(vltava, 600)));
@@ -138,7 +144,7 @@ fn report(name: &str, seed: u64, told: &[Exchange], ours: &Exchange, differences
     lines.join("\n")
 }
 
-fn said(exchange: &Exchange) -> String {
+fn format_response(exchange: &Exchange) -> String {
     let answer: Vec<String> = exchange.answer.iter().map(|fact| format!("{}={}", fact.place, fact.value)).collect();
     answer.join(" ")
 }

@@ -11,16 +11,16 @@ pub enum Tree {
     List(Vec<Tree>),
 }
 
-/// One value of a message: where it stands, without places in lists, and what it is.
+/// One value of a message, with its path without list indexes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fact {
     pub path: String,
-    /// As `path`, with the place in each list.
+    /// As `path`, with list indexes.
     pub place: String,
     pub value: String,
 }
 
-/// Fields that say which thing an item of a list is about: two brokers may list the same things in another order.
+/// The fields that identify a list item. Two brokers may list the same items in a different order.
 const IDENTITIES: [&str; 21] = [
     "name",
     "topic",
@@ -46,7 +46,7 @@ const IDENTITIES: [&str; 21] = [
 ];
 
 impl Tree {
-    /// Reads what `{:#?}` writes of a message.
+    /// Parses the `{:#?}` output of a message.
     #[must_use]
     pub fn of(message: &dyn Debug) -> Tree {
         let text = format!("{message:#?}");
@@ -55,7 +55,7 @@ impl Tree {
         Tree::read(first, &mut lines)
     }
 
-    /// Reads the value that `line` begins, and its end from the lines that follow.
+    /// Parses the value that begins at `line`, consuming the rest of it from `rest`.
     fn read<'a>(line: &str, rest: &mut impl Iterator<Item = &'a str>) -> Tree {
         let line = line.trim_end_matches(',');
         let inner = |rest: &mut dyn Iterator<Item = &'a str>| -> Vec<&'a str> {
@@ -86,7 +86,7 @@ impl Tree {
                 }
                 Tree::List(items)
             }
-            // `Some(` and `Bytes(`: what is in them.
+            // Unwraps `Some(` and `Bytes(`.
             Some('(') => {
                 let mut lines = inner(rest).into_iter();
                 lines.next().map_or(Tree::Leaf("()".to_owned()), |line| Tree::read(line, &mut lines))
@@ -107,7 +107,7 @@ impl Tree {
         }
     }
 
-    /// Rewrites each value, which is told with the name of its field.
+    /// Calls `change` with each value and the name of its field.
     pub fn rewrite(&mut self, name: &str, change: &mut dyn FnMut(&str, &mut String)) {
         match self {
             Tree::Leaf(value) => change(name, value),
@@ -131,14 +131,14 @@ impl Tree {
         }
     }
 
-    /// Puts lists into the order of what their items are about.
+    /// Sorts lists by their identifying fields.
     pub fn sort(&mut self) {
         match self {
             Tree::Leaf(_) => {}
-            // The order of synonyms says which of them decides.
+            // The order of synonyms is their precedence.
             Tree::Fields(fields) => {
                 fields.iter_mut().filter(|(name, _)| name != "synonyms").for_each(|(_, tree)| tree.sort());
-                // Kafka has them from a hash table, in no order that means anything.
+                // Kafka returns these in hash order.
                 let is_hashed =
                     |name: &str| ["unknown_state_filters", "subscribed_topic_names", "partitions"].contains(&name);
                 let hashed = fields.iter_mut().filter(|(name, _)| is_hashed(name));
@@ -203,7 +203,7 @@ mod tests {
     use wire::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 
     #[test]
-    fn a_message_becomes_its_values_in_the_order_of_what_they_are_about() {
+    fn a_message_is_flattened_with_sorted_lists() {
         let partition = |partition_index| ListOffsetsPartitionResponse {
             partition_index,
             error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER,

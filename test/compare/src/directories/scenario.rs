@@ -33,7 +33,7 @@ struct Reference {
 
 struct Scenario<'a> {
     layout: &'a Layout,
-    home: &'a Path,
+    directory: &'a Path,
     cluster: Cluster<'a>,
     client: Client<'a>,
     dice: Dice,
@@ -48,11 +48,11 @@ struct Scenario<'a> {
     outcome: Outcome,
 }
 
-pub fn run(programs: &Programs, layout: &Layout, home: &Path, dice: Dice) -> Result<Outcome> {
+pub fn run(programs: &Programs, layout: &Layout, directory: &Path, dice: Dice) -> Result<Outcome> {
     let mut scenario = Scenario {
         layout,
-        home,
-        cluster: Cluster::new(programs, layout, home),
+        directory,
+        cluster: Cluster::new(programs, layout, directory),
         client: Client::new(layout),
         dice,
         accepted: differences::accepted()?,
@@ -84,7 +84,7 @@ impl Scenario<'_> {
             self.phase = format!("{writer:?} writes round {round}");
             self.writer = writer;
             let before_stop = self.write(&mut workload, writer, stop)?;
-            let copy = self.home.join(format!("round-{round}"));
+            let copy = self.directory.join(format!("round-{round}"));
             files::copy(&self.layout.data, &copy)?;
             let opens = format!("opens round-{round} (written by {writer:?}, stop: {stop:?})");
             let resume_seed = self.dice.range(0, 1 << 60).unsigned_abs();
@@ -201,7 +201,7 @@ impl Scenario<'_> {
         let start = self.cluster.starts;
         self.outcome.report.push(format!("start {start:02}, {}: the {what} view differs", self.phase));
         self.outcome.report.extend(differences.iter().map(|line| format!("  {line}")));
-        files::write(&self.home.join(format!("{start:02}-{what}.expected")), expected.to_string())?;
-        files::write(&self.home.join(format!("{start:02}-{what}.found")), found.to_string())
+        files::write(&self.directory.join(format!("{start:02}-{what}.expected")), expected.to_string())?;
+        files::write(&self.directory.join(format!("{start:02}-{what}.found")), found.to_string())
     }
 }

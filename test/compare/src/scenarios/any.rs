@@ -17,8 +17,8 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
                     client_software_version: Text::from("1.0"),
                     ..ApiVersionsRequest::default()
                 };
-                if let Some(answer) = side.ask_aside(dice.version(0..=4), &request) {
-                    side.note("versions say", answer.error_code);
+                if let Some(response) = side.ask_aside(dice.version(0..=4), &request) {
+                    side.note("versions say", response.error_code);
                 }
             }
             1 => {

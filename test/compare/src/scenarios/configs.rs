@@ -12,8 +12,8 @@ use wire::{AlterConfigsRequest, DescribeConfigsRequest, IncrementalAlterConfigsR
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 
-/// Settings of topics, each with values that are right, on the edge and wrong.
-const OF_TOPICS: [(&str, &[&str]); 28] = [
+/// Topic configs, each with valid, borderline and invalid values.
+const TOPIC_CONFIGS: [(&str, &[&str]); 28] = [
     ("cleanup.policy", &["delete", "compact", "compact,delete", "", "delete,nothing", "Compact"]),
     ("compression.type", &["gzip", "producer", "uncompressed", "none", "brotli"]),
     ("compression.gzip.level", &["-1", "0", "1", "9", "10"]),
@@ -44,10 +44,10 @@ const OF_TOPICS: [(&str, &[&str]); 28] = [
     ("unclean.leader.election.enable", &["true", "false", "maybe"]),
 ];
 
-/// Settings of a broker that do no harm to the other stories, and some that only its file may change.
-const OF_BROKERS: [(&str, &[&str]); 12] = [
+/// Broker configs that do not affect the other scenarios, and some read-only ones.
+const BROKER_CONFIGS: [(&str, &[&str]); 12] = [
     ("log.retention.ms", &["-2", "0", "1000000000000"]),
-    // Kafka lets a pool of threads no more than double; Vltava has none.
+    // Kafka lets a thread pool at most double; Vltava has no such pools.
     ("log.cleaner.threads", &["0", "1", "2"]),
     ("num.io.threads", &["0", "8", "16"]),
     ("num.network.threads", &["0", "3"]),
@@ -61,7 +61,7 @@ const OF_BROKERS: [(&str, &[&str]); 12] = [
     ("broker.id", &["5"]),
 ];
 
-/// A setting of the broker that does nothing to these stories.
+/// A harmless broker config, used as a marker.
 const MARK: &str = "log.cleaner.backoff.ms";
 
 pub fn tell(side: &mut Side, dice: &mut Dice) {
@@ -69,7 +69,7 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
     make_topic(side, &topic, 1, &[]);
     let resources =
         [(TOPIC, topic.clone()), (TOPIC, topic.clone()), (BROKER, Text::from("0")), (BROKER, Text::from(""))];
-    // Nothing follows from it, for Kafka keeps it and Vltava does not.
+    // Only validated, because Kafka would store it and Vltava would not.
     let unknown = operation("no.such.setting", Some("1"), 0);
     side.ask(1, &incremental_request(BROKER, &Text::from("0"), vec![unknown], true));
     for _ in 0..dice.count(2, 10) {
@@ -86,9 +86,9 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
         }
         describe(side, dice, kind, &name);
     }
-    // The broker belongs to all stories.
+    // Reset the broker's configs, which all scenarios share.
     for name in ["0", ""] {
-        for setting in OF_BROKERS.iter().map(|(name, _)| *name).chain([MARK]) {
+        for setting in BROKER_CONFIGS.iter().map(|(name, _)| *name).chain([MARK]) {
             let config = operation(setting, None, 1);
             let request = incremental_request(BROKER, &Text::from(name), vec![config], false);
             side.ask_aside(1, &request);
@@ -99,7 +99,7 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
 
 fn some_setting(dice: &mut Dice, kind: i8) -> (&'static str, Option<&'static str>) {
     let is_of_topic = kind == TOPIC && !dice.one_in(25);
-    let (name, values) = if is_of_topic { dice.pick(&OF_TOPICS) } else { dice.pick(&OF_BROKERS) };
+    let (name, values) = if is_of_topic { dice.pick(&TOPIC_CONFIGS) } else { dice.pick(&BROKER_CONFIGS) };
     let value = if dice.one_in(15) { None } else { Some(dice.pick(values)) };
     (name, value)
 }
@@ -131,7 +131,7 @@ fn incremental_request(
 fn change(side: &mut Side, dice: &mut Dice, kind: i8, resource: &Text) {
     let configs = (0..dice.pick(&[1, 1, 1, 2])).map(|_| {
         let (name, value) = some_setting(dice, kind);
-        // An operation that no version knows makes Kafka's controller resign.
+        // An unknown operation makes Kafka's controller resign.
         let known = [0, 0, 0, 0, 0, 1, 2, 3];
         operation(name, value, if kind == BROKER && dice.one_in(9) { 4 } else { dice.pick(&known) })
     });
@@ -155,7 +155,7 @@ fn replace(side: &mut Side, dice: &mut Dice, kind: i8, resource: &Text) {
     side.ask(dice.version(0..=2), &request);
 }
 
-/// What was changed is seen a moment later, and in order: once this mark is seen, all before it is.
+/// Waits until earlier changes are visible: they apply asynchronously but in order, so it waits for a marker.
 fn settle(side: &mut Side, broker: &Text) {
     let last = side.number();
     let value = Text::from((3_600_000 + last).to_string());
@@ -167,15 +167,15 @@ fn settle(side: &mut Side, broker: &Text) {
         ..DescribeConfigsResource::default()
     };
     let request = DescribeConfigsRequest { resources: vec![resource], ..DescribeConfigsRequest::default() };
-    side.wait_until(4, &request, |answer| {
-        answer.results.iter().flat_map(|result| &result.configs).any(|config| config.value.as_ref() == Some(&value))
+    side.wait_until(4, &request, |response| {
+        response.results.iter().flat_map(|result| &result.configs).any(|config| config.value.as_ref() == Some(&value))
     });
 }
 
 fn describe(side: &mut Side, dice: &mut Dice, kind: i8, resource: &Text) {
     settle(side, &Text::from(if kind == BROKER && resource.is_empty() { "" } else { "0" }));
     let keys =
-        if kind == TOPIC { OF_TOPICS.iter().map(|(name, _)| Text::from(*name)).collect() } else { broker_keys() };
+        if kind == TOPIC { TOPIC_CONFIGS.iter().map(|(name, _)| Text::from(*name)).collect() } else { broker_keys() };
     let resource = DescribeConfigsResource {
         resource_type: kind,
         resource_name: resource.clone(),
@@ -193,5 +193,5 @@ fn describe(side: &mut Side, dice: &mut Dice, kind: i8, resource: &Text) {
 
 fn broker_keys() -> Vec<Text> {
     let harmless = |name: &&str| *name != "log.dirs";
-    OF_BROKERS.iter().map(|(name, _)| *name).filter(harmless).map(Text::from).collect()
+    BROKER_CONFIGS.iter().map(|(name, _)| *name).filter(harmless).map(Text::from).collect()
 }

@@ -18,7 +18,7 @@ use wire::{
     SyncGroupRequest,
 };
 
-/// A member as its client knows itself.
+/// A member's client-side state.
 #[derive(Clone, Default)]
 struct Member {
     on: usize,
@@ -93,17 +93,17 @@ fn join_request(group: &Group, member: &Member) -> JoinGroupRequest {
     }
 }
 
-/// Every member joins, one after the other, so that both brokers hear them in the same order. Then all sync.
+/// Joins the members one by one, so that both brokers see the same order, then syncs them.
 fn rebalance(side: &mut Side, dice: &mut Dice, group: &mut Group) {
     let version = dice.version(0..=9);
-    // Static members are known from 5 on.
+    // Static membership needs version 5.
     let version = if group.members.iter().any(|member| member.instance.is_some()) { version.max(5) } else { version };
     let count = group.members.len();
-    // A leader that joins again begins a new round, and the last of the others ends it.
+    // A rejoining leader starts a rebalance, and the last of the other members completes it.
     let leader = group.members.iter().position(|member| member.leads);
     let mut order: Vec<usize> = leader.into_iter().chain((0..count).filter(|at| Some(*at) != leader)).collect();
     if leader.is_none() {
-        // The first is answered alone. The others wait until it comes again.
+        // The first member gets its response alone. The others wait until it rejoins.
         join(side, dice, group, version, 0);
         receive(side, group, 0);
         if count == 1 {
@@ -115,7 +115,7 @@ fn rebalance(side: &mut Side, dice: &mut Dice, group: &mut Group) {
     for (sent, at) in order.iter().enumerate() {
         join(side, dice, group, version, *at);
         if sent + 1 < order.len() {
-            wait_until_heard(side, group, known.max(sent + 1));
+            wait_for_pending_join(side, group, known.max(sent + 1));
         }
     }
     for at in order {
@@ -124,12 +124,12 @@ fn rebalance(side: &mut Side, dice: &mut Dice, group: &mut Group) {
     sync(side, dice, group);
 }
 
-/// Sends a member's wish to join; the id that a new one needs first is asked for (KIP-394).
+/// Sends a JoinGroup request. A new member first obtains its id (KIP-394).
 fn join(side: &mut Side, dice: &mut Dice, group: &mut Group, version: i16, at: usize) {
     let member = group.members[at].clone();
     let mut request = join_request(group, &member);
     if dice.one_in(6) {
-        // Refused at once, so that nobody waits for it.
+        // Rejected at once, so that no member waits for it.
         let mut wrong = request.clone();
         match dice.range(0, 3) {
             0 => wrong.group_id = Text::from(""),
@@ -147,35 +147,35 @@ fn join(side: &mut Side, dice: &mut Dice, group: &mut Group, version: i16, at: u
     side.send(member.on, version, &request);
 }
 
-/// Waits until the broker has heard a join that it does not answer yet. Kafka calls a group dead that came to be by commits
-/// of which it took none, until its first members have synced.
-fn wait_until_heard(side: &mut Side, group: &Group, count: usize) {
+/// Waits until the broker has processed a pending JoinGroup. Kafka reports a group as dead if it was created by
+/// rejected commits only, until its first members have synced.
+fn wait_for_pending_join(side: &mut Side, group: &Group, count: usize) {
     let request = DescribeGroupsRequest { groups: vec![group.name.clone()], ..DescribeGroupsRequest::default() };
     let mut is_hidden = false;
-    side.wait_until(5, &request, |answer| {
-        is_hidden = answer.groups.iter().any(|group| group.group_state == "Dead");
-        let is_heard = |state: &str, members| state == "PreparingRebalance" && members >= count;
-        is_hidden || answer.groups.iter().all(|group| is_heard(&group.group_state, group.members.len()))
+    side.wait_until(5, &request, |response| {
+        is_hidden = response.groups.iter().any(|group| group.group_state == "Dead");
+        let is_pending = |state: &str, members| state == "PreparingRebalance" && members >= count;
+        is_hidden || response.groups.iter().all(|group| is_pending(&group.group_state, group.members.len()))
     });
     std::thread::sleep(Duration::from_millis(if is_hidden { 300 } else { 20 }));
 }
 
-/// Keeps what the answer says of a member.
+/// Receives a JoinGroup response and updates the member.
 fn receive(side: &mut Side, group: &mut Group, at: usize) {
     let member = &mut group.members[at];
-    let Some(answer) = side.receive::<JoinGroupRequest>(member.on) else { return };
-    side.call_it(&answer.member_id, &format!("member {at}"));
-    if !answer.member_id.is_empty() {
-        member.id = answer.member_id.clone();
+    let Some(response) = side.receive::<JoinGroupRequest>(member.on) else { return };
+    side.call_it(&response.member_id, &format!("member {at}"));
+    if !response.member_id.is_empty() {
+        member.id = response.member_id.clone();
     }
-    member.leads = answer.error_code.is_ok() && answer.leader == answer.member_id;
-    if answer.error_code.is_ok() {
-        member.generation = answer.generation_id;
-        member.protocol.clone_from(&answer.protocol_name);
+    member.leads = response.error_code.is_ok() && response.leader == response.member_id;
+    if response.error_code.is_ok() {
+        member.generation = response.generation_id;
+        member.protocol.clone_from(&response.protocol_name);
     }
 }
 
-/// Followers ask first and wait for the leader's assignment.
+/// Followers send SyncGroup first and wait for the leader's assignment.
 fn sync(side: &mut Side, dice: &mut Dice, group: &Group) {
     let version = dice.version(3..=5);
     let assignment = |(at, member): (usize, &Member)| SyncGroupRequestAssignment {
@@ -205,7 +205,7 @@ fn sync(side: &mut Side, dice: &mut Dice, group: &Group) {
     for member in &order {
         side.receive::<SyncGroupRequest>(member.on);
     }
-    // Clients do so at once; who never does is taken to have missed its assignment.
+    // Clients heartbeat at once. A member that never does is assumed to have missed its assignment.
     for member in &order {
         let request = HeartbeatRequest {
             group_id: group.name.clone(),
@@ -218,7 +218,7 @@ fn sync(side: &mut Side, dice: &mut Dice, group: &Group) {
     }
 }
 
-/// A member, sometimes with something wrong about it.
+/// A random member, sometimes with a wrong id or generation.
 fn some_member(dice: &mut Dice, group: &Group) -> Member {
     let mut member = dice.pick(&group.members);
     match dice.range(0, 11) {
@@ -249,11 +249,11 @@ fn commit(side: &mut Side, dice: &mut Dice, group: &Group) {
     let mut member = some_member(dice, group);
     let group_id = match dice.range(0, 29) {
         0 => {
-            // All stories share it.
+            // All scenarios share the empty group id.
             (member.id, member.instance, member.generation) = (Text::default(), None, -1);
             Text::from("")
         }
-        // Kafka remembers for a while that somebody named it.
+        // Kafka remembers a requested group id for a while, so each is unique.
         1 => side.name(&format!("other {}", side.number())),
         _ => group.name.clone(),
     };
@@ -330,17 +330,17 @@ fn describe(side: &mut Side, dice: &mut Dice, group: &Group) {
     side.ask(dice.version(0..=6), &request);
 }
 
-/// All groups of the broker are told: what is not of this story is nobody's to compare.
+/// ListGroups returns all groups of the broker, so only this scenario's is compared.
 pub(super) fn list(side: &mut Side, dice: &mut Dice, group: &Text) {
     let filters = [Vec::new(), vec![Text::from("Stable")], vec![Text::from("Empty"), Text::from("dead")]];
     let types = [Vec::new(), vec![Text::from("classic")], vec![Text::from("consumer")], vec![Text::from("CLASSIC")]];
     let request =
         ListGroupsRequest { states_filter: dice.pick(&filters), types_filter: dice.pick(&types), ..Default::default() };
-    let Some(answer) = side.ask_aside(dice.version(0..=5), &request) else { return };
-    let mine = answer.groups.iter().filter(|one| one.group_id == *group);
-    let said = mine.map(|one| format!("{:?} {:?} {:?}", one.protocol_type, one.group_state, one.group_type));
-    let said = format!("{:?} {:?}", answer.error_code, said.collect::<Vec<_>>());
-    side.note("then listed", said);
+    let Some(response) = side.ask_aside(dice.version(0..=5), &request) else { return };
+    let mine = response.groups.iter().filter(|one| one.group_id == *group);
+    let listed = mine.map(|one| format!("{:?} {:?} {:?}", one.protocol_type, one.group_state, one.group_type));
+    let listed = format!("{:?} {:?}", response.error_code, listed.collect::<Vec<_>>());
+    side.note("then listed", listed);
 }
 
 fn delete_offsets(side: &mut Side, dice: &mut Dice, group: &Group) {

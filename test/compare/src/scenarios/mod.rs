@@ -47,10 +47,10 @@ pub const STORIES: [(&str, Story); 14] = [
     (RELOADS, protocols::reload::tell),
 ];
 
-/// A moment long ago, so that no time in an answer is taken for now.
+/// A past timestamp, which cannot be mistaken for the current time in a response.
 const PAST_MS: i64 = 1_600_000_000_000;
 
-/// Makes a topic and waits until its partitions can be used.
+/// Creates a topic and waits until its partitions are available.
 fn make_topic(side: &mut Side, name: &Text, partitions: i32, configs: &[(&str, &str)]) {
     let config = |(name, value): &(&str, &str)| CreatableTopicConfig {
         name: Text::from(*name),
@@ -61,7 +61,7 @@ fn make_topic(side: &mut Side, name: &Text, partitions: i32, configs: &[(&str, &
         name: name.clone(),
         num_partitions: partitions,
         replication_factor: 1,
-        // Whose records are so old would lose them while a story runs.
+        // Retention would otherwise delete the old records during a scenario.
         configs: configs.iter().chain(&[("retention.ms", "-1")]).map(config).collect(),
         ..CreatableTopic::default()
     };
@@ -70,7 +70,7 @@ fn make_topic(side: &mut Side, name: &Text, partitions: i32, configs: &[(&str, &
     wait_for_topic(side, name, partitions);
 }
 
-/// Waits until a topic's partitions have leaders that answer, and learns its id.
+/// Waits until a topic's leaders serve requests, and records its id.
 fn wait_for_topic(side: &mut Side, name: &Text, partitions: i32) {
     let request = MetadataRequest {
         topics: Some(vec![MetadataRequestTopic { name: Some(name.clone()), ..MetadataRequestTopic::default() }]),
@@ -78,8 +78,8 @@ fn wait_for_topic(side: &mut Side, name: &Text, partitions: i32) {
         ..MetadataRequest::default()
     };
     let count = usize::try_from(partitions).unwrap_or_default();
-    side.wait_until(12, &request, |answer| {
-        answer.topics.iter().all(|topic| topic.error_code.is_ok() && topic.partitions.len() == count)
+    side.wait_until(12, &request, |response| {
+        response.topics.iter().all(|topic| topic.error_code.is_ok() && topic.partitions.len() == count)
     });
     let partition = |partition_index| ListOffsetsPartition { partition_index, timestamp: -1, ..Default::default() };
     let topic = ListOffsetsTopic {
@@ -88,30 +88,30 @@ fn wait_for_topic(side: &mut Side, name: &Text, partitions: i32) {
         ..ListOffsetsTopic::default()
     };
     let offsets = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..ListOffsetsRequest::default() };
-    side.wait_until(7, &offsets, |answer| {
-        answer.topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.error_code.is_ok())
+    side.wait_until(7, &offsets, |response| {
+        response.topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.error_code.is_ok())
     });
-    if let Some(answer) = side.ask_aside(12, &request) {
-        answer.topics.iter().for_each(|topic| side.learn_topic(name, topic.topic_id));
+    if let Some(response) = side.ask_aside(12, &request) {
+        response.topics.iter().for_each(|topic| side.learn_topic(name, topic.topic_id));
     }
 }
 
-/// Deletes a topic when its story is over.
+/// Deletes a topic at the end of its scenario.
 fn drop_topic(side: &mut Side, name: &Text) {
     let topic = DeleteTopicState { name: Some(name.clone()), ..DeleteTopicState::default() };
     let request = DeleteTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..DeleteTopicsRequest::default() };
     side.ask_aside(6, &request);
 }
 
-/// Waits until the coordinator of a group answers for it.
+/// Waits until a group's coordinator has loaded.
 fn wait_for_coordinator(side: &mut Side, group: &Text) {
     let find = FindCoordinatorRequest { coordinator_keys: vec![group.clone()], ..FindCoordinatorRequest::default() };
-    side.wait_until(4, &find, |answer| answer.coordinators.iter().all(|one| one.error_code.is_ok()));
+    side.wait_until(4, &find, |response| response.coordinators.iter().all(|one| one.error_code.is_ok()));
     let wanted = OffsetFetchRequestGroup { group_id: group.clone(), ..OffsetFetchRequestGroup::default() };
     let offsets = OffsetFetchRequest { groups: vec![wanted], ..OffsetFetchRequest::default() };
-    side.wait_until(8, &offsets, |answer| {
+    side.wait_until(8, &offsets, |response| {
         let busy =
             [ErrorCode::NOT_COORDINATOR, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::COORDINATOR_NOT_AVAILABLE];
-        answer.groups.iter().all(|group| !busy.contains(&group.error_code))
+        response.groups.iter().all(|group| !busy.contains(&group.error_code))
     });
 }

@@ -17,8 +17,8 @@ use wire::{
     RemoveRaftVoterRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 
-/// An id that nothing has.
-const NOBODY: Uuid = Uuid([9; 16]);
+/// An id that does not exist.
+const UNKNOWN_ID: Uuid = Uuid([9; 16]);
 
 pub fn tell(side: &mut Side, dice: &mut Dice) {
     let topic = side.name("t");
@@ -36,7 +36,7 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
             6 => voters(side, dice),
             7 => telemetry(side, dice),
             _ => {
-                // Those that are there stay: the broker belongs to all stories.
+                // Only unknown ids, because all scenarios share the broker.
                 let request = UnregisterBrokerRequest { broker_id: dice.pick(&[77, -1]), ..Default::default() };
                 side.ask(0, &request);
             }
@@ -104,7 +104,7 @@ fn features(side: &mut Side, dice: &mut Dice) {
         upgrade_type: dice.pick(&[1, 1, 2, 3, 0, 9]),
         ..FeatureUpdateKey::default()
     };
-    // Both clusters go on as they are.
+    // Only validated, so that neither cluster changes.
     let request = UpdateFeaturesRequest {
         timeout_ms: 5000,
         feature_updates: (0..dice.pick(&[0, 1, 1, 1])).map(|_| update(dice)).collect(),
@@ -114,7 +114,7 @@ fn features(side: &mut Side, dice: &mut Dice) {
     side.ask(dice.version(1..=2), &request);
 }
 
-/// Who votes, asked for rightly and wrongly, and changes that are refused for another cluster's id.
+/// Valid and invalid DescribeQuorum requests, and voter changes that are rejected for a wrong cluster id.
 fn voters(side: &mut Side, dice: &mut Dice) {
     let topic = TopicData {
         topic_name: Text::from(dice.pick(&["__cluster_metadata", "__cluster_metadata", "other"])),
@@ -122,11 +122,11 @@ fn voters(side: &mut Side, dice: &mut Dice) {
         ..TopicData::default()
     };
     let request = DescribeQuorumRequest { topics: vec![topic], ..DescribeQuorumRequest::default() };
-    // How far two logs are is their own.
-    if let Some(answer) = side.ask(dice.version(0..=2), &request) {
-        let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
-        let told = partitions.map(|one| (one.error_code, one.leader_id, one.current_voters.len()));
-        side.keep_only(&(answer.error_code, told.collect::<Vec<_>>()));
+    // The offsets of the two metadata logs differ.
+    if let Some(response) = side.ask(dice.version(0..=2), &request) {
+        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        let summary = partitions.map(|one| (one.error_code, one.leader_id, one.current_voters.len()));
+        side.keep_only(&(response.error_code, summary.collect::<Vec<_>>()));
     }
     let cluster_id = Some(Text::from("another cluster"));
     if dice.one_in(2) {
@@ -134,25 +134,25 @@ fn voters(side: &mut Side, dice: &mut Dice) {
             cluster_id,
             timeout_ms: 1000,
             voter_id: 7,
-            voter_directory_id: NOBODY,
+            voter_directory_id: UNKNOWN_ID,
             ..AddRaftVoterRequest::default()
         };
         side.ask(dice.version(0..=1), &request);
     } else {
         let request =
-            RemoveRaftVoterRequest { cluster_id, voter_id: 7, voter_directory_id: NOBODY, ..Default::default() };
+            RemoveRaftVoterRequest { cluster_id, voter_id: 7, voter_directory_id: UNKNOWN_ID, ..Default::default() };
         side.ask(0, &request);
     }
 }
 
 fn telemetry(side: &mut Side, dice: &mut Dice) {
-    // Each is a new client: Kafka remembers what a client pushed and slows it down, and Vltava keeps nothing of it.
-    let Some(answer) = side.ask(0, &GetTelemetrySubscriptionsRequest::default()) else { return };
-    side.call_it(answer.client_instance_id, "the client");
-    side.call_it(answer.subscription_id, "the subscription");
+    // A new client each time: Kafka remembers a client's pushes and throttles it, while Vltava keeps no state.
+    let Some(response) = side.ask(0, &GetTelemetrySubscriptionsRequest::default()) else { return };
+    side.call_it(response.client_instance_id, "the client");
+    side.call_it(response.subscription_id, "the subscription");
     let request = PushTelemetryRequest {
-        client_instance_id: dice.pick(&[answer.client_instance_id, answer.client_instance_id, Uuid::ZERO]),
-        subscription_id: answer.subscription_id.wrapping_add(dice.pick(&[0, 0, 1])),
+        client_instance_id: dice.pick(&[response.client_instance_id, response.client_instance_id, Uuid::ZERO]),
+        subscription_id: response.subscription_id.wrapping_add(dice.pick(&[0, 0, 1])),
         terminating: dice.one_in(3),
         compression_type: dice.pick(&[0, 0, 4, 9]),
         metrics: Bytes::from_static(dice.pick(&[b"", b"no metrics"])),

@@ -12,10 +12,10 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
     let topic = side.name("t");
     make_topic(side, &topic, 1, &[]);
     let request = InitProducerIdRequest { transactional_id: None, transaction_timeout_ms: 1000, ..Default::default() };
-    side.wait_until(4, &request, |answer| answer.error_code.is_ok());
-    let Some(made) = side.ask(dice.version(0..=5), &request) else { return };
-    side.call_it(made.producer_id, "the producer");
-    let (id, mut epoch, mut next) = (made.producer_id, made.producer_epoch, 0);
+    side.wait_until(4, &request, |response| response.error_code.is_ok());
+    let Some(initialized) = side.ask(dice.version(0..=5), &request) else { return };
+    side.call_it(initialized.producer_id, "the producer");
+    let (id, mut epoch, mut next) = (initialized.producer_id, initialized.producer_epoch, 0);
     if dice.one_in(6) {
         next = dice.pick(&[1, 5, i32::MAX - 2]);
     }
@@ -48,9 +48,9 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
             ..TopicProduceData::default()
         };
         let request = ProduceRequest { acks: -1, timeout_ms: 5000, topic_data: vec![data], ..Default::default() };
-        let answer = side.ask(dice.version(3..=13), &request);
-        let stored = answer.is_some_and(|answer| {
-            answer.responses.iter().flat_map(|topic| &topic.partition_responses).all(|one| one.error_code.is_ok())
+        let response = side.ask(dice.version(3..=13), &request);
+        let stored = response.is_some_and(|response| {
+            response.responses.iter().flat_map(|topic| &topic.partition_responses).all(|one| one.error_code.is_ok())
         });
         if stored && sequence == next {
             next = next.checked_add(count).unwrap_or_else(|| next.wrapping_add(count) & i32::MAX);

@@ -33,10 +33,10 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
     drop_topic(side, &topic);
 }
 
-/// Where records go.
+/// The topic to produce to.
 pub(super) struct To {
     pub topic: Text,
-    /// Whether the broker compresses them anew.
+    /// Whether the broker recompresses batches.
     pub recompresses: bool,
 }
 
@@ -46,7 +46,7 @@ impl To {
     }
 }
 
-/// Settings that change what a broker takes or how it stores it.
+/// Topic configs that affect validation or storage.
 pub(super) fn settings(dice: &mut Dice) -> Vec<(&'static str, &'static str)> {
     let sets: [&[(&str, &str)]; 14] = [
         &[],
@@ -76,7 +76,7 @@ pub(super) fn produce(side: &mut Side, dice: &mut Dice, to: &To) {
         let sound = !dice.one_in(4);
         let batch =
             if sound { Batch::sound(dice, timestamp) } else { Batch::unsound(dice, timestamp, to.recompresses) };
-        // No records at all make Kafka answer never.
+        // Kafka never responds to null records.
         let (what, bytes) = match dice.range(1, 40) {
             1 => ("nothing of", Bytes::new()),
             2 => ("twice", [batch.bytes(), batch.bytes()].concat().into()),
@@ -89,7 +89,7 @@ pub(super) fn produce(side: &mut Side, dice: &mut Dice, to: &To) {
     };
     let first = if dice.one_in(15) { 7 } else { i32::try_from(dice.range(0, 2)).expect("small") };
     let partitions: Vec<_> = (0..count).map(|at| partition(dice, (first + at) % 8)).collect();
-    // For a batch that nobody can read Kafka refuses the others, too.
+    // Kafka rejects all partitions of a request if one batch is unreadable.
     let alone = partitions.iter().position(|(unreadable, _)| *unreadable);
     let wanted = partitions.into_iter().enumerate().filter(|(at, _)| alone.is_none_or(|alone| alone == *at));
     let partition_data = wanted.map(|(_, (_, data))| data).collect();
@@ -106,7 +106,7 @@ pub(super) fn produce(side: &mut Side, dice: &mut Dice, to: &To) {
         ..ProduceRequest::default()
     };
     side.ask(version, &request);
-    // Where the broker dates the records, no two batches have the same time.
+    // With LogAppendTime, this gives each batch a different timestamp.
     std::thread::sleep(Duration::from_millis(2));
 }
 
@@ -139,7 +139,7 @@ fn partition(dice: &mut Dice, partition: i32, limits: &[i32]) -> FetchPartition 
 
 /// A fetch without a session.
 fn fetch(side: &mut Side, dice: &mut Dice, to: &To) {
-    // Two codecs make batches of other sizes, so that what a small limit takes is each broker's own.
+    // Recompressed batches differ in size between the brokers, so small limits would return different ones.
     let (limits, max_bytes): (&[i32], &[i32]) = match to.recompresses {
         true => (&[1 << 20], &[i32::MAX]),
         false => (&[1 << 20, 1 << 20, 0, 1, 100, 700, 3000], &[i32::MAX, 50 << 20, 0, 1, 300, 700, 2000, 10_000]),
@@ -170,7 +170,7 @@ fn fetch(side: &mut Side, dice: &mut Dice, to: &To) {
     side.ask(dice.version(4..=18), &request);
 }
 
-/// A session as consumers keep them: a full fetch, then what changed.
+/// An incremental fetch session, as consumers use it: a full fetch, then only changes.
 fn sessions(side: &mut Side, dice: &mut Dice, to: &To) {
     let name = &to.topic;
     let version = dice.version(7..=18);
@@ -180,7 +180,7 @@ fn sessions(side: &mut Side, dice: &mut Dice, to: &To) {
         partitions,
         ..FetchTopic::default()
     };
-    // Who is first where a limit leaves partitions out is each broker's own.
+    // Which partitions a small limit leaves out differs between the brokers.
     let partition = |dice: &mut Dice, index| partition(dice, index, &[1 << 20]);
     let mut request = FetchRequest {
         max_wait_ms: 0,

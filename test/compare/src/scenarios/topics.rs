@@ -18,21 +18,21 @@ use wire::{
 
 pub fn tell(side: &mut Side, dice: &mut Dice) {
     let names = [side.name("a"), side.name("b"), side.name("c.d"), side.name("c_d")];
-    let mut made: Vec<Text> = Vec::new();
+    let mut created: Vec<Text> = Vec::new();
     for _ in 0..dice.count(3, 9) {
         match dice.range(0, 6) {
-            0..=2 => create(side, dice, &names, &mut made),
+            0..=2 => create(side, dice, &names, &mut created),
             3 => grow(side, dice, &names),
-            4 => delete(side, dice, &names, &mut made),
+            4 => delete(side, dice, &names, &mut created),
             5 => describe(side, dice, &names),
             _ => elect(side, dice, &names),
         }
         metadata(side, dice, &names);
     }
-    made.iter().for_each(|name| drop_topic(side, name));
+    created.iter().for_each(|name| drop_topic(side, name));
 }
 
-fn create(side: &mut Side, dice: &mut Dice, names: &[Text], made: &mut Vec<Text>) {
+fn create(side: &mut Side, dice: &mut Dice, names: &[Text], created: &mut Vec<Text>) {
     let topic = |dice: &mut Dice| {
         let odd = ["", ".", "..", "a b", "ü", "a/b", "__consumer_offsets"].map(Text::from);
         let mut topic = CreatableTopic {
@@ -90,27 +90,27 @@ fn create(side: &mut Side, dice: &mut Dice, names: &[Text], made: &mut Vec<Text>
     };
     let mut topics: Vec<CreatableTopic> = (0..dice.pick(&[1, 1, 1, 2, 3])).map(|_| topic(dice)).collect();
     if topics.len() > 1 {
-        // Two names of one request that collide in metrics are refused, which Kafka does only where one is there.
+        // Vltava rejects two names in one request that collide in metrics, but Kafka only if one already exists.
         topics.retain(|topic| topic.name != names[3]);
     }
     let validate_only = dice.one_in(6);
     let request = CreateTopicsRequest { topics, timeout_ms: 10_000, validate_only, ..CreateTopicsRequest::default() };
     let version = dice.version(2..=7);
-    // Ids are known only after the answer, so they are learned from a version that has them.
-    let Some(answer) = side.ask(version, &request) else { return };
+    // Topic ids are assigned by the broker, and are recorded from a response version that has them.
+    let Some(response) = side.ask(version, &request) else { return };
     if validate_only {
-        // Each broker makes up an id that no topic gets.
-        answer.topics.iter().for_each(|topic| side.call_it(topic.topic_id, "no topic's id"));
+        // Each broker generates an id that no topic gets.
+        response.topics.iter().for_each(|topic| side.call_it(topic.topic_id, "no topic's id"));
         return;
     }
-    for topic in answer.topics.iter().filter(|topic| topic.error_code.is_ok()) {
-        let asked = request.topics.iter().find(|asked| asked.name == topic.name);
-        let count = asked.map_or(1, |asked| match asked.assignments.len() {
-            0 => asked.num_partitions.max(1),
+    for topic in response.topics.iter().filter(|topic| topic.error_code.is_ok()) {
+        let requested = request.topics.iter().find(|requested| requested.name == topic.name);
+        let count = requested.map_or(1, |requested| match requested.assignments.len() {
+            0 => requested.num_partitions.max(1),
             count => i32::try_from(count).expect("few partitions"),
         });
         wait_for_topic(side, &topic.name, count);
-        made.push(topic.name.clone());
+        created.push(topic.name.clone());
     }
 }
 
@@ -126,13 +126,13 @@ fn grow(side: &mut Side, dice: &mut Dice, names: &[Text]) {
     let (name, count, validate_only) = (topic.name.clone(), topic.count, dice.one_in(5));
     let topics = if dice.one_in(10) { vec![topic.clone(), topic] } else { vec![topic] };
     let request = CreatePartitionsRequest { topics, timeout_ms: 10_000, validate_only, ..Default::default() };
-    let answer = side.ask(dice.version(0..=3), &request);
-    if !validate_only && answer.is_some_and(|answer| answer.results.iter().all(|one| one.error_code.is_ok())) {
+    let response = side.ask(dice.version(0..=3), &request);
+    if !validate_only && response.is_some_and(|response| response.results.iter().all(|one| one.error_code.is_ok())) {
         wait_for_topic(side, &name, count);
     }
 }
 
-fn delete(side: &mut Side, dice: &mut Dice, names: &[Text], made: &mut Vec<Text>) {
+fn delete(side: &mut Side, dice: &mut Dice, names: &[Text], created: &mut Vec<Text>) {
     let version = dice.version(1..=6);
     let name = dice.pick(names);
     let by_id = dice.one_in(3);
@@ -148,11 +148,11 @@ fn delete(side: &mut Side, dice: &mut Dice, names: &[Text], made: &mut Vec<Text>
         timeout_ms: 10_000,
         ..DeleteTopicsRequest::default()
     };
-    let answer = side.ask(version, &request);
-    if answer.is_some_and(|answer| answer.responses.iter().all(|one| one.error_code.is_ok())) {
-        made.retain(|one| *one != name);
+    let response = side.ask(version, &request);
+    if response.is_some_and(|response| response.responses.iter().all(|one| one.error_code.is_ok())) {
+        created.retain(|one| *one != name);
         let request = of_names(&[name]);
-        side.wait_until(12, &request, |answer| answer.topics.iter().all(|topic| !topic.error_code.is_ok()));
+        side.wait_until(12, &request, |response| response.topics.iter().all(|topic| !topic.error_code.is_ok()));
     }
 }
 

@@ -60,8 +60,8 @@ fn configure(side: &mut Side, resource_type: i8, resource: &Text, configs: &[(&s
     std::thread::sleep(std::time::Duration::from_millis(30));
 }
 
-/// Kafka serves a new partition before it tells its coordinators of it. It publishes metadata changes one at a time, so they
-/// have been told once a later change is visible.
+/// Kafka serves a new partition before it notifies its coordinators. It publishes metadata changes one at a time, so
+/// they have been notified once a later change is visible.
 fn publish_to_coordinators(side: &mut Side) {
     let group = side.name("barrier");
     for value in [Some("50000"), None] {
