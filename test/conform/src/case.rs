@@ -8,10 +8,10 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Enough for a JVM on a busy machine; a case that waits for longer hangs.
+/// Enough for a JVM on a busy machine; a case that takes longer is hanging.
 const CASE_MAX: Duration = Duration::from_secs(180);
 
-/// Runs a case against a fresh broker, or the one that the environment gives.
+/// Runs a case against a fresh broker, or the one set in the environment.
 #[track_caller]
 pub fn check(case: &str, arguments: &[&str]) {
     check_program(case, command(case), arguments);
@@ -22,9 +22,9 @@ pub fn check(case: &str, arguments: &[&str]) {
 pub fn check_program(case: &str, mut program: Command, arguments: &[&str]) {
     program.args(arguments);
     if let Some(bootstrap) = given() {
-        let folder = std::env::temp_dir().join(format!("vltava-case-{}", std::process::id()));
-        std::fs::create_dir_all(&folder).expect("the folder for temporary files takes a folder");
-        return run(case, program, &bootstrap, &folder).unwrap_or_else(|said| panic!("{case} failed:\n{said}"));
+        let directory = std::env::temp_dir().join(format!("vltava-case-{}", std::process::id()));
+        std::fs::create_dir_all(&directory).expect("the folder for temporary files takes a folder");
+        return run(case, program, &bootstrap, &directory).unwrap_or_else(|output| panic!("{case} failed:\n{output}"));
     }
     run_on(&Broker::start(&[]), case, program);
 }
@@ -40,19 +40,19 @@ pub fn check_on(broker: &Broker, case: &str, arguments: &[&str]) {
 #[track_caller]
 fn run_on(broker: &Broker, case: &str, program: Command) {
     let arguments = format!("{:?}", Vec::from_iter(program.get_args()));
-    if let Err(said) = run(case, program, &broker.bootstrap(), broker.folder()) {
-        panic!("{case} {arguments} failed:\n{said}\n-- the broker's log ends with\n{}", broker.log_tail());
+    if let Err(output) = run(case, program, &broker.bootstrap(), broker.folder()) {
+        panic!("{case} {arguments} failed:\n{output}\n-- the broker's log ends with\n{}", broker.log_tail());
     }
 }
 
-/// Runs a program of `cases` that prepares something for a longer run.
+/// Runs a program in `cases` that sets up a longer run.
 pub fn prepare(case: &str, arguments: &[&str], bootstrap: &str) -> Result<(), String> {
     let output = command(case).args(arguments).env("BOOTSTRAP", bootstrap).output();
     let output = output.map_err(|error| format!("cannot start {case}: {error}"))?;
     if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
 }
 
-/// The command that runs a case: by the ending of its name.
+/// The command that runs a case, chosen by its file extension.
 #[must_use]
 pub fn command(case: &str) -> Command {
     let path = crate::home().join("cases").join(case);
@@ -73,12 +73,12 @@ pub fn java(classpath: &str, class: &str) -> Command {
     java
 }
 
-fn run(case: &str, mut command: Command, bootstrap: &str, folder: &Path) -> Result<(), String> {
+fn run(case: &str, mut command: Command, bootstrap: &str, directory: &Path) -> Result<(), String> {
     foreign::install()?;
-    let said = folder.join(format!("{}.out", case.replace('/', "-")));
-    let output = File::create(&said).map_err(|error| format!("{}: {error}", said.display()))?;
-    let errors = output.try_clone().map_err(|error| format!("{}: {error}", said.display()))?;
-    command.current_dir(folder).stdin(Stdio::null()).stdout(output).stderr(errors);
+    let output_path = directory.join(format!("{}.out", case.replace('/', "-")));
+    let output = File::create(&output_path).map_err(|error| format!("{}: {error}", output_path.display()))?;
+    let errors = output.try_clone().map_err(|error| format!("{}: {error}", output_path.display()))?;
+    command.current_dir(directory).stdin(Stdio::null()).stdout(output).stderr(errors);
     command.env("BOOTSTRAP", bootstrap).env("PREFIX", prefix(case)).env("CLASSPATH", foreign::classpath());
     command.env("PYTHONDONTWRITEBYTECODE", "1").env("PYTHONUNBUFFERED", "1");
     let mut child = command.spawn().map_err(|error| format!("cannot start {command:?}: {error}"))?;
@@ -95,10 +95,10 @@ fn run(case: &str, mut command: Command, bootstrap: &str, folder: &Path) -> Resu
             None => thread::sleep(Duration::from_millis(5)),
         }
     };
-    Err(format!("{}{verdict}", std::fs::read_to_string(&said).unwrap_or_default()))
+    Err(format!("{}{verdict}", std::fs::read_to_string(&output_path).unwrap_or_default()))
 }
 
-/// What a case puts before each name it makes, so that cases may share a broker.
+/// A unique prefix for the names that a case creates, so that cases can share a broker.
 fn prefix(case: &str) -> String {
     let name = case.rsplit('/').next().unwrap_or(case).replace('.', "-");
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |since| since.as_micros());

@@ -20,17 +20,17 @@ const SETTINGS: &[&str] = &[
 const TOPICS: [&str; 3] = ["transfers", "copies", "copies-of-copies"];
 const FEEDERS: usize = 3;
 const COPIERS: usize = 2;
-/// Kafka's copier has one partition.
+/// Each instance of Kafka's copier handles one partition.
 const PARTITIONS: usize = 4;
 const COPIER: &str = "org.apache.kafka.tools.TransactionalMessageCopier";
 
-/// A client that is started again whenever it has ended.
+/// A client that is restarted whenever it exits.
 struct Client {
     name: String,
     make: Box<dyn Fn() -> Command>,
     child: Option<Child>,
-    /// Kills that it has survived.
-    lives: u64,
+    /// How often it was started.
+    starts: u64,
 }
 
 impl Client {
@@ -41,19 +41,19 @@ impl Client {
         }
     }
 
-    /// Starts it where it does not run. Kafka's copier ends by itself when it has come to the end.
-    fn keep(&mut self, folder: &Path) -> Result<(), String> {
+    /// Starts the client unless it is running. Kafka's copier exits when it reaches the end of its input.
+    fn keep(&mut self, directory: &Path) -> Result<(), String> {
         if let Some(child) = &mut self.child
             && child.try_wait().map_err(|error| error.to_string())?.is_none()
         {
             return Ok(());
         }
-        let log = File::options().create(true).append(true).open(folder.join(format!("{}.log", self.name)));
+        let log = File::options().create(true).append(true).open(directory.join(format!("{}.log", self.name)));
         let log = log.map_err(|error| error.to_string())?;
         let mut command = (self.make)();
         command.stdin(Stdio::null()).stdout(log.try_clone().map_err(|error| error.to_string())?).stderr(log);
         self.child = Some(command.spawn().map_err(|error| format!("cannot start {}: {error}", self.name))?);
-        self.lives += 1;
+        self.starts += 1;
         Ok(())
     }
 }
@@ -64,16 +64,16 @@ impl Drop for Client {
     }
 }
 
-fn script(bootstrap: &str, words: &[&str]) -> Command {
+fn script(bootstrap: &str, arguments: &[&str]) -> Command {
     let mut command = case::command("librdkafka/chain.py");
-    command.args(words).env("BOOTSTRAP", bootstrap).env("PYTHONUNBUFFERED", "1");
+    command.args(arguments).env("BOOTSTRAP", bootstrap).env("PYTHONUNBUFFERED", "1");
     command
 }
 
 fn clients(bootstrap: &str, notes: &Path) -> Vec<Client> {
     let mut clients = Vec::new();
     let mut add = |name: String, make: Box<dyn Fn() -> Command>| {
-        clients.push(Client { name, make, child: None, lives: 0 });
+        clients.push(Client { name, make, child: None, starts: 0 });
     };
     for number in 0..FEEDERS {
         let name = format!("feeder-{number}");
@@ -112,38 +112,38 @@ fn clients(bootstrap: &str, notes: &Path) -> Vec<Client> {
 pub fn run(seconds: u64, seed: u64) -> Result<(), String> {
     foreign::install()?;
     let mut nodes = Nodes::start(SETTINGS)?;
-    let (folder, bootstrap) = (nodes.folder().to_path_buf(), nodes.bootstrap());
-    let notes = folder.join("notes");
+    let (directory, bootstrap) = (nodes.folder().to_path_buf(), nodes.bootstrap());
+    let notes = directory.join("notes");
     fs::create_dir_all(&notes).map_err(|error| error.to_string())?;
-    println!("seed {seed}, {seconds} s of faults, in {}", folder.display());
-    let done = go(&folder, &bootstrap, &notes, seconds, seed);
+    println!("seed {seed}, {seconds} s of faults, in {}", directory.display());
+    let done = run_with_faults(&directory, &bootstrap, &notes, seconds, seed);
     if done.is_err() {
         nodes.keep();
     }
-    done.map_err(|why| format!("seed {seed}: {why}\nlogs and notes are kept in {}", folder.display()))
+    done.map_err(|why| format!("seed {seed}: {why}\nlogs and notes are kept in {}", directory.display()))
 }
 
-fn go(folder: &Path, bootstrap: &str, notes: &Path, seconds: u64, seed: u64) -> Result<(), String> {
+fn run_with_faults(directory: &Path, bootstrap: &str, notes: &Path, seconds: u64, seed: u64) -> Result<(), String> {
     case::prepare("librdkafka/chain.py", &[&["prepare"], &TOPICS[..]].concat(), bootstrap)?;
     let mut clients = clients(bootstrap, notes);
     let mut rng = Rng::new(seed);
     let end = Instant::now() + Duration::from_secs(seconds);
     let (mut kills, mut pauses) = (0, 0);
     while Instant::now() < end {
-        clients.iter_mut().try_for_each(|client| client.keep(folder))?;
+        clients.iter_mut().try_for_each(|client| client.keep(directory))?;
         thread::sleep(Duration::from_millis(500 + rng.below(3500)));
         let node = u16::try_from(1 + rng.below(3)).expect("three");
         match rng.below(5) {
             0 | 1 => {
-                ctl(folder, "kill", node)?;
+                ctl(directory, "kill", node)?;
                 thread::sleep(Duration::from_millis(rng.below(3000)));
-                ctl(folder, "start", node)?;
+                ctl(directory, "start", node)?;
                 kills += 1;
             }
             2 => {
-                ctl(folder, "pause", node)?;
+                ctl(directory, "pause", node)?;
                 thread::sleep(Duration::from_millis(rng.below(12_000)));
-                ctl(folder, "resume", node)?;
+                ctl(directory, "resume", node)?;
                 pauses += 1;
             }
             _ => {
@@ -152,22 +152,22 @@ fn go(folder: &Path, bootstrap: &str, notes: &Path, seconds: u64, seed: u64) -> 
             }
         }
     }
-    // No more is written; the copiers come to the end.
+    // Stop the producers, so that the copiers can catch up.
     clients.iter_mut().take(FEEDERS).for_each(Client::kill);
-    let judged = judge(folder, bootstrap, notes, &mut clients[FEEDERS..])?;
-    let lives: u64 = clients.iter().map(|client| client.lives).sum();
-    println!("{judged}, under {kills} kills and {pauses} pauses of brokers, with {lives} client starts");
+    let judged = judge(directory, bootstrap, notes, &mut clients[FEEDERS..])?;
+    let starts: u64 = clients.iter().map(|client| client.starts).sum();
+    println!("{judged}, under {kills} kills and {pauses} pauses of brokers, with {starts} client starts");
     Ok(())
 }
 
-fn judge(folder: &Path, bootstrap: &str, notes: &Path, copiers: &mut [Client]) -> Result<String, String> {
+fn judge(directory: &Path, bootstrap: &str, notes: &Path, copiers: &mut [Client]) -> Result<String, String> {
     let notes = notes.display().to_string();
-    let words = [&["judge", &notes], &TOPICS[..]].concat();
-    let mut judge = script(bootstrap, &words);
+    let arguments = [&["judge", &notes], &TOPICS[..]].concat();
+    let mut judge = script(bootstrap, &arguments);
     judge.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut judge = judge.spawn().map_err(|error| error.to_string())?;
     while judge.try_wait().map_err(|error| error.to_string())?.is_none() {
-        copiers.iter_mut().try_for_each(|client| client.keep(folder))?;
+        copiers.iter_mut().try_for_each(|client| client.keep(directory))?;
         thread::sleep(Duration::from_millis(100));
     }
     let output = judge.wait_with_output().map_err(|error| error.to_string())?;

@@ -11,11 +11,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 use types::Rng;
 
-/// The client that writes and checks.
+/// The client that produces and verifies.
 struct Load {
     child: Child,
-    ask: ChildStdin,
-    answers: BufReader<ChildStdout>,
+    requests: ChildStdin,
+    responses: BufReader<ChildStdout>,
 }
 
 impl Load {
@@ -23,24 +23,24 @@ impl Load {
         let mut command = case::command("librdkafka/crash.py");
         command.env("BOOTSTRAP", broker.bootstrap()).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().map_err(|error| format!("cannot start {command:?}: {error}"))?;
-        let ask = child.stdin.take().expect("stdin is piped");
-        let answers = BufReader::new(child.stdout.take().expect("stdout is piped"));
-        let mut load = Load { child, ask, answers };
-        match load.answer()?.as_str() {
+        let requests = child.stdin.take().expect("stdin is piped");
+        let responses = BufReader::new(child.stdout.take().expect("stdout is piped"));
+        let mut load = Load { child, requests, responses };
+        match load.response()?.as_str() {
             "ready" => Ok(load),
             other => Err(format!("the load does not start: {other}")),
         }
     }
 
-    fn verify(&mut self, question: &str) -> Result<String, String> {
-        writeln!(self.ask, "{question}").map_err(|error| format!("the load is gone: {error}"))?;
-        let answer = self.answer()?;
-        answer.strip_prefix("ok ").map(str::to_owned).ok_or(answer)
+    fn verify(&mut self, request: &str) -> Result<String, String> {
+        writeln!(self.requests, "{request}").map_err(|error| format!("the load is gone: {error}"))?;
+        let response = self.response()?;
+        response.strip_prefix("ok ").map(str::to_owned).ok_or(response)
     }
 
-    fn answer(&mut self) -> Result<String, String> {
+    fn response(&mut self) -> Result<String, String> {
         let mut line = String::new();
-        self.answers.read_line(&mut line).map_err(|error| format!("the load is gone: {error}"))?;
+        self.responses.read_line(&mut line).map_err(|error| format!("the load is gone: {error}"))?;
         Ok(line.trim_end().to_owned())
     }
 }
@@ -60,7 +60,7 @@ pub fn run(rounds: u64, seed: u64) -> Result<(), String> {
     for round in 1..=rounds {
         thread::sleep(Duration::from_millis(30 + rng.below(700)));
         broker.kill();
-        // Now and then it dies again as soon as it is up, and sometimes it stays down for longer.
+        // Sometimes kill it again right after startup, and sometimes leave it down for longer.
         if rng.one_in(5) {
             broker.again();
             broker.kill();
@@ -72,8 +72,8 @@ pub fn run(rounds: u64, seed: u64) -> Result<(), String> {
         broker.again();
         slowest = slowest.max(start.elapsed());
         let everything = round == rounds || round % 10 == 0;
-        let answer = load.verify(if everything { "verify all" } else { "verify" });
-        let counts = answer.map_err(|what| report(&broker, round, seed, &what))?;
+        let response = load.verify(if everything { "verify all" } else { "verify" });
+        let counts = response.map_err(|what| report(&broker, round, seed, &what))?;
         println!("round {round}: {counts} records and commits hold");
     }
     drop(load);
@@ -84,7 +84,7 @@ pub fn run(rounds: u64, seed: u64) -> Result<(), String> {
     Ok(())
 }
 
-/// Keeps the data for whoever looks into it.
+/// Keeps the data directory for debugging, and returns the error message.
 fn report(broker: &Broker, round: u64, seed: u64, what: &str) -> String {
     let kept = broker.folder().with_extension("kept");
     let moved = std::fs::rename(broker.folder(), &kept).is_ok();

@@ -56,7 +56,7 @@ impl Lines {
             8..14 => self.request(line),
             14..17 => self.table(line),
             17..19 => self.prose(line, 12),
-            // Now and then one that fills a batch by itself.
+            // Occasionally a line that fills a batch by itself.
             _ if self.rng.one_in(200) => self.prose(line, 6_000),
             _ => self.prose(line, 120),
         }

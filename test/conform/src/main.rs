@@ -90,7 +90,7 @@ fn run(arguments: &[String]) -> Result<(), String> {
             chain::run(option(options, "--seconds", minutes.saturating_mul(60))?, seed(options)?)
         }
         "chaos" => chaos::run(&chaos_options(options)?, options),
-        // What `chaos` starts inside namespaces of its own.
+        // `chaos` runs this inside its own namespaces.
         "chaos-inside" => chaos::run_inside(&chaos_options(options)?),
         "takeover" => {
             let minutes = option(options, "--minutes", 20)?;
@@ -111,7 +111,7 @@ fn run(arguments: &[String]) -> Result<(), String> {
         "tiered" => drills::run_tiered(options),
         "judge" => judge(options.first().ok_or(USAGE)?),
         "ctl" => match options {
-            [folder, verb, id] => nodes::ctl(Path::new(folder), verb, id.parse().map_err(|_| USAGE)?),
+            [directory, verb, id] => nodes::ctl(Path::new(directory), verb, id.parse().map_err(|_| USAGE)?),
             _ => Err(USAGE.to_owned()),
         },
         "shared" => {
@@ -122,9 +122,9 @@ fn run(arguments: &[String]) -> Result<(), String> {
     }
 }
 
-fn judge(folder: &str) -> Result<(), String> {
+fn judge(directory: &str) -> Result<(), String> {
     let mut history = History::default();
-    history.read_folder(Path::new(folder), |_| {})?;
+    history.read_folder(Path::new(directory), |_| {})?;
     println!("{:?}", history.figures);
     let findings = history.judge();
     if findings.is_empty() { Ok(()) } else { Err(findings.to_string()) }

@@ -16,13 +16,13 @@ use std::time::{Duration, Instant};
 const PARTITIONS: usize = 12;
 const CONSUMERS: usize = 3;
 const GROUP_MAX: Duration = Duration::from_secs(60);
-/// How long nothing may come while records are outstanding.
+/// The longest wait for the next record while some are outstanding.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// How long to listen for records that come twice.
+/// How long to wait for duplicates.
 const AFTER: Duration = Duration::from_secs(2);
 
-/// What a consumer says: the partitions that it owns now, or a record.
-enum Said {
+/// A consumer's output: its index and its number of assigned partitions, or a record.
+enum ConsumerEvent {
     Owns(usize, usize),
     Record(Vec<u8>),
 }
@@ -30,28 +30,28 @@ enum Said {
 pub fn run(lines: usize, seed: u64) -> Result<(), String> {
     let broker = if given().is_some() { None } else { Some(Broker::start(&[])) };
     let bootstrap = given().or_else(|| broker.as_ref().map(Broker::bootstrap)).expect("one of the two");
-    let folder = std::env::temp_dir().join(format!("vltava-roundtrip-{}", std::process::id()));
-    fs::create_dir_all(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-    let outcome = migrate_and_roll_back(&bootstrap, &folder, lines, seed);
-    let _ = fs::remove_dir_all(&folder);
+    let directory = std::env::temp_dir().join(format!("vltava-roundtrip-{}", std::process::id()));
+    fs::create_dir_all(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
+    let outcome = round_trip(&bootstrap, &directory, lines, seed);
+    let _ = fs::remove_dir_all(&directory);
     let log = broker.as_ref().map(Broker::log_tail).unwrap_or_default();
     outcome.map_err(|what| format!("{what}\n-- the broker's log ends with\n{log}"))
 }
 
-fn migrate_and_roll_back(bootstrap: &str, folder: &Path, lines: usize, seed: u64) -> Result<(), String> {
-    let file = folder.join("lines");
+fn round_trip(bootstrap: &str, directory: &Path, lines: usize, seed: u64) -> Result<(), String> {
+    let file = directory.join("lines");
     let bytes = generate(&file, lines, seed).map_err(|error| format!("{}: {error}", file.display()))?;
     let topic = format!("roundtrip-{seed}-{}", std::process::id());
     case::prepare("librdkafka/create_topic.py", &[&topic, &PARTITIONS.to_string()], bootstrap)?;
 
-    let (said, hear) = channel();
-    let consumers: Vec<Child> = (0..CONSUMERS).map(|index| consume(bootstrap, &topic, index, &said)).collect();
-    drop(said);
-    let got = wait_for_group(&hear).and_then(|()| {
+    let (sender, receiver) = channel();
+    let consumers: Vec<Child> = (0..CONSUMERS).map(|index| consume(bootstrap, &topic, index, &sender)).collect();
+    drop(sender);
+    let got = wait_for_group(&receiver).and_then(|()| {
         let start = Instant::now();
         produce(bootstrap, &topic, &file)?;
         let sent = start.elapsed();
-        let got = collect(&hear, lines)?;
+        let got = collect(&receiver, lines)?;
         println!(
             "sent in {:.1} s, all back after {:.1} s",
             sent.as_secs_f64(),
@@ -91,8 +91,8 @@ fn produce(bootstrap: &str, topic: &str, file: &Path) -> Result<(), String> {
     if status.success() { Ok(()) } else { Err(format!("kcat's producer exited with {status}")) }
 }
 
-/// Starts a member of the group, whose words and records go to `said`.
-fn consume(bootstrap: &str, topic: &str, index: usize, said: &Sender<Said>) -> Child {
+/// Starts a group member that sends its assignments and records to `sender`.
+fn consume(bootstrap: &str, topic: &str, index: usize, sender: &Sender<ConsumerEvent>) -> Child {
     let mut kcat = Command::new("kcat");
     kcat.args(["-b", bootstrap, "-G", topic, "-X", "auto.offset.reset=earliest", "-u", "-f", "%p %s\n", topic]);
     let mut child = kcat
@@ -101,53 +101,53 @@ fn consume(bootstrap: &str, topic: &str, index: usize, said: &Sender<Said>) -> C
         .stderr(Stdio::piped())
         .spawn()
         .expect("kcat was found when the clients were installed");
-    let (output, words) = (child.stdout.take().expect("piped"), child.stderr.take().expect("piped"));
-    let to = said.clone();
+    let (output, errors) = (child.stdout.take().expect("piped"), child.stderr.take().expect("piped"));
+    let to = sender.clone();
     thread::spawn(move || {
-        for line in BufReader::new(words).lines().map_while(Result::ok).filter(|line| line.contains("rebalanced")) {
+        for line in BufReader::new(errors).lines().map_while(Result::ok).filter(|line| line.contains("rebalanced")) {
             let owned = line.split_once("assigned:").map_or(0, |(_, list)| list.matches('[').count());
-            let _ = to.send(Said::Owns(index, owned));
+            let _ = to.send(ConsumerEvent::Owns(index, owned));
         }
     });
-    let to = said.clone();
+    let to = sender.clone();
     thread::spawn(move || {
         for line in BufReader::with_capacity(1 << 20, output).split(b'\n').map_while(Result::ok) {
-            let _ = to.send(Said::Record(line));
+            let _ = to.send(ConsumerEvent::Record(line));
         }
     });
     child
 }
 
-/// Until every member owns its share.
-fn wait_for_group(hear: &Receiver<Said>) -> Result<(), String> {
+/// Waits until the partitions are assigned evenly.
+fn wait_for_group(receiver: &Receiver<ConsumerEvent>) -> Result<(), String> {
     let (start, mut owned) = (Instant::now(), [0; CONSUMERS]);
     while owned != [PARTITIONS / CONSUMERS; CONSUMERS] {
         let left =
             GROUP_MAX.checked_sub(start.elapsed()).ok_or_else(|| format!("the group does not settle: {owned:?}"))?;
-        match hear.recv_timeout(left) {
-            Ok(Said::Owns(index, count)) => owned[index] = count,
-            Ok(Said::Record(_)) => return Err("a record came before any was sent".to_owned()),
+        match receiver.recv_timeout(left) {
+            Ok(ConsumerEvent::Owns(index, count)) => owned[index] = count,
+            Ok(ConsumerEvent::Record(_)) => return Err("a record came before any was sent".to_owned()),
             Err(_) => return Err(format!("the group does not settle: {owned:?}")),
         }
     }
     Ok(())
 }
 
-/// The records, and those that come too many.
-fn collect(hear: &Receiver<Said>, count: usize) -> Result<Vec<Vec<u8>>, String> {
+/// Receives the expected records and any surplus ones.
+fn collect(receiver: &Receiver<ConsumerEvent>, count: usize) -> Result<Vec<Vec<u8>>, String> {
     let mut got = Vec::with_capacity(count);
     loop {
-        let patience = if got.len() < count { SILENCE_MAX } else { AFTER };
-        match hear.recv_timeout(patience) {
-            Ok(Said::Record(record)) => got.push(record),
-            Ok(Said::Owns(..)) => {}
+        let timeout = if got.len() < count { SILENCE_MAX } else { AFTER };
+        match receiver.recv_timeout(timeout) {
+            Ok(ConsumerEvent::Record(record)) => got.push(record),
+            Ok(ConsumerEvent::Owns(..)) => {}
             Err(_) if got.len() < count => return Err(format!("{} of {count} records came back", got.len())),
             Err(_) => return Ok(got),
         }
     }
 }
 
-/// Checks each record against the lines sent; how many partitions were used.
+/// Checks each record against the lines sent, and returns the number of partitions used.
 fn compare(sent: &[u8], got: &[Vec<u8>]) -> Result<usize, String> {
     let lines: Vec<&[u8]> = sent.strip_suffix(b"\n").unwrap_or(sent).split(|byte| *byte == b'\n').collect();
     let places: HashMap<&[u8], usize> = lines.iter().enumerate().map(|(place, line)| (*line, place)).collect();
@@ -178,9 +178,9 @@ mod tests {
     #[track_caller]
     fn check(got: &[&str], outcome: Result<usize, &str>) {
         let got: Vec<Vec<u8>> = got.iter().map(|record| record.as_bytes().to_vec()).collect();
-        let said = compare(b"a\nb\nc\n", &got);
+        let result = compare(b"a\nb\nc\n", &got);
         assert_eq!(
-            said.as_ref().map_err(|what| what.split(':').next().unwrap_or(what)),
+            result.as_ref().map_err(|what| what.split(':').next().unwrap_or(what)),
             outcome.as_ref().map_err(|what| *what)
         );
     }

@@ -8,7 +8,7 @@ use crate::mixed::Implementation;
 use crate::nodes::Nodes;
 use std::process::Command;
 
-/// What the suite takes for granted of a broker; the rest are defaults.
+/// The broker settings that the suite assumes; the rest are defaults.
 const SETTINGS: &[&str] = &[
     "log.retention.check.interval.ms=3000",
     "group.min.session.timeout.ms=6000",
@@ -44,7 +44,7 @@ pub fn run(suite: &str, options: &[String]) -> Result<(), String> {
         Command::new(suite).arg("--list").output().map_err(|error| format!("cannot start {suite}: {error}"))?;
     let excluded = not_yet()?;
     let listed = String::from_utf8_lossy(&listed.stdout);
-    // A line of the list: the set, the name, what it is about.
+    // Each line has the set, the name and a description.
     let names = listed.lines().filter_map(|line| line.split_whitespace().nth(1));
     let (left_out, wanted): (Vec<&str>, Vec<&str>) =
         names.partition(|name| excluded.iter().any(|glob| matches(glob, name)));
@@ -74,7 +74,7 @@ pub fn run(suite: &str, options: &[String]) -> Result<(), String> {
     on_nodes(suite, options, &of_clusters, SETTINGS)
 }
 
-/// Such as the cases that break brokers, on three of them.
+/// Runs cases on three nodes, such as those that break brokers.
 fn on_nodes(suite: &str, options: &[String], names: &[&str], settings: &[&str]) -> Result<(), String> {
     if names.is_empty() {
         return Ok(());
@@ -131,7 +131,7 @@ fn not_yet() -> Result<Vec<String>, String> {
         .collect()
 }
 
-/// Whether `name` is the pattern, or begins with what stands before its final star.
+/// Whether `name` equals the pattern, or has its prefix if the pattern ends in `*`.
 fn matches(pattern: &str, name: &str) -> bool {
     pattern.strip_suffix('*').map_or(pattern == name, |start| name.starts_with(start))
 }

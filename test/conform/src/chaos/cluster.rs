@@ -15,10 +15,10 @@ impl Cluster {
         self.nodes.len()
     }
 
-    /// Starts so many nodes on empty folders and waits for them.
-    pub fn start(nodes: usize, product: &Product, folder: &Path) -> Result<Cluster, String> {
+    /// Starts `nodes` nodes on empty directories and waits for them.
+    pub fn start(nodes: usize, product: &Product, directory: &Path) -> Result<Cluster, String> {
         let net = Net::new(nodes)?;
-        let nodes = (1..=nodes).map(|number| Node::new(number, nodes, product, folder)).collect::<Result<_, _>>()?;
+        let nodes = (1..=nodes).map(|number| Node::new(number, nodes, product, directory)).collect::<Result<_, _>>()?;
         let mut cluster = Cluster { net, nodes };
         cluster.nodes.iter_mut().try_for_each(Node::wait_until_open)?;
         Ok(cluster)
@@ -39,7 +39,7 @@ impl Cluster {
         &mut self.nodes[number - 1]
     }
 
-    /// A node that ended by itself is the error.
+    /// Fails if a node has exited unexpectedly.
     pub fn check(&mut self) -> Result<(), String> {
         self.nodes.iter_mut().try_for_each(Node::check)
     }
@@ -53,7 +53,7 @@ impl Cluster {
                 How::Slow { kbit, .. } => self.net.narrow(number, kbit)?,
                 How::Cut | How::CutFromOne { .. } | How::Deaf | How::Mute | How::DeafToOne { .. } => {}
             }
-            self.net.lose(&self.ways(fault.how, number), loss(fault.how))?;
+            self.net.lose(&self.links(fault.how, number), loss(fault.how))?;
         }
         if fault.how == How::Stop {
             self.stopped(fault)?;
@@ -61,8 +61,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits for nodes that were told to stop. The last of a majority has nobody to hand its leaderships to: then it may
-    /// take for ever, and is killed.
+    /// Waits for nodes that received SIGTERM. When a majority stops, the last may hang with no broker to take over its
+    /// leaderships, and is killed.
     fn stopped(&mut self, fault: &Fault) -> Result<(), String> {
         let may_hang = fault.takes_majority(self.nodes.len());
         for number in fault.nodes.iter().copied() {
@@ -71,10 +71,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// Undoes a fault; a node that was down takes connections again when this returns.
+    /// Undoes a fault. When this returns, a node that was down accepts connections again.
     pub fn heal(&mut self, fault: &Fault) -> Result<(), String> {
         for number in fault.nodes.iter().copied() {
-            self.net.lose(&self.ways(fault.how, number), 0)?;
+            self.net.lose(&self.links(fault.how, number), 0)?;
             match fault.how {
                 How::Kill | How::Stop => self.node(number).spawn()?,
                 How::Pause => self.node(number).signal("CONT")?,
@@ -85,8 +85,8 @@ impl Cluster {
         self.nodes.iter_mut().try_for_each(Node::wait_until_open)
     }
 
-    /// The ways on which a fault loses packets.
-    fn ways(&self, how: How, number: usize) -> Vec<(End, End)> {
+    /// The directed links on which a fault drops packets.
+    fn links(&self, how: How, number: usize) -> Vec<(End, End)> {
         let node = End::Node(number);
         let others = self.net.others(node).into_iter();
         match how {
@@ -105,7 +105,7 @@ impl Cluster {
             node.signal("TERM")?;
         }
         for node in &mut self.nodes {
-            // Without the others the last ones may wait for ever.
+            // Without the others, the last nodes may hang.
             let _ = node.wait_stopped();
         }
         self.nodes.iter().try_for_each(Node::check_log)
@@ -117,7 +117,7 @@ impl Cluster {
     }
 }
 
-/// How many packets of a hundred a fault loses on its ways.
+/// The percentage of packets that a fault drops on its links.
 fn loss(how: How) -> u64 {
     match how {
         How::Kill | How::Stop | How::Pause => 0,

@@ -4,31 +4,31 @@ use std::fmt;
 use std::time::Duration;
 use types::Rng;
 
-/// What is done to a node.
+/// The kind of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum How {
-    /// `kill -9`, and a start at the end.
+    /// `kill -9`, then a restart.
     Kill,
-    /// SIGTERM, and a start at the end.
+    /// SIGTERM, then a restart.
     Stop,
-    /// SIGSTOP, and SIGCONT at the end.
+    /// SIGSTOP, then SIGCONT.
     Pause,
-    /// No packet to it or from it.
+    /// Drops all packets to and from the node.
     Cut,
-    /// Nothing between it and one other node; clients reach both.
+    /// Drops packets between it and one other node; clients reach both.
     CutFromOne { other: usize },
-    /// No packet reaches it; what it sends arrives.
+    /// Drops its inbound packets.
     Deaf,
-    /// What it sends does not arrive; it hears everything.
+    /// Drops its outbound packets.
     Mute,
-    /// What another node sends it does not arrive.
+    /// Drops its inbound packets from one other node.
     DeafToOne { other: usize },
-    /// A narrow link with long queues that loses packets.
+    /// A low-bandwidth link with long queues and packet loss.
     Slow { kbit: u64, loss_percent: u64 },
 }
 
 impl How {
-    /// The kind, for a table.
+    /// The name in reports.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -45,13 +45,13 @@ impl How {
     }
 }
 
-/// What goes wrong, with whom, for how long.
+/// A fault, with its nodes and duration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
     pub how: How,
     pub nodes: Vec<usize>,
     pub lasts: Duration,
-    /// How long nothing else goes wrong afterwards.
+    /// The pause before the next fault.
     pub calm: Duration,
 }
 
@@ -84,12 +84,12 @@ impl Fault {
             How::Deaf | How::Mute | How::DeafToOne { .. } | How::Slow { .. } => 15_000,
         };
         let lasts = if longest == 8_000 { rng.below(longest) } else { 1_000 + rng.below(longest - 1_000) };
-        // Most often the cluster has time to become whole again; sometimes the next fault meets the rest of this one.
+        // Usually the cluster has time to recover; sometimes the next fault hits during recovery.
         let calm = if rng.one_in(5) { rng.below(1_000) } else { 6_000 + rng.below(6_000) };
         Fault { how, nodes: struck, lasts: Duration::from_millis(lasts), calm: Duration::from_millis(calm) }
     }
 
-    /// Whether fewer than half of the nodes are left untouched, so that no service is owed.
+    /// Whether no majority is left unaffected, so that availability is not required.
     #[must_use]
     pub fn takes_majority(&self, nodes: usize) -> bool {
         (nodes - self.nodes.len()) * 2 <= nodes
@@ -126,13 +126,13 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_is_a_plan() {
+    fn the_seed_determines_the_schedule() {
         assert_eq!(plan(1, 3), plan(1, 3));
         assert_ne!(plan(1, 3), plan(2, 3));
     }
 
     #[test]
-    fn every_kind_comes_and_most_leave_a_majority() {
+    fn every_kind_occurs_and_most_leave_a_majority() {
         let faults = plan(1, 3);
         let kinds: BTreeSet<&str> = faults.iter().map(|fault| fault.how.name()).collect();
         assert_eq!(kinds.len(), 9);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_cut_from_itself_or_from_who_is_not_there() {
+    fn partitions_are_between_distinct_existing_nodes() {
         for nodes in [1, 2, 3, 7] {
             for fault in plan(3, nodes) {
                 assert!(fault.nodes.iter().all(|node| (1..=nodes).contains(node)));

@@ -12,40 +12,40 @@ pub const TOPIC: &str = "chaos";
 pub const PARTITIONS: i32 = 6;
 pub const DEFAULT_RATE: u64 = 300;
 const PRODUCERS: usize = 3;
-/// Groups, with how partitions are given to their members: all at once anew, and step by step.
+/// The groups and their assignment strategies: one eager, one cooperative.
 const GROUPS: [(&str, &str); 2] = [("eager", "range"), ("steps", "cooperative-sticky")];
 const MEMBERS: usize = 2;
 const END_MAX: Duration = Duration::from_secs(75);
 
-/// A client's part, kept over all its lives.
-struct Part {
+/// A client, across all its restarts.
+struct Client {
     name: String,
     arguments: Vec<String>,
-    life: usize,
+    restarts: usize,
     child: Option<Child>,
 }
 
-impl Part {
-    fn new(name: String, arguments: &[&str]) -> Part {
-        Part { name, arguments: arguments.iter().map(|word| (*word).to_owned()).collect(), life: 0, child: None }
+impl Client {
+    fn new(name: String, arguments: &[&str]) -> Client {
+        Client { name, arguments: arguments.iter().map(|word| (*word).to_owned()).collect(), restarts: 0, child: None }
     }
 
     fn is_producer(&self) -> bool {
         self.arguments[0] == "produce"
     }
 
-    fn who(&self) -> String {
-        format!("{}.{}", self.name, self.life)
+    fn client_id(&self) -> String {
+        format!("{}.{}", self.name, self.restarts)
     }
 }
 
 pub struct Load {
-    /// Makes the command of a program, where clients are at home.
+    /// Builds a command that runs in the clients' network namespace.
     command: fn(&str) -> Command,
     folder: PathBuf,
     bootstrap: String,
-    parts: Vec<Part>,
-    /// How many clients were ended on the way.
+    clients: Vec<Client>,
+    /// How many clients were stopped or killed during the run.
     pub lives_ended: u64,
 }
 
@@ -60,127 +60,137 @@ impl Load {
     ) -> Result<Load, String> {
         let folder = folder.join("clients");
         fs::create_dir_all(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-        let producers = (1..=PRODUCERS).map(|index| Part::new(format!("p{index}"), &["produce", &rate.to_string()]));
+        let producers = (1..=PRODUCERS).map(|index| Client::new(format!("p{index}"), &["produce", &rate.to_string()]));
         let members = GROUPS.iter().flat_map(|(group, strategy)| {
-            (1..=MEMBERS).map(move |index| Part::new(format!("{group}{index}"), &["consume", group, strategy]))
+            (1..=MEMBERS).map(move |index| Client::new(format!("{group}{index}"), &["consume", group, strategy]))
         });
-        let parts = producers.chain(members).collect();
-        let mut load = Load { command, folder, bootstrap, parts, lives_ended: 0 };
+        let clients = producers.chain(members).collect();
+        let mut load = Load { command, folder, bootstrap, clients, lives_ended: 0 };
         let (replicas, min_insync) = if nodes < 3 { (nodes, 1) } else { (3, 2) };
         load.once("topic", &["topic", &replicas.to_string(), &min_insync.to_string()])?;
-        for index in 0..load.parts.len() {
-            load.live(index)?;
+        for index in 0..load.clients.len() {
+            load.start_client(index)?;
         }
         Ok(load)
     }
 
-    /// Starts the next life of a client.
-    fn live(&mut self, index: usize) -> Result<(), String> {
-        let (who, arguments) = (self.parts[index].who(), self.parts[index].arguments.clone());
-        self.parts[index].child = Some(self.spawn(&who, &arguments)?);
+    /// Starts or restarts a client.
+    fn start_client(&mut self, index: usize) -> Result<(), String> {
+        let (client_id, arguments) = (self.clients[index].client_id(), self.clients[index].arguments.clone());
+        self.clients[index].child = Some(self.spawn(&client_id, &arguments)?);
         Ok(())
     }
 
-    fn spawn(&self, who: &str, arguments: &[String]) -> Result<Child, String> {
-        let errors = File::create(self.folder.join(format!("{who}.err"))).map_err(|error| format!("{who}: {error}"))?;
+    fn spawn(&self, client_id: &str, arguments: &[String]) -> Result<Child, String> {
+        let errors = File::create(self.folder.join(format!("{client_id}.err")))
+            .map_err(|error| format!("{client_id}: {error}"))?;
         let mut command = (self.command)(&foreign::python().display().to_string());
         command.arg(crate::home().join("cases/librdkafka/chaos.py")).args(arguments);
         command.env("BOOTSTRAP", &self.bootstrap).env("TOPIC", TOPIC).env("PARTITIONS", PARTITIONS.to_string());
-        command.env("WHO", who).env("HISTORY", self.folder.join(format!("{who}.jsonl")));
+        command.env("WHO", client_id).env("HISTORY", self.folder.join(format!("{client_id}.jsonl")));
         command.env("PYTHONDONTWRITEBYTECODE", "1");
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors);
         command.spawn().map_err(|error| format!("cannot start {command:?}: {error}"))
     }
 
-    /// Runs a client to its end.
-    fn once(&self, who: &str, arguments: &[&str]) -> Result<(), String> {
+    /// Runs a client to completion.
+    fn once(&self, client_id: &str, arguments: &[&str]) -> Result<(), String> {
         let arguments: Vec<String> = arguments.iter().map(|word| (*word).to_owned()).collect();
-        let status = self.spawn(who, &arguments)?.wait().map_err(|error| format!("{who}: {error}"))?;
-        if status.success() { Ok(()) } else { Err(format!("{who} exited with {status}:\n{}", self.said(who))) }
+        let status = self.spawn(client_id, &arguments)?.wait().map_err(|error| format!("{client_id}: {error}"))?;
+        if status.success() {
+            Ok(())
+        } else {
+            Err(format!("{client_id} exited with {status}:\n{}", self.stderr_tail(client_id)))
+        }
     }
 
-    /// A client that ended by itself is the error.
+    /// Fails if a client has exited unexpectedly.
     pub fn check(&mut self) -> Result<(), String> {
-        for index in 0..self.parts.len() {
-            let part = &mut self.parts[index];
-            let ended = part.child.as_mut().and_then(|child| child.try_wait().transpose());
+        for index in 0..self.clients.len() {
+            let client = &mut self.clients[index];
+            let ended = client.child.as_mut().and_then(|child| child.try_wait().transpose());
             if let Some(status) = ended {
-                part.child = None;
-                let who = part.who();
-                return Err(format!("{who} exited unexpectedly with {status:?}:\n{}", self.said(&who)));
+                client.child = None;
+                let client_id = client.client_id();
+                return Err(format!(
+                    "{client_id} exited unexpectedly with {status:?}:\n{}",
+                    self.stderr_tail(&client_id)
+                ));
             }
         }
         Ok(())
     }
 
-    /// Ends one client, by force or not, and starts its next life. One that is to leave its group waits for its coordinator,
-    /// so nobody must wait for it while none can be elected.
+    /// Stops or kills one client and restarts it. Leaving a group waits for the coordinator, so `may_leave` must be
+    /// false while none can be elected.
     pub fn churn(&mut self, rng: &mut Rng, may_leave: bool) -> Result<(), String> {
-        let index = usize::try_from(rng.below(self.parts.len() as u64)).expect("few");
-        let gently = rng.one_in(2) && may_leave && !self.parts[index].is_producer();
+        let index = usize::try_from(rng.below(self.clients.len() as u64)).expect("few");
+        let gently = rng.one_in(2) && may_leave && !self.clients[index].is_producer();
         self.lives_ended += 1;
         if gently {
             self.end(index)?;
-        } else if let Some(mut child) = self.parts[index].child.take() {
+        } else if let Some(mut child) = self.clients[index].child.take() {
             let _ = child.kill();
             let _ = child.wait();
         }
-        self.parts[index].life += 1;
-        self.live(index)
+        self.clients[index].restarts += 1;
+        self.start_client(index)
     }
 
-    /// Tells a client to end and waits for it.
+    /// Sends SIGTERM to a client and waits for it.
     fn end(&mut self, index: usize) -> Result<(), String> {
-        let who = self.parts[index].who();
-        let Some(mut child) = self.parts[index].child.take() else { return Ok(()) };
+        let client_id = self.clients[index].client_id();
+        let Some(mut child) = self.clients[index].child.take() else { return Ok(()) };
         let _ = Command::new("kill").args(["-TERM", &child.id().to_string()]).status();
         let start = Instant::now();
         loop {
-            match child.try_wait().map_err(|error| format!("{who}: {error}"))? {
+            match child.try_wait().map_err(|error| format!("{client_id}: {error}"))? {
                 Some(status) if status.success() => return Ok(()),
-                Some(status) => return Err(format!("{who} exited with {status}:\n{}", self.said(&who))),
+                Some(status) => {
+                    return Err(format!("{client_id} exited with {status}:\n{}", self.stderr_tail(&client_id)));
+                }
                 None if start.elapsed() > END_MAX => {
                     let _ = child.kill();
                     let _ = child.wait();
-                    return Err(format!("{who} does not end within {} s", END_MAX.as_secs()));
+                    return Err(format!("{client_id} does not end within {} s", END_MAX.as_secs()));
                 }
                 None => thread::sleep(Duration::from_millis(20)),
             }
         }
     }
 
-    /// The producers have all their answers, everything is read once more, and the groups have had time for the rest.
-    /// What goes wrong with one client does not keep the others from telling what they saw.
+    /// Stops the producers, reads everything once more, and gives the groups time to catch up. One client's failure
+    /// does not keep the others from completing their histories.
     pub fn finish(&mut self, groups_read_for: Duration) -> Vec<String> {
         let mut findings = Vec::new();
-        for index in (0..self.parts.len()).filter(|index| self.parts[*index].is_producer()).collect::<Vec<_>>() {
+        for index in (0..self.clients.len()).filter(|index| self.clients[*index].is_producer()).collect::<Vec<_>>() {
             findings.extend(self.end(index).err());
         }
         findings.extend(self.once("audit", &["audit"]).err());
         thread::sleep(groups_read_for);
-        for index in 0..self.parts.len() {
+        for index in 0..self.clients.len() {
             findings.extend(self.end(index).err());
         }
         findings
     }
 
-    /// Where the histories are.
+    /// The directory of the histories.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
     /// The last lines that a client wrote to its standard error.
-    fn said(&self, who: &str) -> String {
-        let said = fs::read_to_string(self.folder.join(format!("{who}.err"))).unwrap_or_default();
-        let lines: Vec<&str> = said.lines().collect();
+    fn stderr_tail(&self, client_id: &str) -> String {
+        let text = fs::read_to_string(self.folder.join(format!("{client_id}.err"))).unwrap_or_default();
+        let lines: Vec<&str> = text.lines().collect();
         lines[lines.len().saturating_sub(10)..].join("\n")
     }
 }
 
 impl Drop for Load {
     fn drop(&mut self) {
-        for child in self.parts.iter_mut().filter_map(|part| part.child.as_mut()) {
+        for child in self.clients.iter_mut().filter_map(|client| client.child.as_mut()) {
             let _ = child.kill();
             let _ = child.wait();
         }

@@ -8,7 +8,7 @@ use std::fmt::{self, Write as _};
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-/// An end of a cable: a node by its number, or all clients.
+/// A network endpoint: a node by its number, or all clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum End {
     Node(usize),
@@ -44,19 +44,19 @@ impl fmt::Display for End {
 
 pub struct Net {
     nodes: usize,
-    /// How many packets of a hundred get lost from one end to another.
+    /// The percentage of packets dropped from one end to another.
     loss: BTreeMap<(End, End), u64>,
 }
 
 impl Net {
-    /// Lays the cables. The calling process must be in network and mount namespaces of its own.
+    /// Creates the network. The calling process must be in its own network and mount namespaces.
     pub fn new(nodes: usize) -> Result<Net, String> {
         run("mkdir -p /run/netns")?;
-        // The names of the namespaces lie here: with a mount of its own, nobody else sees them, now or afterwards.
+        // The namespace names live here. A private mount hides them from other processes and leaves nothing behind.
         run("mount -t tmpfs none /run/netns")?;
         run("ip link set lo up")?;
         run("ip link add bridge0 type bridge")?;
-        // The run looks from here whether nodes are up.
+        // The test checks from this address whether nodes are up.
         run("ip addr add 10.77.0.254/24 dev bridge0")?;
         run("ip link set bridge0 up")?;
         let net = Net { nodes, loss: BTreeMap::new() };
@@ -75,25 +75,25 @@ impl Net {
         (1..=self.nodes).map(End::Node).chain([End::Clients])
     }
 
-    /// Who may talk to this end.
+    /// All other ends.
     #[must_use]
     pub fn others(&self, of: End) -> Vec<End> {
         self.ends().filter(|end| *end != of).collect()
     }
 
-    /// Loses so many packets of a hundred on the way from one end to another; 0 is as before.
-    pub fn lose(&mut self, ways: &[(End, End)], percent: u64) -> Result<(), String> {
-        for way in ways {
+    /// Drops this percentage of packets on each directed link; 0 restores it.
+    pub fn lose(&mut self, links: &[(End, End)], percent: u64) -> Result<(), String> {
+        for link in links {
             if percent == 0 {
-                self.loss.remove(way);
+                self.loss.remove(link);
             } else {
-                self.loss.insert(*way, percent);
+                self.loss.insert(*link, percent);
             }
         }
         self.apply()
     }
 
-    /// The kernel takes all rules or none. Only IP is lost: what finds neighbours would be slow to heal.
+    /// Replaces the rules atomically. Only IP is dropped, because ARP would be slow to recover.
     fn apply(&self) -> Result<(), String> {
         let mut rules = "table bridge chaos\ndelete table bridge chaos\ntable bridge chaos {\nchain forward {\n\
              type filter hook forward priority 0;\n"
@@ -114,7 +114,7 @@ impl Net {
         if written.is_ok() && status.success() { Ok(()) } else { Err(format!("nft does not take\n{rules}")) }
     }
 
-    /// Makes the link of a node narrow, in both directions. What waits for longer than half a second is lost.
+    /// Limits a node's bandwidth in both directions. Packets queued for more than half a second are dropped.
     pub fn narrow(&self, node: usize, kbit: u64) -> Result<(), String> {
         let end = End::Node(node);
         let shape = format!("root tbf rate {kbit}kbit burst 16k latency 500ms");

@@ -5,35 +5,36 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Compares the logs of a partition below those of the data folders that have it; how many bytes each holds.
+/// Compares a partition's log across the data directories that have it, and returns its size in bytes.
 pub fn compare(data: &[PathBuf], partition: &str) -> Result<usize, String> {
-    let folders: Vec<PathBuf> = data.iter().map(|folder| folder.join(partition)).filter(|path| path.exists()).collect();
-    let logs: Vec<Vec<u8>> = folders.iter().map(|folder| whole(folder)).collect::<Result<_, _>>()?;
+    let directories: Vec<PathBuf> =
+        data.iter().map(|directory| directory.join(partition)).filter(|path| path.exists()).collect();
+    let logs: Vec<Vec<u8>> = directories.iter().map(|directory| read_log(directory)).collect::<Result<_, _>>()?;
     let Some((first, others)) = logs.split_first() else { return Err(format!("{partition}: no node has it")) };
-    for (other, folder) in others.iter().zip(&folders[1..]) {
+    for (other, directory) in others.iter().zip(&directories[1..]) {
         if first == other {
             continue;
         }
         let differs = first.iter().zip(other).position(|(a, b)| a != b).unwrap_or(first.len().min(other.len()));
         return Err(format!(
             "{} ({} bytes) and {} ({} bytes) differ from byte {differs} on",
-            folders[0].display(),
+            directories[0].display(),
             first.len(),
-            folder.display(),
+            directory.display(),
             other.len()
         ));
     }
     Ok(first.len())
 }
 
-/// All segments of a partition, in the order of their offsets, which is that of their names.
-fn whole(folder: &Path) -> Result<Vec<u8>, String> {
-    let world = |error: std::io::Error| format!("{}: {error}", folder.display());
-    let entries = fs::read_dir(folder).map_err(world)?;
+/// The concatenated segments of a partition, in offset order, which is also name order.
+fn read_log(directory: &Path) -> Result<Vec<u8>, String> {
+    let io_error = |error: std::io::Error| format!("{}: {error}", directory.display());
+    let entries = fs::read_dir(directory).map_err(io_error)?;
     let mut segments: Vec<PathBuf> = entries.filter_map(Result::ok).map(|entry| entry.path()).collect();
-    segments.retain(|path| path.extension().is_some_and(|ending| ending == "log"));
+    segments.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
     segments.sort();
-    let read: Vec<Vec<u8>> = segments.iter().map(fs::read).collect::<Result<_, _>>().map_err(world)?;
+    let read: Vec<Vec<u8>> = segments.iter().map(fs::read).collect::<Result<_, _>>().map_err(io_error)?;
     Ok(read.concat())
 }
 
@@ -50,10 +51,10 @@ mod tests {
     fn check(name: &str, nodes: &[Segments], same: Option<usize>) {
         let root = std::env::temp_dir().join(format!("vltava-replicas-{}-{name}", std::process::id()));
         let data: Vec<PathBuf> = (0..nodes.len()).map(|node| root.join(node.to_string())).collect();
-        for (folder, segments) in data.iter().zip(nodes) {
-            fs::create_dir_all(folder.join("t-0")).expect("the folder for temporary files takes a folder");
+        for (directory, segments) in data.iter().zip(nodes) {
+            fs::create_dir_all(directory.join("t-0")).expect("the folder for temporary files takes a folder");
             for (segment, bytes) in *segments {
-                fs::write(folder.join("t-0").join(segment), bytes).expect("it takes a file");
+                fs::write(directory.join("t-0").join(segment), bytes).expect("it takes a file");
             }
         }
         let compared = compare(&data, "t-0");

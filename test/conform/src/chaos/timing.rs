@@ -4,31 +4,31 @@ use crate::history::event::{Event, What};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A fault of the run: from when to when it lasted, in microseconds of the histories' clock.
+/// The duration of one fault, in microseconds of the histories' clock.
 #[derive(Clone, Debug)]
 pub struct Window {
     pub name: &'static str,
     pub from: u64,
     pub healed: u64,
-    /// A majority was left, and the fault before was over for long enough: service is owed.
+    /// Availability is required: a majority was unaffected, and the previous fault ended long enough ago.
     pub is_owed: bool,
 }
 
-/// After a fault is healed its effects may still show.
+/// How long a fault's effects may last after it is healed.
 const AFTERMATH_US: u64 = 3_000_000;
 
 #[derive(Default)]
 pub struct Timing {
     /// When the last fault was healed.
     healed: u64,
-    /// By producer and partition: the last number that was sent before that.
+    /// By producer and partition: the last number sent before `healed`.
     sent: BTreeMap<(String, i32), u64>,
-    /// By partition: every acknowledgement.
+    /// By partition: the time of each acknowledgement.
     acked: BTreeMap<i32, Vec<u64>>,
-    /// By partition: the offset up to which records were sent before, and when the last of them was acknowledged.
+    /// By partition: the highest offset and the last acknowledgement time of the records sent before `healed`.
     due: BTreeMap<i32, (i64, u64)>,
     groups: BTreeMap<String, String>,
-    /// By group and partition: when how far was read.
+    /// By group and partition: the time and the last offset of each poll.
     polled: BTreeMap<(String, i32), Vec<(u64, i64)>>,
 }
 
@@ -38,7 +38,7 @@ impl Timing {
         Timing { healed, ..Timing::default() }
     }
 
-    /// Takes the next line of a history.
+    /// Adds the next event of a history.
     pub fn add(&mut self, event: &Event) {
         match &event.what {
             What::Send { place, number, .. } if event.at <= self.healed => {
@@ -73,14 +73,14 @@ impl Timing {
         }
     }
 
-    /// How long after the last fault all that was sent before was acknowledged.
+    /// How long after the last fault all earlier sends were acknowledged.
     #[must_use]
     pub fn answered_after(&self) -> Duration {
         let last = self.due.values().map(|(_, at)| *at).max().unwrap_or(self.healed);
         Duration::from_micros(last.saturating_sub(self.healed))
     }
 
-    /// By group: how long after the last fault it had read all that was sent before; nothing where it never has.
+    /// By group: how long after the last fault it had consumed all earlier sends, or `None` if it never did.
     #[must_use]
     pub fn caught_up_after(&self) -> BTreeMap<String, Option<Duration>> {
         let mut after: BTreeMap<String, Option<Duration>> = BTreeMap::new();
@@ -110,7 +110,7 @@ impl Timing {
     }
 }
 
-/// The longest time between two of these, of which the second is after `from` and the first before `to`.
+/// The longest interval between consecutive times that overlaps `from..to`.
 pub fn gap(times: &[u64], from: u64, to: u64) -> u64 {
     let first = times.partition_point(|at| *at < from).saturating_sub(1);
     let pairs = times[first..].windows(2).take_while(|pair| pair[0] < to);
@@ -124,7 +124,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_gap_counts_where_it_touches_the_fault() {
+    fn a_gap_counts_if_it_overlaps_the_fault() {
         let times = [10, 20, 70, 80, 200];
         assert_eq!(gap(&times, 30, 60), 50);
         assert_eq!(gap(&times, 75, 79), 10);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sent_before_the_end_of_the_last_fault_is_due() {
+    fn recovery_covers_records_sent_before_the_last_fault_healed() {
         let mut timing = Timing::new(1_000_000);
         let mut add = |at: u64, who: &str, rest: &str| {
             let line = format!(r#"{{"at":{at},"who":"{who}","topic":"t","partition":0,{rest}}}"#);

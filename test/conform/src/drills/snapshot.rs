@@ -80,12 +80,16 @@ pub async fn check_followers(client: &Client, nodes: &[u16]) -> Outcome {
     for topic in TOPICS {
         let mut sizes = BTreeMap::new();
         for partition in client.topic(topic).await?.partitions {
-            let spot: Spot = (topic.into(), partition.index);
+            let topic_partition: Spot = (topic.into(), partition.index);
             for node in nodes.iter().map(|id| NodeId((*id).into())).filter(|node| partition.replicas.contains(node)) {
-                let replica = client.broker_sizes(node).await?.into_iter().find(|replica| replica.spot == spot);
+                let replica =
+                    client.broker_sizes(node).await?.into_iter().find(|replica| replica.spot == topic_partition);
                 let size = replica.map(|replica| replica.size_bytes);
                 let other = *sizes.entry(partition.index).or_insert(size);
-                ensure(size == other, format!("{spot:?} has {size:?} bytes on node {node} and {other:?} elsewhere"))?;
+                ensure(
+                    size == other,
+                    format!("{topic_partition:?} has {size:?} bytes on node {node} and {other:?} elsewhere"),
+                )?;
             }
         }
     }
@@ -95,13 +99,14 @@ pub async fn check_followers(client: &Client, nodes: &[u16]) -> Outcome {
 /// The committed records of a topic, by partition.
 pub async fn read(client: &Client, topic: &str) -> Outcome<BTreeMap<i32, Vec<ConsumedRecord>>> {
     let partitions = client.topic(topic).await?.partitions;
-    let spots: Vec<Spot> = partitions.iter().map(|partition| (topic.into(), partition.index)).collect();
+    let topic_partitions: Vec<Spot> = partitions.iter().map(|partition| (topic.into(), partition.index)).collect();
     let consumer = client.consumer(ConsumerOptions { read_committed: true, ..ConsumerOptions::default() });
-    let ends = consumer.end_offsets(spots.clone()).await?;
-    let mut positions = consumer.beginning_offsets(spots).await?;
-    consumer.assign(positions.iter().map(|(spot, start)| (spot.clone(), Some(*start)))).await?;
+    let ends = consumer.end_offsets(topic_partitions.clone()).await?;
+    let mut positions = consumer.beginning_offsets(topic_partitions).await?;
+    consumer.assign(positions.iter().map(|(topic_partition, start)| (topic_partition.clone(), Some(*start)))).await?;
     let mut records = BTreeMap::<_, Vec<_>>::new();
-    while ends.iter().any(|(spot, end)| positions.get(spot).is_none_or(|position| position < end)) {
+    while ends.iter().any(|(topic_partition, end)| positions.get(topic_partition).is_none_or(|position| position < end))
+    {
         for ((_, partition), record) in consumer.poll(Duration::from_millis(50)).await?.iter() {
             records.entry(partition.0).or_default().push(record.clone());
         }

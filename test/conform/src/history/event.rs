@@ -3,7 +3,7 @@
 use serde_json::Value;
 use std::fmt;
 
-/// One line: what happened to whom, and when.
+/// One line of a history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Event {
     pub at: u64,
@@ -24,7 +24,7 @@ impl fmt::Display for Place {
     }
 }
 
-/// A record as a consumer was handed it: its offset, and the sender and number that its value names.
+/// A record as a consumer received it: its offset, and the producer and number in its value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
     pub offset: i64,
@@ -47,7 +47,7 @@ pub enum What {
     Bounds { place: Place, start: i64, end: i64 },
 }
 
-/// Reads a line; the error says what is missing or wrong in it.
+/// Parses a line; the error names the missing or invalid field.
 pub fn parse(line: &str) -> Result<Event, String> {
     let line: Value = serde_json::from_str(line).map_err(|error| format!("invalid JSON: {error}"))?;
     let fields = Fields(&line);

@@ -8,17 +8,17 @@ use std::collections::{HashMap, VecDeque};
 #[derive(Default)]
 pub struct Group {
     pub seen: Ranges,
-    /// When a member was assigned the partition, who, and what it was handed first.
+    /// For each assignment: its time, the member, and the first offset that it received.
     pub starts: Vec<(u64, Name, i64)>,
     commits: Vec<Commit>,
-    /// By client and offset: which commits nobody was told the end of.
+    /// By client and offset: the commits without an acknowledgement.
     open: HashMap<(Name, i64), VecDeque<usize>>,
 }
 
 struct Commit {
     offset: i64,
     from: u64,
-    /// Never, for one that nobody was told the end of: it may be carried out now or much later.
+    /// `u64::MAX` without an acknowledgement, because the commit may be applied much later.
     done: u64,
 }
 
@@ -28,7 +28,7 @@ impl Group {
         self.commits.push(Commit { offset, from: at, done: u64::MAX });
     }
 
-    /// Of several equal commits the oldest is taken to be done: which of them stays in doubt cannot be known.
+    /// Of several equal commits, the oldest counts as acknowledged: which one stays in doubt cannot be known.
     pub fn committed(&mut self, who: Name, offset: i64, at: u64) {
         let oldest = self.open.get_mut(&(who, offset)).and_then(VecDeque::pop_front);
         match oldest.and_then(|index| self.commits.get_mut(index)) {
@@ -37,7 +37,7 @@ impl Group {
         }
     }
 
-    /// A member begins at a commit that no later one has surely replaced.
+    /// Checks that no member starts below the commits that may still be in effect.
     pub fn judge(&self, name: &str, names: &Names, findings: &mut Findings) {
         for (assigned_at, who, start) in &self.starts {
             let done = self.commits.iter().filter(|commit| commit.done < *assigned_at);

@@ -34,32 +34,31 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-/// What can be wrong with a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Anomaly {
-    /// An acknowledged record is not there.
+    /// An acknowledged record is missing.
     Lost,
-    /// One record is there twice.
+    /// A record is stored twice.
     Duplicate,
-    /// A later record stands before an earlier one.
+    /// A later record precedes an earlier one.
     Reordered,
     /// An offset had two values.
     Inconsistent,
-    /// A record that nobody sent, or whose sender was told that it is not stored.
+    /// A record that was never sent, or whose send definitely failed.
     Phantom,
-    /// An offset without a record, where there are no transactions whose markers would take it.
+    /// An offset without a record, in a partition without transaction markers.
     Gap,
-    /// A consumer was handed an offset that it was past already.
+    /// A consumer received an offset below its position.
     Backwards,
-    /// A consumer or a whole group was never handed a record.
+    /// A consumer or a whole group never received a record.
     Skipped,
-    /// A record of an aborted transaction was handed out.
+    /// A consumer received a record of an aborted transaction.
     AbortedRead,
-    /// A group went on below what it had committed.
+    /// A group resumed below its committed offset.
     CommitLost,
 }
 
-/// What is wrong, with an example or some of each kind.
+/// The number of anomalies of each kind, with a few examples.
 #[derive(Default)]
 pub struct Findings {
     counts: BTreeMap<Anomaly, u64>,
@@ -98,19 +97,19 @@ impl fmt::Display for Findings {
 }
 
 /// A partition of a topic.
-type Spot = (Name, i32);
+type PartitionKey = (Name, i32);
 
-/// All that was done and told.
+/// All operations and their results.
 #[derive(Default)]
 pub struct History {
     names: Names,
-    partitions: BTreeMap<Spot, Partition>,
-    groups: BTreeMap<(Name, Spot), Group>,
+    partitions: BTreeMap<PartitionKey, Partition>,
+    groups: BTreeMap<(Name, PartitionKey), Group>,
     /// By transaction: whether it was committed.
     outcomes: HashMap<Name, bool>,
-    /// Where each client reads on, and in which group.
-    readers: BTreeMap<(Name, Spot), Reader>,
-    bounds: Vec<(Name, Spot, i64, i64)>,
+    /// The position and group of each client in each partition.
+    readers: BTreeMap<(Name, PartitionKey), Reader>,
+    bounds: Vec<(Name, PartitionKey, i64, i64)>,
     findings: Findings,
     pub figures: Figures,
 }
@@ -119,12 +118,12 @@ pub struct History {
 struct Reader {
     group: Option<Name>,
     assigned_at: u64,
-    /// Nothing was handed out since the partition was assigned.
+    /// `None` if nothing was received since the partition was assigned.
     next: Option<i64>,
     seen: Ranges,
 }
 
-/// How much a history holds.
+/// The number of events of each kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Figures {
     pub sent: u64,
@@ -136,23 +135,23 @@ pub struct Figures {
 }
 
 impl History {
-    /// Adds all histories of a folder: the files that end in `.jsonl`.
-    pub fn read_folder(&mut self, folder: &Path, mut each: impl FnMut(&Event)) -> Result<(), String> {
-        let entries = fs::read_dir(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+    /// Adds all `.jsonl` histories in a directory.
+    pub fn read_folder(&mut self, directory: &Path, mut each: impl FnMut(&Event)) -> Result<(), String> {
+        let entries = fs::read_dir(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
         let mut paths: Vec<PathBuf> = entries.filter_map(Result::ok).map(|entry| entry.path()).collect();
         paths.retain(|path| path.extension().is_some_and(|ending| ending == "jsonl"));
         paths.sort();
         paths.iter().try_for_each(|path| self.read(path, &mut each))
     }
 
-    /// Adds the lines of a file. A last line without an end is what a killed client left: it is passed over.
+    /// Adds the lines of a file. An incomplete last line, as a killed client leaves it, is ignored.
     pub fn read(&mut self, path: &Path, mut each: impl FnMut(&Event)) -> Result<(), String> {
-        let world = |error: std::io::Error| format!("{}: {error}", path.display());
-        let mut lines = BufReader::new(File::open(path).map_err(world)?);
+        let io_error = |error: std::io::Error| format!("{}: {error}", path.display());
+        let mut lines = BufReader::new(File::open(path).map_err(io_error)?);
         let mut line = String::new();
         for number in 1_u64.. {
             line.clear();
-            if lines.read_line(&mut line).map_err(world)? == 0 || !line.ends_with('\n') {
+            if lines.read_line(&mut line).map_err(io_error)? == 0 || !line.ends_with('\n') {
                 break;
             }
             let event = event::parse(&line).map_err(|what| format!("{}:{number}: {what}", path.display()))?;
@@ -194,8 +193,8 @@ impl History {
             What::Assigned { place, group } => {
                 self.figures.assigned += 1;
                 let group = group.as_ref().map(|group| self.names.of(group));
-                let key = (who, self.spot(place));
-                // A group that is handed nothing is judged too.
+                let key = (who, self.partition_key(place));
+                // A group that receives nothing is checked too.
                 if let Some(group) = group {
                     self.groups.entry((group, key.1)).or_default();
                 }
@@ -203,7 +202,7 @@ impl History {
                 (reader.group, reader.assigned_at, reader.next) = (group, at, None);
             }
             What::Revoked { place } => {
-                let key = (who, self.spot(place));
+                let key = (who, self.partition_key(place));
                 self.readers.entry(key).or_default().next = None;
             }
             What::Polled { place, records } => self.polled(who, place, records),
@@ -213,30 +212,30 @@ impl History {
                 self.group(group, place).committed(who, *offset, at);
             }
             What::Bounds { place, start, end } => {
-                let spot = self.spot(place);
-                self.bounds.push((who, spot, *start, *end));
+                let partition_key = self.partition_key(place);
+                self.bounds.push((who, partition_key, *start, *end));
             }
         }
     }
 
-    fn spot(&mut self, place: &Place) -> Spot {
+    fn partition_key(&mut self, place: &Place) -> PartitionKey {
         (self.names.of(&place.topic), place.partition)
     }
 
     fn partition(&mut self, place: &Place) -> &mut Partition {
-        let spot = self.spot(place);
-        self.partitions.entry(spot).or_default()
+        let partition_key = self.partition_key(place);
+        self.partitions.entry(partition_key).or_default()
     }
 
     fn group(&mut self, group: &str, place: &Place) -> &mut Group {
-        let key = (self.names.of(group), self.spot(place));
+        let key = (self.names.of(group), self.partition_key(place));
         self.groups.entry(key).or_default()
     }
 
-    /// Somebody was told that a value stands at an offset.
+    /// Records that a client saw a value at an offset.
     fn saw(&mut self, who: Name, place: &Place, offset: i64, value: Value) {
-        let spot = self.spot(place);
-        let partition = self.partitions.entry(spot).or_default();
+        let partition_key = self.partition_key(place);
+        let partition = self.partitions.entry(partition_key).or_default();
         let names = &self.names;
         if let Some(other) = Some(partition.value_at(offset, value)).filter(|other| *other != value) {
             let text = || format!("{place} has {} at {offset}, and {}", value.show(names), other.show(names));
@@ -250,25 +249,25 @@ impl History {
     }
 
     fn polled(&mut self, who: Name, place: &Place, records: &[event::Record]) {
-        let spot = self.spot(place);
+        let partition_key = self.partition_key(place);
         for record in records {
             self.figures.polled += 1;
             let value = Value { who: self.names.of(&record.who), number: record.number };
             self.saw(who, place, record.offset, value);
-            let reader = self.readers.entry((who, spot)).or_default();
+            let reader = self.readers.entry((who, partition_key)).or_default();
             let (next, after) = (reader.next.unwrap_or(record.offset), record.offset.saturating_add(1));
             if record.offset < next {
                 let text =
                     || format!("{} was at {next} of {place} and is handed {}", self.names.name(who), record.offset);
                 self.findings.add(Anomaly::Backwards, text);
             }
-            let partition = self.partitions.entry(spot).or_default();
+            let partition = self.partitions.entry(partition_key).or_default();
             partition.handed_out.add(record.offset, after);
             if record.offset > next {
                 partition.jumps.push((who, next, record.offset));
             }
             if let Some(group) = reader.group {
-                let group = self.groups.entry((group, spot)).or_default();
+                let group = self.groups.entry((group, partition_key)).or_default();
                 group.seen.add(record.offset, after);
                 if reader.next.is_none() {
                     group.starts.push((reader.assigned_at, who, record.offset));
@@ -279,36 +278,36 @@ impl History {
         }
     }
 
-    /// What contradicts itself, once every line is there.
+    /// Returns the anomalies, once all events have been added.
     #[must_use]
     pub fn judge(mut self) -> Findings {
         let mut findings = std::mem::take(&mut self.findings);
         let names = &self.names;
-        let case = |spot: &Spot| Case {
-            place: Place { topic: names.name(spot.0).to_owned(), partition: spot.1 },
+        let case = |partition_key: &PartitionKey| Case {
+            place: Place { topic: names.name(partition_key.0).to_owned(), partition: partition_key.1 },
             names,
             outcomes: &self.outcomes,
         };
-        for (spot, partition) in &self.partitions {
-            partition.judge(&case(spot), &mut findings);
+        for (partition_key, partition) in &self.partitions {
+            partition.judge(&case(partition_key), &mut findings);
         }
-        for (who, spot, start, end) in &self.bounds {
-            let case = case(spot);
+        for (who, partition_key, start, end) in &self.bounds {
+            let case = case(partition_key);
             let nothing = Ranges::default();
-            let read = self.readers.get(&(*who, *spot)).map_or(&nothing, |reader| &reader.seen);
-            if let Some(partition) = self.partitions.get(spot) {
+            let read = self.readers.get(&(*who, *partition_key)).map_or(&nothing, |reader| &reader.seen);
+            if let Some(partition) = self.partitions.get(partition_key) {
                 let whole = Whole { who: *who, read, start: *start, end: *end };
                 partition.judge_end(&case, &whole, &mut findings);
             }
-            for ((name, _), group) in self.groups.iter().filter(|((_, of), _)| of == spot) {
+            for ((name, _), group) in self.groups.iter().filter(|((_, of), _)| of == partition_key) {
                 for offset in read.missing_from(&group.seen) {
                     let text = || format!("group {} was never handed {offset} of {}", names.name(*name), case.place);
                     findings.add(Anomaly::Skipped, text);
                 }
             }
         }
-        for ((name, spot), group) in &self.groups {
-            group.judge(&format!("group {} in {}", names.name(*name), case(spot).place), names, &mut findings);
+        for ((name, partition_key), group) in &self.groups {
+            group.judge(&format!("group {} in {}", names.name(*name), case(partition_key).place), names, &mut findings);
         }
         findings
     }

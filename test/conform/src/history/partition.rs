@@ -6,7 +6,7 @@ use super::ranges::Ranges;
 use super::{Anomaly, Findings};
 use std::collections::{BTreeMap, HashMap};
 
-/// What a record carries: its sender, and the sender's number for it.
+/// A record's value: its producer, and that producer's number for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Value {
     pub who: Name,
@@ -19,7 +19,7 @@ impl Value {
     }
 }
 
-/// What its sender knows of a record.
+/// The outcome of a send, as its producer knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     Acked { at: u64 },
@@ -33,7 +33,7 @@ struct Sent {
     fate: Fate,
 }
 
-/// Which partition is judged, and what is known beside it.
+/// The partition being checked, and its context.
 pub struct Case<'history> {
     pub place: Place,
     pub names: &'history Names,
@@ -46,7 +46,7 @@ impl Case<'_> {
     }
 }
 
-/// Who has read all of a partition, and from where to where that is.
+/// A client's read of a whole partition, with the partition's bounds.
 pub struct Whole<'history> {
     pub who: Name,
     pub read: &'history Ranges,
@@ -61,11 +61,11 @@ pub struct Partition {
     sends: BTreeMap<Value, Sent>,
     /// Acknowledgements may be read before the sends they belong to.
     early: HashMap<Value, Fate>,
-    /// What any consumer was handed.
+    /// The offsets that any consumer received.
     pub handed_out: Ranges,
-    /// Who was handed no record between two offsets, the first of which was next.
+    /// Skips by consumers: the client, the expected offset and the received one.
     pub jumps: Vec<(Name, i64, i64)>,
-    /// Who was told of another value at an offset than the first who was told of one.
+    /// The values that clients saw at an offset and that differ from the first one seen there.
     pub disputed: HashMap<(i64, Name), Value>,
     has_transactions: bool,
 }
@@ -86,12 +86,12 @@ impl Partition {
         }
     }
 
-    /// A value was seen at an offset: what was seen there first.
+    /// Records a value at an offset, and returns the first value seen there.
     pub fn value_at(&mut self, offset: i64, value: Value) -> Value {
         *self.values.entry(offset).or_insert(value)
     }
 
-    /// A value was seen at an offset: where it was seen first.
+    /// Records a value's offset, and returns the first offset at which it was seen.
     pub fn offset_of(&mut self, value: Value, offset: i64) -> i64 {
         *self.offsets.entry(value).or_insert(offset)
     }
@@ -113,7 +113,7 @@ impl Partition {
         }
     }
 
-    /// Each record was sent, and may be seen.
+    /// Checks that each record was sent and is allowed to be visible.
     fn judge_values(&self, case: &Case, findings: &mut Findings) {
         let (place, names) = (&case.place, case.names);
         for (offset, value) in &self.values {
@@ -132,7 +132,8 @@ impl Partition {
         }
     }
 
-    /// A sender's numbers go up, and what was sent after an acknowledgement stands after what was acknowledged.
+    /// Checks that a producer's numbers increase, and that a record sent after an acknowledgement follows the
+    /// acknowledged one.
     fn judge_order(&self, case: &Case, findings: &mut Findings) {
         let (place, names) = (&case.place, case.names);
         let mut last: HashMap<Name, (u64, i64)> = HashMap::new();
@@ -157,7 +158,7 @@ impl Partition {
         }
     }
 
-    /// Everything was read: is everything there?
+    /// Checks that a complete read has no gaps and every acknowledged record.
     pub fn judge_end(&self, case: &Case, whole: &Whole, findings: &mut Findings) {
         let (place, names) = (&case.place, case.names);
         if !self.has_transactions {

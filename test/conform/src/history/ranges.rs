@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]
 pub struct Ranges {
-    /// Where each range begins, and the first offset after it. They neither touch nor overlap.
+    /// The start and exclusive end of each range. Ranges neither touch nor overlap.
     ends: BTreeMap<i64, i64>,
 }
 
 impl Ranges {
-    /// Adds what lies from `start` up to `end`, which is not part of it.
+    /// Adds `start..end`.
     pub fn add(&mut self, start: i64, end: i64) {
         let (mut start, mut end) = (start, end);
         while let Some((from, to)) = self.ends.range(..=end).next_back().map(|(from, to)| (*from, *to)) {
@@ -26,12 +26,11 @@ impl Ranges {
         self.ends.range(..=offset).next_back().is_some_and(|(_, end)| offset < *end)
     }
 
-    /// The ranges of this set.
     pub fn iter(&self) -> impl Iterator<Item = (i64, i64)> {
         self.ends.iter().map(|(start, end)| (*start, *end))
     }
 
-    /// What this set has and `other` has not.
+    /// The offsets in this set that are not in `other`.
     pub fn missing_from(&self, other: &Ranges) -> impl Iterator<Item = i64> {
         let gaps = self.iter().flat_map(|(start, end)| other.gaps(start, end));
         gaps.flat_map(|(start, end)| start..end)
@@ -60,7 +59,7 @@ mod tests {
     use super::Ranges;
 
     #[test]
-    fn ranges_join_and_know_their_gaps() {
+    fn ranges_merge_and_report_gaps() {
         let mut ranges = Ranges::default();
         for (start, end) in [(4, 6), (0, 2), (8, 9), (2, 3), (5, 8)] {
             ranges.add(start, end);

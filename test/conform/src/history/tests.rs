@@ -43,15 +43,15 @@ fn check(steps: &str, expected: &[Anomaly]) {
     assert_eq!(findings.kinds(), expected, "{findings}");
 }
 
-/// Two records of one producer that are acknowledged.
+/// Two acknowledged records of one producer.
 const TWO: &str = "p send 0; p send 1; p acked 0@0; p acked 1@1;";
 
 #[test]
-fn what_is_whole_has_no_findings() {
+fn valid_histories_have_no_findings() {
     check(&format!("{TWO} a assigned; a polled 0=p:0 1=p:1; a bounds 0 2"), &[]);
     check(&format!("{TWO} c assigned g; c polled 0=p:0; c polled 1=p:1; a polled 0=p:0 1=p:1; a bounds 0 2"), &[]);
     check("p send 0; p acked 0@null; a polled 0=p:0; a bounds 0 1", &[]);
-    // Nobody knows whether it was stored: both are fine.
+    // An unknown outcome allows both.
     check("p send 0; p unknown 0; a bounds 0 0", &[]);
     check("p send 0; p unknown 0; a polled 0=p:0; a bounds 0 1", &[]);
 }
@@ -60,10 +60,10 @@ fn what_is_whole_has_no_findings() {
 fn lost_writes() {
     check(&format!("{TWO} a polled 0=p:0; a bounds 0 1"), &[Lost]);
     check("p send 0; p acked 0@null; a bounds 0 0", &[Lost]);
-    // Another record stands in its place, whoever tells of it first.
+    // Another record has its offset, whichever is reported first.
     check("p send 0; q send 0; p acked 0@0; a polled 0=q:0; a bounds 0 1", &[Lost, Inconsistent]);
     check("a polled 0=q:0; a bounds 0 1; p send 0; q send 0; p acked 0@0", &[Lost, Inconsistent]);
-    // Others have read it, which does not help.
+    // It is lost even though another consumer has read it.
     check(&format!("{TWO} c polled 0=p:0 1=p:1; a polled 0=p:0; a bounds 0 1"), &[Lost]);
 }
 
@@ -76,7 +76,7 @@ fn duplicates() {
 #[test]
 fn reordering() {
     check("p send 0; p send 1; a polled 0=p:1 1=p:0", &[Reordered]);
-    // Both in flight: any order will do. One acknowledged before the other is sent: it stands before it.
+    // Concurrent sends may be in any order. A record acknowledged before another is sent must precede it.
     check("p send 0; q send 0; p acked 0@1; q acked 0@0", &[]);
     check("p send 0; p acked 0@1; q send 0; q acked 0@0", &[Reordered]);
 }
@@ -88,7 +88,7 @@ fn two_values_for_one_offset() {
 }
 
 #[test]
-fn records_from_nowhere() {
+fn phantom_records() {
     check("c polled 0=p:0", &[Phantom]);
     check("p send 0; p failed 0; c polled 0=p:0", &[Phantom]);
 }
@@ -97,12 +97,12 @@ fn records_from_nowhere() {
 fn gaps() {
     check("p send 0; a assigned; a polled 1=p:0; a bounds 0 2", &[Gap]);
     check("p send 0; p send 1; c assigned; c polled 0=p:0 2=p:1", &[Gap]);
-    // A transaction's marker takes an offset, and so does what was aborted.
+    // Transaction markers and aborted records take offsets too.
     check("p send 0 x; p send 1 y; p ended x committed; p ended y committed; c polled 0=p:0 2=p:1", &[]);
 }
 
 #[test]
-fn polls_that_go_back() {
+fn polls_that_go_backwards() {
     check(&format!("{TWO} c assigned; c polled 0=p:0 1=p:1; c polled 0=p:0"), &[Backwards]);
     check(&format!("{TWO} c assigned; c polled 0=p:0 1=p:1; c revoked; c assigned; c polled 0=p:0"), &[]);
 }
@@ -111,7 +111,7 @@ fn polls_that_go_back() {
 fn skipped_records() {
     let three = format!("{TWO} p send 2; p acked 2@2;");
     check(&format!("{three} c assigned; c polled 0=p:0 2=p:2"), &[Skipped]);
-    // The group has both members' records; this one misses what lies between them.
+    // A group has the records of both members, and must not miss any between them.
     let audit = "a assigned; a polled 0=p:0 1=p:1 2=p:2; a bounds 0 3";
     check(&format!("{three} c assigned g; c polled 0=p:0; d assigned g; d polled 2=p:2; {audit}"), &[Skipped]);
     check(&format!("{three} c assigned g; c polled 0=p:0 1=p:1; d assigned g; d polled 1=p:1 2=p:2; {audit}"), &[]);
@@ -130,23 +130,23 @@ fn aborted_records() {
 fn commits() {
     let read = format!("{TWO} c assigned g; c polled 0=p:0 1=p:1; c committing g 2;");
     check(&format!("{read} c committed g 2; d assigned g; d polled 0=p:0"), &[CommitLost]);
-    // It was assigned before the commit was known to be done.
+    // The partition was assigned before the commit was acknowledged.
     check(&format!("{read} d assigned g; c committed g 2; d polled 0=p:0"), &[]);
-    // An older commit, of which nobody was told, may be carried out late.
+    // An older, unacknowledged commit may be applied late.
     let late = format!("{TWO} c assigned g; c polled 0=p:0; c committing g 1; c polled 1=p:1; c committing g 2;");
     check(&format!("{late} c committed g 2; d assigned g; d polled 1=p:1"), &[]);
     check(&format!("{late} c committed g 1; c committed g 2; d assigned g; d polled 1=p:1"), &[]);
-    // The first is done before the second begins, which is done before anybody asks.
+    // The first commit completes before the second begins, which completes before the assignment.
     let both = format!("{TWO} c committing g 1; c committed g 1; c committing g 2; c committed g 2;");
     check(&format!("{both} d assigned g; d polled 1=p:1"), &[CommitLost]);
-    // It was committed twice, and of one nobody was told.
+    // One of two equal commits is unacknowledged.
     let twice =
         format!("{TWO} c committing g 1; c committing g 1; c committed g 1; c committing g 2; c committed g 2;");
     check(&format!("{twice} d assigned g; d polled 1=p:1"), &[]);
 }
 
 #[test]
-fn lines_that_say_nothing_are_refused() {
+fn invalid_lines_are_rejected() {
     for line in ["", "{}", r#"{"at":1,"who":"p","event":"send","topic":"t"}"#, r#"{"at":1,"who":"p","event":"sing"}"#] {
         assert!(event::parse(line).is_err(), "{line}");
     }

@@ -15,10 +15,10 @@ use vltava_client::{
 };
 
 const PARTITIONS: i32 = 12;
-/// A JVM on a busy machine needs its time.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// Enough for a JVM on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Who read which record: each by its partition and offset.
+/// The members that read each record, by partition and offset.
 type Seen = Arc<Mutex<BTreeMap<(i32, i64), Vec<String>>>>;
 
 enum Member {
@@ -36,11 +36,11 @@ struct Group {
 }
 
 impl Group {
-    fn note(seen: &Seen, who: &str, place: (i32, i64)) {
-        seen.lock().expect("nobody panics with it").entry(place).or_default().push(who.to_owned());
+    fn note(seen: &Seen, member_name: &str, place: (i32, i64)) {
+        seen.lock().expect("nobody panics with it").entry(place).or_default().push(member_name.to_owned());
     }
 
-    fn join_own(&mut self, who: &str) {
+    fn join_own(&mut self, member_name: &str) {
         let group = GroupOptions {
             id: self.name.as_str().into(),
             heartbeat_ms: 300,
@@ -51,26 +51,26 @@ impl Group {
         let options = ConsumerOptions { group: Some(group), reset: Reset::Earliest, ..ConsumerOptions::default() };
         let consumer = self.client.consumer(options);
         let (leave, mut leaving) = oneshot::channel();
-        let (seen, name, topic) = (self.seen.clone(), who.to_owned(), self.name.clone());
+        let (seen, name, topic) = (self.seen.clone(), member_name.to_owned(), self.name.clone());
         let left = tokio::spawn(async move {
             consumer.subscribe([topic.as_str().into()]).await?;
             while leaving.try_recv().is_err() {
-                for (spot, record) in consumer.poll(Duration::from_millis(50)).await?.iter() {
-                    Group::note(&seen, &name, (spot.1.0, record.offset.0));
+                for (topic_partition, record) in consumer.poll(Duration::from_millis(50)).await?.iter() {
+                    Group::note(&seen, &name, (topic_partition.1.0, record.offset.0));
                 }
             }
             consumer.close().await;
             Ok(())
         });
-        self.members.push((who.to_owned(), Member::Own { leave, left }));
+        self.members.push((member_name.to_owned(), Member::Own { leave, left }));
     }
 
-    fn join_foreign(&mut self, who: &str, program: &str) {
+    fn join_foreign(&mut self, member_name: &str, program: &str) {
         let mut command = case::command(program);
         command.args([&self.name, &self.name]).env("BOOTSTRAP", &self.bootstrap).env("PYTHONDONTWRITEBYTECODE", "1");
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it is installed");
         let lines = BufReader::new(child.stdout.take().expect("it is piped")).lines();
-        let (seen, name) = (self.seen.clone(), who.to_owned());
+        let (seen, name) = (self.seen.clone(), member_name.to_owned());
         std::thread::spawn(move || {
             for line in lines.map_while(Result::ok) {
                 let place = line
@@ -79,25 +79,28 @@ impl Group {
                 Group::note(&seen, &name, place.unwrap_or_else(|| panic!("{name} says {line}")));
             }
         });
-        self.members.push((who.to_owned(), Member::Foreign(child)));
+        self.members.push((member_name.to_owned(), Member::Foreign(child)));
     }
 
-    async fn leave(&mut self, who: &str) {
-        let at = self.members.iter().position(|(name, _)| name == who).expect("it is a member");
+    async fn leave(&mut self, member_name: &str) {
+        let at = self.members.iter().position(|(name, _)| name == member_name).expect("it is a member");
         match self.members.remove(at).1 {
             Member::Own { leave, left } => {
                 leave.send(()).expect("it polls until it is told");
-                left.await.expect("it does not panic").unwrap_or_else(|error| panic!("{who}: {error}"));
+                left.await.expect("it does not panic").unwrap_or_else(|error| panic!("{member_name}: {error}"));
             }
             Member::Foreign(mut child) => {
                 drop(child.stdin.take());
                 let status = tokio::task::spawn_blocking(move || child.wait()).await.expect("it waits");
-                assert!(status.as_ref().is_ok_and(std::process::ExitStatus::success), "{who} exited with {status:?}");
+                assert!(
+                    status.as_ref().is_ok_and(std::process::ExitStatus::success),
+                    "{member_name} exited with {status:?}"
+                );
             }
         }
     }
 
-    /// Writes records while something happens to the group.
+    /// Produces records slowly, so that they overlap a rebalance.
     async fn produce(&mut self, count: usize) -> Result<(), Error> {
         let producer = self.client.producer(ProducerOptions::default());
         for number in 0..count {
@@ -128,7 +131,7 @@ impl Group {
             }
             let names: Vec<&String> = self.members.iter().map(|(name, _)| name).collect();
             assert!(
-                start.elapsed() < PATIENCE,
+                start.elapsed() < TIMEOUT,
                 "not in time: {names:?} are to share; it is {state} with {members} members and has read {read} of {}",
                 self.produced
             );
@@ -138,8 +141,8 @@ impl Group {
 
     fn readers(&self) -> BTreeMap<String, usize> {
         let mut readers = BTreeMap::new();
-        for who in self.seen.lock().expect("nobody panics with it").values().flatten() {
-            *readers.entry(who.clone()).or_default() += 1;
+        for member_name in self.seen.lock().expect("nobody panics with it").values().flatten() {
+            *readers.entry(member_name.clone()).or_default() += 1;
         }
         readers
     }
@@ -159,18 +162,18 @@ fn members_of_three_clients_share_a_group() {
         client.create_topic(topic).await.expect("it is new");
         let seen = Seen::default();
         let mut group = Group { client, bootstrap, name, seen, members: Vec::new(), produced: 0 };
-        come_and_go(&mut group).await.expect("the producer has a broker");
+        join_and_leave(&mut group).await.expect("the producer has a broker");
         let twice: Vec<_> = group.seen.lock().expect("nobody panics with it").clone().into_iter().collect();
         let twice: Vec<_> = twice.into_iter().filter(|(_, readers)| readers.len() != 1).collect();
         assert!(twice.is_empty(), "not read once: {twice:?}");
         let readers = group.readers();
-        for who in ["own-1", "own-2", "java-1", "java-2", "rdkafka-1"] {
-            assert!(readers.contains_key(who), "{who} has read nothing: {readers:?}");
+        for member_name in ["own-1", "own-2", "java-1", "java-2", "rdkafka-1"] {
+            assert!(readers.contains_key(member_name), "{member_name} has read nothing: {readers:?}");
         }
     });
 }
 
-async fn come_and_go(group: &mut Group) -> Result<(), Error> {
+async fn join_and_leave(group: &mut Group) -> Result<(), Error> {
     group.join_own("own-1");
     group.join_foreign("java-1", "java/Member.java");
     group.join_foreign("rdkafka-1", "librdkafka/member.py");
@@ -181,7 +184,7 @@ async fn come_and_go(group: &mut Group) -> Result<(), Error> {
     group.join_own("own-2");
     group.produce(600).await?;
     group.settle().await;
-    // The leader goes, whoever it is by then; each kind leads once.
+    // Members leave in turn, so that each kind of client leads the group once.
     group.leave("own-1").await;
     group.produce(600).await?;
     group.settle().await;

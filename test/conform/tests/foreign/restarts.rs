@@ -6,7 +6,7 @@ use conform_suite::{crash, roundtrip};
 
 #[test]
 #[ignore = "needs third-party clients"]
-fn all_is_kept_over_a_clean_stop() {
+fn data_survives_a_clean_stop() {
     let mut broker = Broker::start(&[]);
     check_on(&broker, "librdkafka/restart.py", &["before"]);
     broker.stop();
@@ -16,7 +16,7 @@ fn all_is_kept_over_a_clean_stop() {
 
 #[test]
 #[ignore = "needs third-party clients"]
-fn all_is_kept_over_a_kill() {
+fn data_survives_a_kill() {
     let mut broker = Broker::start(&[]);
     check_on(&broker, "librdkafka/restart.py", &["before"]);
     broker.kill();
@@ -26,7 +26,7 @@ fn all_is_kept_over_a_kill() {
 
 #[test]
 #[ignore = "needs third-party clients"]
-fn all_is_kept_under_group_commit() {
+fn data_survives_a_kill_under_group_commit() {
     let mut broker = Broker::start(&["log.flush.interval.messages=1"]);
     check_on(&broker, "librdkafka/restart.py", &["before"]);
     broker.kill();
@@ -45,7 +45,7 @@ fn a_few_crashes_lose_nothing() {
 /// A short round trip; `cargo xtask roundtrip` runs the long one.
 #[test]
 #[ignore = "needs third-party clients"]
-fn lines_come_back() {
+fn generated_lines_round_trip() {
     conform_suite::foreign::install().expect("the clients can be installed");
     roundtrip::run(50_000, 1).expect("the lines come back");
 }
