@@ -253,7 +253,9 @@ fn a_commit_is_retried_only_until_the_api_timeout() {
         let consumer = vltava_client::Consumer::new(vltava_client::ConsumerConfig::from_map(options)?)?;
         let commit = consumer.commit([(("rivers".into(), PartitionIndex(0)), Offset(1))].into());
         let result = tokio::time::timeout(Duration::from_secs(30), commit).await;
-        assert!(result.expect("the default of 60 s does not apply").is_err());
+        let error = result.expect("the default of 60 s does not apply").expect_err("the coordinator never loads");
+        let is_loading = error.code() == Some(Code::COORDINATOR_LOAD_IN_PROGRESS);
+        assert!(is_loading || matches!(error, vltava_client::Error::TimedOut { .. }), "{error}");
         Ok(())
     });
 }

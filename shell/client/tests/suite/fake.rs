@@ -86,6 +86,7 @@ fn versions() -> Response {
         ListOffsets,
         Fetch,
         FindCoordinator,
+        OffsetCommit,
         DeleteGroups,
         DeleteRecords,
         SaslHandshake,
