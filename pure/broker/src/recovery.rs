@@ -55,7 +55,7 @@ impl<D: Disk> Recovery<D> {
     /// `lost` defaults to all other voters.
     pub fn plan(disks: &[D], listener: Option<&Text>, lost: Option<BTreeSet<NodeId>>) -> Result<Recovery<D>, String> {
         let disks = &DynDisk::all(disks);
-        let Some(disk) = disks.iter().find(|disk| has_metadata_log(*disk)) else {
+        let Some(disk) = disks.iter().find(|disk| has_metadata_log(disk)) else {
             let places: Vec<String> = disks.iter().map(|disk| disk.describe("")).collect();
             return Err(format!(
                 "there is no metadata log in {}: name the data directory of a surviving node",

@@ -93,7 +93,7 @@ impl<D: Disk> Log<D> {
         let mut next = base_offset;
         let mut max_timestamp = Timestamp::NONE;
         for batch in batches.iter_mut() {
-            batch.dir(next, epoch);
+            batch.place(next, epoch);
             next = batch.header.next_offset();
             max_timestamp = max_timestamp.max(batch.header.max_timestamp);
         }

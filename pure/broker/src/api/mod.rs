@@ -245,7 +245,7 @@ fn authorize_and_dispatch(shard: &mut Shard, request: Request, body: Reader) -> 
 pub(crate) fn api() -> Api {
     Api {
         open,
-        start: start,
+        start,
         is_served_early,
         route: alter_configs::route,
         refuse_envelope: envelope::refuse_envelope,

@@ -251,7 +251,7 @@ fn registration(node: &Node, directories: &[Directory], rng: &mut Rng) -> Broker
 #[must_use]
 pub fn stored_settings<D: Disk>(disks: &[D], given: &Settings) -> Option<Settings> {
     let disks = &DynDisk::all(disks);
-    let metadata_dir = disks.iter().find(|disk| has_metadata_log(*disk))?;
+    let metadata_dir = disks.iter().find(|disk| has_metadata_log(disk))?;
     Some(given.with_dynamic(&stored_image(metadata_dir)?))
 }
 

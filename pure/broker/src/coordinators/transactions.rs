@@ -26,6 +26,7 @@ const OPEN_MS_MAX: i64 = 10 * 60 * 1000;
 /// The most transactions that the warning names.
 const NAMED_MAX: usize = 5;
 
+#[derive(Default)]
 pub(crate) struct Transactions {
     pub(super) host: Host<Coordinator>,
     pub(super) markers: Markers,
@@ -62,17 +63,6 @@ impl HostedCoordinator for Coordinator {
 
     fn outcome(reply: Reply) -> Outcome {
         Outcome::Transaction(reply)
-    }
-}
-
-impl Default for Transactions {
-    fn default() -> Self {
-        Transactions {
-            host: Host::default(),
-            markers: Markers::default(),
-            retries: Vec::new(),
-            events: VecDeque::new(),
-        }
     }
 }
 

@@ -33,16 +33,11 @@ pub(crate) struct Waiting {
     pub wait: Wait,
 }
 
+#[derive(Default)]
 pub(crate) struct Waits {
     waiting: HashMap<u64, Waiting>,
     /// By caller, so that all of a call's waiters can be dropped.
     by_call: BTreeMap<(ShardId, CallId), BTreeSet<u64>>,
-}
-
-impl Default for Waits {
-    fn default() -> Self {
-        Waits { waiting: HashMap::default(), by_call: BTreeMap::new() }
-    }
 }
 
 impl Waits {

@@ -55,7 +55,7 @@ pub enum JobTarget<'a, D: Disk> {
 
 /// The outcome of a job.
 pub enum JobDone<D: Disk = DynDisk> {
-    Recovered(Result<Box<(Opaque<D, Log>, Report)>, log::Error>),
+    Recovered(Result<Opaque<D, Box<(Log, Report)>>, log::Error>),
     Log(log::JobDone),
     Warmed(Result<(), DiskError>),
     Read(Result<Bytes, DiskError>),

@@ -64,7 +64,7 @@ pub(crate) fn end_request(cluster_id: Option<Text>, end: &EndQuorumEpoch, listen
 /// The two responses differ only in their type names.
 macro_rules! epoch_response {
     ($kind:ident, $wire_response:ident, $module:ident) => {
-        fn to_wire(&self, response: Response) -> $to_wire {
+        fn to_wire(&self, response: Response) -> $wire_response {
             use $module::{NodeEndpoint, PartitionData, TopicData};
             let Response::$kind(EpochResponse { error, leader }) = response else {
                 return $wire_response { error_code: ErrorCode::UNKNOWN_SERVER_ERROR, ..Default::default() };

@@ -110,8 +110,8 @@ mod tests {
         }
         let (path, kind) = ("t-0".to_owned(), ErrorKind::Failed);
         disk.inject(Fault { operation: Operation::Change, path, kind, after: 0, times: 1, torn_bytes: 0 });
-        assert!(refresh(&disk).unwrap_err().message.contains("t-0"));
-        assert_eq!(refresh(&disk).unwrap(), None);
-        assert!(refresh(&disk).unwrap().is_some(), "the next start is not a takeover");
+        assert!(refresh(&DynDisk::new(&disk)).unwrap_err().message.contains("t-0"));
+        assert_eq!(refresh(&DynDisk::new(&disk)).unwrap(), None);
+        assert!(refresh(&DynDisk::new(&disk)).unwrap().is_some(), "the next start is not a takeover");
     }
 }

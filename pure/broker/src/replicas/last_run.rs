@@ -171,11 +171,12 @@ mod tests {
     #[test]
     fn a_power_loss_does_not_bring_back_kafkas_clean_shutdown_marker() {
         for seed in 0..20 {
-            let disk = log::MemoryDisk::new(seed);
+            let memory = log::MemoryDisk::new(seed);
+            let disk = DynDisk::new(&memory);
             disk.write_small(CLEAN_SHUTDOWN, br#"{"version":0,"brokerEpoch":1}"#, true).unwrap();
             assert_eq!(last_run(&disk).unwrap().trust, Trust::Stopped);
             mark_running(&disk).unwrap();
-            disk.lose_power();
+            memory.lose_power();
             assert_eq!(last_run(&disk).unwrap().trust, Trust::PowerLost, "seed {seed}");
         }
     }

@@ -30,6 +30,7 @@ pub struct Peer {
 }
 
 /// The connections of one shard.
+#[derive(Default)]
 pub(crate) struct Connections {
     sessions: HashMap<ConnId, Session>,
     /// Connections whose next request may start.
@@ -105,12 +106,6 @@ impl Session {
         let pipelined = [ApiKey::Produce, ApiKey::WriteShareGroupState].into_iter().find(|known| *known as i16 == key);
         self.slots.is_empty()
             || pipelined.is_some_and(|key| self.slots.iter().all(|slot| slot.key == key || slot.done.is_some()))
-    }
-}
-
-impl Default for Connections {
-    fn default() -> Self {
-        Connections { sessions: HashMap::default(), ready: Vec::new(), early: Vec::new(), muted: BTreeSet::new() }
     }
 }
 

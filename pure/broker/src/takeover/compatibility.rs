@@ -70,7 +70,7 @@ pub fn refuse_features<'a>(finalized: impl IntoIterator<Item = (&'a str, i16)>) 
 
 /// Checks the metadata log of a starting node, without writing anything.
 pub(crate) fn check<E>(disks: &[Result<DynDisk, E>], settings: &Settings) -> Result<(), String> {
-    let Some(disk) = disks.iter().flatten().find(|disk| has_metadata_log(*disk)) else { return Ok(()) };
+    let Some(disk) = disks.iter().flatten().find(|disk| has_metadata_log(disk)) else { return Ok(()) };
     let records = quorum::read_at_rest(disk);
     // Log recovery reports a damaged log.
     records.iter().try_for_each(|records| check_records(records))?;

@@ -97,7 +97,7 @@ impl Found {
 /// Inspects all log directories of a node.
 pub fn inspect<D: Disk>(disks: &[D]) -> Result<Found, String> {
     let disks = &DynDisk::all(disks);
-    let Some(metadata_dir) = disks.iter().find(|disk| has_metadata_log(*disk)) else {
+    let Some(metadata_dir) = disks.iter().find(|disk| has_metadata_log(disk)) else {
         return Err(without_metadata(disks));
     };
     let image = read_image(metadata_dir)?;

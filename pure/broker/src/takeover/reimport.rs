@@ -25,7 +25,7 @@ impl Import {
     /// None if the node has no metadata log, or one that did not come from ZooKeeper.
     pub fn read<D: Disk>(disks: &[D]) -> Result<Option<Import>, String> {
         let disks = &DynDisk::all(disks);
-        let Some(disk) = disks.iter().find(|disk| has_metadata_log(*disk)) else { return Ok(None) };
+        let Some(disk) = disks.iter().find(|disk| has_metadata_log(disk)) else { return Ok(None) };
         let image = read_image(disk)?;
         let defaults = image.overrides(&Resource::new(ResourceKind::Broker, ""));
         let was_moved = defaults.is_some_and(|set| set.contains_key(METADATA_HOME));
@@ -97,7 +97,7 @@ pub fn fence_zookeeper_mode<D: Disk>(disks: &[D], import: Option<Import>) -> Res
 /// Renames the metadata log, under a name that Kafka tolerates in a log directory, and returns the new path.
 pub fn set_aside<D: Disk>(disks: &[D], rng: &mut Rng) -> Result<Option<String>, String> {
     let disks = &DynDisk::all(disks);
-    let Some(disk) = disks.iter().find(|disk| has_metadata_log(*disk)) else { return Ok(None) };
+    let Some(disk) = disks.iter().find(|disk| has_metadata_log(disk)) else { return Ok(None) };
     let log = format!("{CLUSTER_METADATA}-0");
     let aside = format!("{log}.{:016x}-stray", rng.next_u64());
     disk.rename(&log, &aside).and_then(|()| disk.sync_folder("")).map_err(|error| error.to_string())?;

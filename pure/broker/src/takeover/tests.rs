@@ -31,9 +31,9 @@ fn disk(format: u8) -> MemoryDisk {
 #[test]
 fn topics_with_messages_of_an_old_format_are_named() {
     for format in [0, 1] {
-        assert_eq!(old_formats(&disk(format)), Ok(BTreeSet::from(["old-times".to_owned()])), "{format}");
+        assert_eq!(old_formats(&DynDisk::new(&disk(format))), Ok(BTreeSet::from(["old-times".to_owned()])), "{format}");
     }
-    assert_eq!(old_formats(&disk(MAGIC)), Ok(BTreeSet::new()));
+    assert_eq!(old_formats(&DynDisk::new(&disk(MAGIC))), Ok(BTreeSet::new()));
 }
 
 /// The znodes in Kafka's layout may be older than Vltava's log in ZooKeeper.
@@ -79,7 +79,7 @@ fn rollback_converts_meta_properties_to_version_0() {
     let wanted = "version=0\ncluster.id=a\nbroker.id=4\ndirectory.id=R3AYIRt4TJ-3Myh-uDwpCQ\n";
     for _ in 0..2 {
         assert_eq!(give_back(&disks), Ok(()));
-        assert_eq!(read_properties(&disks[0]).as_deref(), Ok(wanted));
+        assert_eq!(read_properties(&DynDisk::new(&disks[0])).as_deref(), Ok(wanted));
     }
 }
 

@@ -64,8 +64,7 @@ fn check_image(image: &Image, settings: &Settings) -> Result<(), String> {
 /// Whether the cluster of these directories has used a bucket.
 pub fn has_used_bucket<D: Disk>(disks: &[D]) -> bool {
     let disks = &DynDisk::all(disks);
-    let records =
-        disks.iter().filter(|disk| has_metadata_log(*disk)).filter_map(|disk| quorum::read_at_rest(disk).ok());
+    let records = disks.iter().filter(|disk| has_metadata_log(disk)).filter_map(|disk| quorum::read_at_rest(disk).ok());
     records.flatten().any(|record| metadata::backup_history::names_writer(&record))
 }
 

@@ -13,7 +13,9 @@ use wire::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
 const SUBSCRIPTION_VERSION: i16 = 3;
 const ASSIGNMENT_VERSION: i16 = 0;
 
-fn partitions<'a>(topics: impl Iterator<Item = (&'a Text, &'a Vec<i32>)>) -> impl Iterator<Item = TopicPartition> {
+fn topic_partitions<'a>(
+    topics: impl Iterator<Item = (&'a Text, &'a Vec<i32>)>,
+) -> impl Iterator<Item = TopicPartition> {
     topics.flat_map(|(topic, indexes)| indexes.iter().map(|index| to_topic_partition(topic, *index)))
 }
 
@@ -48,9 +50,9 @@ pub fn decode_subscription(bytes: &Bytes, instance_id: Option<&Text>) -> Option<
     })
 }
 
-pub fn encode_assignment(topic_partitions: &[TopicPartition]) -> Bytes {
+pub fn encode_assignment(partitions: &[TopicPartition]) -> Bytes {
     use wire::consumer_protocol_assignment::TopicPartition;
-    let topics = indexes_by_topic(topic_partitions);
+    let topics = indexes_by_topic(partitions);
     let assignment = ConsumerProtocolAssignment {
         assigned_partitions: topics.map(|(topic, partitions)| TopicPartition { topic, partitions }).collect(),
         ..Default::default()

@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::{ErrorCode, Instant, PartitionIndex, Text, TopicId, TopicPartition};
 
+#[derive(Default)]
 pub(crate) struct Partitions {
     pub hosted: BTreeMap<TopicPartition, Hosted>,
     /// The configurations of topics that have partitions here.
@@ -32,21 +33,6 @@ pub(crate) struct Partitions {
     /// When the quiescent partitions that are due are maintained next.
     quiescent_at: Option<Instant>,
     pub fired: Vec<Fired>,
-}
-
-impl Default for Partitions {
-    fn default() -> Self {
-        Partitions {
-            hosted: BTreeMap::new(),
-            configs: BTreeMap::new(),
-            counts: BTreeMap::new(),
-            touched: Vec::new(),
-            schedule: Schedule::default(),
-            flush_at: None,
-            quiescent_at: None,
-            fired: Vec::new(),
-        }
-    }
 }
 
 pub(crate) struct Hosted {
