@@ -27,6 +27,7 @@ struct Tier {
 }
 
 const BUILD: &str = "cargo build --workspace --bins --tests --examples";
+const BUILD_BROKER: &str = "cargo build --workspace --bin vltava";
 const INSTALL_CLIENTS: &str = r#""$BIN"/vltava-conform install"#;
 
 // The seeds are fixed, so that a failure points at the change under test.
@@ -97,8 +98,17 @@ pub fn run(options: &[String]) -> Result<(), String> {
 }
 
 fn run_matching(filter: &str, arguments: &[String]) -> Result<(), String> {
+    // The executables are chosen by one filter, and each must report what it ran.
+    let is_second_filter = arguments.get(1).is_some_and(|argument| !argument.starts_with('-'));
+    if is_second_filter || arguments.iter().any(|argument| argument == "--" || argument == "--list") {
+        return Err(USAGE.to_owned());
+    }
     let mut sum = Tally::default();
     for line in filter::commands(&crate::tidy::source::load(&crate::root())?, filter) {
+        // These tests start the broker's binary, which is not among their dependencies.
+        if line.contains("vltava-conform") || line.contains("vltava-compare") {
+            crate::execute(BUILD_BROKER, &mut step::shell(BUILD_BROKER, "0")?)?;
+        }
         println!("== {line} -- {}", arguments.join(" "));
         let mut command = step::shell(&format!(r#"{line} --no-fail-fast -- "$@""#), "0")?;
         command.arg("sh").args(arguments);
