@@ -403,6 +403,86 @@ fn compaction_does_not_excuse_a_lost_segment() {
 }
 
 #[test]
+fn the_checkpoints_of_a_deleted_topic_excuse_nothing() {
+    let mut world = start("");
+    produce(&world, "a b c d", "x");
+    copy(&mut world, "rm lakes-0/*0.*");
+    let expected = || {
+        expect![[r#"
+            records    2 matching, 0 deleted, 0 compacted
+            problem    2 records from offset 0 to 1 are below the leader's log start offset, 2, which retention does not explain; if they were deleted on purpose, use --deleted-before
+            verdict    inconclusive
+            exit 5
+        "#]]
+    };
+    shell(&world, r"printf '0\n1\nlakes 0 45\n' > copy/log-start-offset-checkpoint");
+    check(&world, "copy/lakes-0", expected());
+    shell(&world, r"printf '0\n1\nlakes 0 1\n' > copy/log-start-offset-checkpoint");
+    shell(&world, "sed -E 's/^[^ ]+ lakes$/AAAAAAAAAAAAAAAAAAAAAw lakes/' 0/.vltava_topics > copy/.vltava_topics");
+    check(&world, "copy/lakes-0", expected());
+}
+
+#[test]
+fn retention_does_not_excuse_records_of_a_later_epoch() {
+    let mut world = start("");
+    produce(&world, "a b c d e f", "x");
+    copy(&mut world, "");
+    succeed(&world, "config alter --topic lakes retention.bytes=1500000");
+    wait_for_offsets(&world, "2\n3\n4\n5\n");
+    // The first batch's leader epoch, as if a leader that had lost its log wrote it.
+    damage(&world, 0, 15..16);
+    check(
+        &world,
+        "copy/lakes-0",
+        expect![[r#"
+        records    4 matching, 1 deleted, 0 compacted
+        problem    the record at offset 0 is different on the leader
+        verdict    incomplete
+        exit 1
+    "#]],
+    );
+}
+
+#[test]
+fn a_base_offset_beyond_its_segment_is_damage() {
+    let mut world = start("");
+    produce(&world, "a b c d", "x");
+    copy(&mut world, "");
+    damage(&world, 0, 7..8);
+    check(
+        &world,
+        "copy/lakes-0",
+        expect![[r#"
+        records    3 matching, 0 deleted, 0 compacted
+        damaged    400073 bytes
+        verdict    complete
+    "#]],
+    );
+}
+
+#[test]
+fn a_transaction_that_was_aborted_after_the_replica_stopped_is_not_required() {
+    let mut world = start(COMPACTED);
+    transact(&world, "d", Some("aborted"), false);
+    copy(&mut world, "");
+    // An abort marker takes 78 bytes.
+    shell(&world, "truncate -s -78 copy/lakes-0/*0.log");
+    produce(&world, "a b c", "x");
+    succeed(&world, "config alter --topic lakes min.compaction.lag.ms=0 min.cleanable.dirty.ratio=0");
+    wait(&world, || {
+        !world.run(&format!("broker verify-replica {}", world.file("copy/lakes-0"))).contains("1 matching")
+    });
+    check(
+        &world,
+        "copy/lakes-0",
+        expect![[r#"
+        records    0 matching, 0 deleted, 1 compacted
+        verdict    complete
+    "#]],
+    );
+}
+
+#[test]
 fn a_replica_that_cannot_be_compared_fails() {
     let mut world = start("");
     produce(&world, "a", "x");

@@ -236,10 +236,10 @@ fn recover_from_empty_leader(cluster: &mut Cluster) -> Outcome {
     cluster.start_all()?;
     cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
     cluster.refuse(&pools(cluster, "rm -r damaged")?, "99 records from offset 0 to 98 are missing")?;
-    cluster.run("test -s damaged/pools-0/00000000000000000000.log")?;
+    cluster.run("test -s damaged-pools-0/pools-0/00000000000000000000.log")?;
 
     cluster.run("cmp <(seq 99) <(vltava consume ponds --from-beginning --exit-at-end)")?;
-    cluster.run("for id in 1 2 3; do cmp backup/ponds-0/*.log data/$id/ponds-0/*.log || exit; done")?;
+    cluster.run("for id in 1 2 3; do cmp backup-1-ponds-0/ponds-0/*.log data/$id/ponds-0/*.log || exit; done")?;
     cluster.populate()
 }
 

@@ -94,6 +94,7 @@ impl Compaction {
 
     /// Reports each absent record as compacted or missing.
     pub async fn finish(mut self, leader: &mut Leader<'_>, report: &mut Report) -> Result<(), CliError> {
+        self.end_open_transactions(leader).await?;
         self.assume_committed();
         let latest = self.latest_offsets(leader).await?;
         for (key, absent) in &self.keys {
@@ -104,6 +105,26 @@ impl Compaction {
             }
         }
         report.compacted += self.removed;
+        Ok(())
+    }
+
+    /// Takes the outcome of the transactions that were open when the replica stopped from the leader's markers.
+    async fn end_open_transactions(&mut self, leader: &mut Leader<'_>) -> Result<(), CliError> {
+        let last_absent = |(producer, open): (&i64, &Transaction)| Some((*producer, open.absent.last()?.1.offset));
+        let mut open: HashMap<i64, Offset> = self.transactions.iter().filter_map(last_absent).collect();
+        let mut next = open.values().copied().min().unwrap_or_default();
+        while !open.is_empty()
+            && let Some((header, batch)) = leader.batch(next).await?
+        {
+            next = header.next_offset();
+            let producer = header.producer_id.0;
+            if header.attributes.is_control() && open.get(&producer).is_some_and(|last| *last < header.base_offset) {
+                open.remove(&producer);
+                let is_aborted =
+                    decode(&header, &batch)?.iter().any(|it| it.marker.as_ref().is_some_and(|it| !it.commit));
+                self.end_transaction(producer, !is_aborted);
+            }
+        }
         Ok(())
     }
 

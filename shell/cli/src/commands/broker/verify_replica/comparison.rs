@@ -45,7 +45,8 @@ impl<'a> Comparison<'a> {
 
     async fn compare_segment(&mut self, base_offset: Offset, path: &Path) -> Result<(), CliError> {
         let failed = |error| inconclusive(format!("failed to read {}: {error}", path.display()));
-        let (mut reader, mut next) = (SegmentReader::open(path, base_offset).map_err(failed)?, base_offset);
+        let end = self.replica.segment_end(base_offset, path);
+        let (mut reader, mut next) = (SegmentReader::open(path, base_offset..end).map_err(failed)?, base_offset);
         while let Some(entry) = reader.next_entry().map_err(failed)? {
             match entry {
                 Entry::Damage(bytes) => {
@@ -95,6 +96,8 @@ impl<'a> Comparison<'a> {
             if self.retention.is_compacted && header.attributes.is_transactional() {
                 self.compaction.note_served(header.producer_id.0);
             }
+        } else if self.has_diverged(header).await? {
+            decode(header, batch)?.iter().for_each(|record| self.report.add_different(record.offset));
         } else {
             for record in decode(header, batch)? {
                 self.compare_record(record).await?;
@@ -109,6 +112,13 @@ impl<'a> Comparison<'a> {
             return Ok(false);
         }
         Ok(self.leader.batch(header.base_offset).await?.is_some_and(|(_, served)| served == batch))
+    }
+
+    /// Leader epochs never decrease in a log. If the leader has an older one at or after this batch, it never had the batch,
+    /// and neither retention nor compaction explains its absence.
+    async fn has_diverged(&mut self, header: &Header) -> Result<bool, CliError> {
+        let served = self.leader.batch(header.base_offset.max(self.leader.log_start_offset)).await?;
+        Ok(served.is_some_and(|(served, _)| served.leader_epoch < header.leader_epoch))
     }
 
     async fn compare_record(&mut self, record: Record) -> Result<(), CliError> {

@@ -31,7 +31,13 @@ impl ReplicaDirectory {
         if segments.is_empty() {
             return Err(invalid("it has no segments"));
         }
+        let topic_id = decode_partition_metadata(&read(&path.join("partition.metadata"))?);
+        let ids = read(&path.with_file_name(".vltava_topics"))?;
+        let is_outdated = topic_id.is_some_and(|id| names_other_id(&ids, partition.0.as_str(), id));
         let checkpoint = |name: &str| -> Result<Option<Offset>, CliError> {
+            if is_outdated {
+                return Ok(None);
+            }
             Ok(decode_offsets(&read(&path.with_file_name(name))?).and_then(|offsets| offsets.get(&partition).copied()))
         };
         // A follower adopts the log start offset of a leader that lost its first segments. Unlike DeleteRecords, that
@@ -39,7 +45,7 @@ impl ReplicaDirectory {
         let is_suspect = |start: &Offset| segments.iter().skip(1).any(|(base, _)| base == start);
         let start = checkpoint("log-start-offset-checkpoint")?.filter(|start| !is_suspect(start));
         Ok(ReplicaDirectory {
-            topic_id: decode_partition_metadata(&read(&path.join("partition.metadata"))?),
+            topic_id,
             node: node_id(&path.with_file_name("meta.properties"))?,
             log_start_offset: start.unwrap_or(Offset::ZERO),
             high_watermark: checkpoint("replication-offset-checkpoint")?,
@@ -47,6 +53,20 @@ impl ReplicaDirectory {
             segments,
         })
     }
+
+    /// The base offset of the next segment. Swap and quarantined files may overlap others, and so have no known end.
+    pub fn segment_end(&self, base_offset: Offset, path: &Path) -> Offset {
+        let is_live = |path: &Path| path.extension().is_some_and(|extension| extension == "log");
+        let later = &self.segments[self.segments.partition_point(|(base, _)| *base <= base_offset)..];
+        let next = later.iter().find(|(_, other)| is_live(other)).filter(|_| is_live(path));
+        next.map_or(Offset(i64::MAX), |(base, _)| *base)
+    }
+}
+
+/// Checkpoints name topics without their ids, so they may still describe a deleted topic of the same name.
+fn names_other_id(ids: &[u8], topic: &str, id: TopicId) -> bool {
+    let (ids, id) = (String::from_utf8_lossy(ids), id.to_string());
+    ids.lines().filter_map(|line| line.split_once(' ')).any(|(listed, name)| name == topic && listed != id)
 }
 
 /// Parses `TOPIC-PARTITION`, optionally with a suffix such as `.ID-stray`.

@@ -42,7 +42,9 @@ impl VerifyReplica {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let replica = ReplicaDirectory::open(&self.directory)?;
         let leader = Leader::find(session, &replica).await?;
-        let start = replica.log_start_offset.max(self.deleted_offset(&leader)?);
+        // A start above the leader's was not set by a deletion in this log.
+        let own_start = Some(replica.log_start_offset).filter(|start| *start <= leader.log_start_offset);
+        let start = own_start.unwrap_or(Offset::ZERO).max(self.deleted_offset(&leader)?);
         let retention = Retention::describe(session, &leader, start).await?;
         let report = Comparison::new(&replica, leader, retention).run().await?;
         session.print(|| report.json(), || report.text())?;

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::ops::Range;
 use std::path::Path;
 use vltava_client::Offset;
 use vltava_client::batches::{HEADER_BYTES, Header, crc_matches};
@@ -17,7 +18,7 @@ pub enum Entry<'a> {
 
 pub struct SegmentReader {
     file: File,
-    base_offset: Offset,
+    offsets: Range<Offset>,
     buffer: Vec<u8>,
     /// The position in the buffer.
     position: usize,
@@ -26,10 +27,10 @@ pub struct SegmentReader {
 }
 
 impl SegmentReader {
-    pub fn open(path: &Path, base_offset: Offset) -> io::Result<SegmentReader> {
+    pub fn open(path: &Path, offsets: Range<Offset>) -> io::Result<SegmentReader> {
         let file = File::open(path)?;
         let remaining = usize::try_from(file.metadata()?.len()).map_err(io::Error::other)?;
-        Ok(SegmentReader { file, base_offset, buffer: Vec::new(), position: 0, remaining })
+        Ok(SegmentReader { file, offsets, buffer: Vec::new(), position: 0, remaining })
     }
 
     pub fn next_entry(&mut self) -> io::Result<Option<Entry<'_>>> {
@@ -48,7 +49,8 @@ impl SegmentReader {
     fn intact_batch(&mut self) -> io::Result<Option<Header>> {
         let Ok(header) = Header::parse(self.peek(HEADER_BYTES.min(self.remaining))?) else { return Ok(None) };
         // The checksum does not cover the base offset.
-        let is_in_segment = (0..=i64::from(i32::MAX)).contains(&header.base_offset.minus(self.base_offset));
+        let is_in_segment = (0..=i64::from(i32::MAX)).contains(&header.base_offset.minus(self.offsets.start))
+            && self.offsets.contains(&header.base_offset);
         let fits = is_in_segment && header.last_offset().0 < i64::MAX && header.size_bytes() <= self.remaining;
         Ok((fits && crc_matches(self.peek(header.size_bytes())?)).then_some(header))
     }
