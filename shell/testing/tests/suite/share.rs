@@ -48,7 +48,7 @@ async fn expire_lock(broker: &TestBroker, consumer: &ShareConsumer) -> Result<()
 fn the_manual_shows_this_example() {
     let page = include_str!("../../../../docs/testing.md");
     let example = page.split("```").filter_map(|block| block.strip_prefix("rust")).last().expect("it has examples");
-    assert!(example.contains("expire_lock") && include_str!("mod.rs").contains(example), "{example}");
+    assert!(example.contains("expire_lock") && include_str!("share.rs").contains(example), "{example}");
 }
 
 fn check_redelivery(broker: &TestBroker) {
