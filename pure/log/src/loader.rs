@@ -14,6 +14,7 @@ use types::{Offset, Timestamp};
 
 pub(crate) struct Loader<'a, D: Disk> {
     recovery: &'a Recovery<D>,
+    evidence: crate::Evidence,
     dir: PartitionDir<'a, D>,
     contents: &'a Contents,
     log: &'a mut Log<D>,
@@ -35,12 +36,13 @@ struct Current<'a, F> {
 impl<'a, D: Disk> Loader<'a, D> {
     pub(crate) fn new(
         recovery: &'a Recovery<D>,
+        evidence: crate::Evidence,
         contents: &'a Contents,
         log: &'a mut Log<D>,
         report: &'a mut Report,
     ) -> Loader<'a, D> {
         let after = contents.segments.first().copied().unwrap_or(recovery.start_offset);
-        Loader { recovery, dir: recovery.partition_dir(), contents, log, report, after }
+        Loader { recovery, evidence, dir: recovery.partition_dir(), contents, log, report, after }
     }
 
     pub(crate) fn run(mut self) -> Result<(), Error> {
@@ -195,7 +197,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     fn is_takeover(&self) -> Result<bool, Error> {
-        Ok(self.dir.disk.exists(kafka::TAKEOVER_MARKER) || self.is_from_kafka()?)
+        Ok(self.evidence.is_takeover || self.is_from_kafka()?)
     }
 
     fn is_from_kafka(&self) -> Result<bool, Error> {

@@ -92,6 +92,7 @@ pub struct Log<D: Disk = crate::DynDisk> {
     pub(crate) clean_after: Instant,
     /// The files are to be closed as soon as the log is fully synced.
     pub(crate) resting: bool,
+    pub(crate) discards: Vec<crate::Discard>,
     /// Allocated on first use, because most logs never need it.
     pub(crate) remote: Option<Box<RemoteState<D::File>>>,
 }
@@ -134,6 +135,7 @@ impl<D: Disk> Log<D> {
             is_cleaning_paused: false,
             clean_after: now.at,
             resting: false,
+            discards: Vec::new(),
             remote: None,
         }
     }

@@ -54,7 +54,13 @@ const EPOCHS_BYTES_MAX: usize = 16 << 20;
 const METADATA_BYTES_MAX: usize = 4096;
 
 impl<D: Disk> Recovery<D> {
+    /// Recovers without a summary, and takes [`crate::kafka::TAKEOVER_MARKER`] as the sign of a takeover.
     pub fn run(self) -> Result<(Log<D>, Report), Error> {
+        let is_takeover = self.disk.exists(crate::kafka::TAKEOVER_MARKER);
+        self.run_with(crate::Evidence { is_takeover, ..crate::Evidence::default() })
+    }
+
+    pub fn run_with(self, evidence: crate::Evidence) -> Result<(Log<D>, Report), Error> {
         let mut log = Log::create(self.disk.clone(), self.identity.clone(), self.config.clone(), self.now);
         log.start = self.start_offset;
         let mut report = Report::default();
@@ -71,7 +77,7 @@ impl<D: Disk> Recovery<D> {
             let local_start = contents.remote_start.and(contents.segments.first().copied());
             log.epochs.mark_unconfirmed(self.recovery_point.max(local_start.unwrap_or_default()));
         }
-        Loader::new(&self, &contents, &mut log, &mut report).run()?;
+        Loader::new(&self, evidence, &contents, &mut log, &mut report).run()?;
         log.epochs.drop_unconfirmed();
         if epochs.is_none() {
             self.rebuild_epochs(&mut log)?;

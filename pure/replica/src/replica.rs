@@ -4,7 +4,7 @@ use crate::leader::LeaderState;
 use crate::role::Role;
 use crate::waiters::{Fired, Waiters};
 use crate::{Following, Isolation, Leadership};
-use log::{Config, Disk, Error, Log};
+use log::{Config, Discard, Disk, Error, Log, Summary};
 use std::sync::Arc;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
@@ -35,6 +35,13 @@ impl CheckpointOffsets {
     }
 }
 
+/// The state of a log that outlives it.
+struct Remains {
+    offsets: CheckpointOffsets,
+    summary: Summary,
+    discards: Vec<Discard>,
+}
+
 /// A failed operation on a replica, with its Kafka error code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
@@ -56,8 +63,8 @@ impl std::fmt::Display for Failure {
 
 pub struct Replica<D: Disk = log::DynDisk> {
     pub(crate) log: Result<Log<D>, Offline>,
-    /// The log's offsets when it went offline.
-    last_offsets: Option<Box<CheckpointOffsets>>,
+    /// What the log left when it went offline.
+    remains: Option<Box<Remains>>,
     pub(crate) me: NodeId,
     pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) partition_epoch: PartitionEpoch,
@@ -102,7 +109,7 @@ impl<D: Disk> Replica<D> {
     fn new(log: Result<Log<D>, Offline>, me: NodeId, high_watermark: Offset) -> Replica<D> {
         Replica {
             log,
-            last_offsets: None,
+            remains: None,
             me,
             leader_epoch: LeaderEpoch::NONE,
             partition_epoch: PartitionEpoch::NONE,
@@ -276,12 +283,43 @@ impl<D: Disk> Replica<D> {
     /// `None` if the log could not be opened.
     #[must_use]
     pub fn checkpoint_offsets(&self) -> Option<CheckpointOffsets> {
-        self.log.as_ref().ok().map(CheckpointOffsets::of).or(self.last_offsets.as_deref().copied())
+        self.log.as_ref().ok().map(CheckpointOffsets::of).or(self.remains.as_ref().map(|remains| remains.offsets))
+    }
+
+    /// `None` if the log could not be opened.
+    #[must_use]
+    pub fn summary(&self) -> Option<Summary> {
+        self.log.as_ref().ok().map(Log::summary).or_else(|| self.remains.as_ref().map(|remains| remains.summary))
+    }
+
+    /// See [`Log::take_discards`]. Includes those from just before the replica went offline.
+    pub fn take_discards(&mut self) -> Vec<Discard> {
+        match (&mut self.log, &mut self.remains) {
+            (Ok(log), _) => log.take_discards(),
+            (Err(_), Some(remains)) => std::mem::take(&mut remains.discards),
+            (Err(_), None) => Vec::new(),
+        }
+    }
+
+    #[must_use]
+    pub fn has_discards(&self) -> bool {
+        match &self.log {
+            Ok(log) => log.has_discards(),
+            Err(_) => self.remains.as_ref().is_some_and(|remains| !remains.discards.is_empty()),
+        }
+    }
+
+    /// See [`Log::pause_retention_until`].
+    pub fn pause_retention_until(&mut self, until: Instant) {
+        if let Ok(log) = &mut self.log {
+            log.pause_retention_until(until);
+        }
     }
 
     fn end(&mut self, offline: Offline) {
-        if let Ok(log) = &self.log {
-            self.last_offsets = Some(Box::new(CheckpointOffsets::of(log)));
+        if let Ok(log) = &mut self.log {
+            let (offsets, summary) = (CheckpointOffsets::of(log), log.summary());
+            self.remains = Some(Box::new(Remains { offsets, summary, discards: log.take_discards() }));
             self.log = Err(offline);
             self.waiters.fail(ErrorCode::KAFKA_STORAGE_ERROR);
         }
