@@ -7,12 +7,14 @@
 mod api;
 mod backup;
 mod boot;
+mod checkpoints;
 mod compat;
 mod context;
 mod coordinators;
 mod health;
 pub mod in_memory;
 mod interface;
+mod log_dir;
 mod membership;
 mod probe;
 mod raft;
@@ -42,7 +44,7 @@ pub use interface::metrics::{
     SharePartitionMetrics, SharePosition, TopicMetrics, TransactionMetrics, bucket_bound_us,
 };
 pub use interface::node::Listener;
-pub use interface::operation::{CallId, CheckpointRow, ControllerOp, Outcome, PartitionOp, ReplicaSize, ShardOp};
+pub use interface::operation::{CallId, ControllerOp, Outcome, PartitionOp, ReplicaSize, ShardOp};
 pub use interface::rpc::Address;
 pub use interface::security::{
     ConnectionSecurity, ListenerPolicy, ListenerSecurity, ListenerValidator, NodeCredentials, PeerListener, Security,
@@ -50,15 +52,15 @@ pub use interface::security::{
 pub use interface::{
     ActiveController, ConnId, Frame, Input, Level, LinkId, LogFields, Message, Outbox, Output, Part, Ticket,
 };
+pub use log_dir::{CheckpointRow, MetaProperties, Missing, stored_topic_ids};
 pub use metadata::acl;
 pub use metadata::config;
 pub use metadata::config::Settings;
 pub use metadata::{remote_storage, zookeeper};
 pub use probe::{api_versions_request, cluster_id_request, read_cluster_id, refuse_outdated_controller};
 pub use recovery::{PartitionFate, Recovery};
-pub use replicas::Missing;
 pub use takeover::{
     Found, LastUser, begin_from, begin_in_zookeeper, catch_up, give_back, has_metadata, inspect, inspect_with,
     read_zookeeper,
 };
-pub use typed::{Booted, Shard, Swap, boot, boot_with_bucket};
+pub use typed::{Booted, Shard, Swap, boot, boot_with_bucket, describe_startup};

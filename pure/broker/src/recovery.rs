@@ -2,7 +2,7 @@
 //!
 //! The survivor may not have seen the last decisions of the lost majority, so every counter that must never repeat skips ahead.
 
-use crate::replicas::{has_metadata_log, read_properties};
+use crate::log_dir::{MetaProperties, Overview, has_metadata_log};
 use log::{Disk, DynDisk};
 use metadata::{
     FeatureLevelRecord, Image, PartitionRecord, ProducerIdsRecord, Record, backup_history, upgrade, wire_version,
@@ -126,12 +126,11 @@ pub(crate) fn unknown_endpoint() -> Endpoint {
 }
 
 fn identity(disk: &DynDisk) -> Result<(String, NodeId, Uuid), String> {
-    let text = read_properties(disk).map_err(|error| error.to_string())?;
-    let property = |name: &str| text.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix('=')?.trim()));
-    let node = property("node.id").or(property("broker.id")).and_then(|id| id.parse().ok());
-    match (property("cluster.id"), node, property("directory.id").and_then(Uuid::parse)) {
-        (Some(cluster), Some(node), Some(directory)) => Ok((cluster.to_owned(), NodeId(node), directory)),
-        _ => Err(format!("{} lacks cluster.id, node.id or directory.id", disk.describe("meta.properties"))),
+    let overview = Overview::read(disk).map_err(|error| error.message)?;
+    let properties = overview.require_properties()?;
+    match (properties.cluster_id(), properties.node_id(), properties.directory_id()) {
+        (Some(cluster), Some(node), Some(directory)) => Ok((cluster.to_owned(), node, directory)),
+        _ => Err(format!("{} lacks cluster.id, node.id or directory.id", overview.path(MetaProperties::FILE))),
     }
 }
 

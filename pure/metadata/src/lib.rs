@@ -36,7 +36,7 @@ pub use generated::{
     TopicRecord, UserScramCredentialRecord, register_broker_record, register_controller_record,
 };
 pub use group_protocol::GroupProtocol;
-pub use image::{Broker, Endpoint, Image, Inconsistent, LOST, Leadership, Partition, Topic};
+pub use image::{Broker, Endpoint, Image, Inconsistent, LOST, Leadership, MISSING, Partition, Topic};
 pub use metadata_version::MetadataVersion;
 pub use mixed_cluster::{KafkaRelease, check_defaults_for_kafka};
 pub use record_version::wire_version;

@@ -24,7 +24,7 @@ pub const FIRST_RELEASE: i16 = 1;
 /// Build 9a06232, the last that does not register its level.
 pub const SECOND_RELEASE: i16 = 2;
 /// The highest level of this build. From level 3 on, every node enforces the gate.
-pub const LATEST: i16 = 3;
+pub const LATEST: i16 = 4;
 /// The first level that runs beside Kafka, and covers everything that Kafka 4.4 may have enabled.
 const LIVE_MIGRATION: i16 = 3;
 
@@ -60,6 +60,8 @@ pub const GROUP_PROTOCOLS: Capability = Capability { name: "consumer, share and 
 pub(crate) const KAFKA_DIRECTORY_IDS: Capability = Capability { name: "Kafka's reserved directory ids", level: 3 };
 /// Older releases would raise the log start offset to the first local segment, and lead without regard to the bucket.
 pub const REMOTE_STORAGE: Capability = Capability { name: "remote storage", level: 3 };
+/// Older releases would find neither the topic ids of their checkpoints nor the ids of the log directories.
+pub const DIRECTORY_STATE: Capability = Capability { name: "the state file of log directories", level: 4 };
 const KAFKA_4_4_METADATA: Capability = Capability { name: "a metadata.version above 30", level: 3 };
 const KAFKA_RECORDS: Capability = Capability { name: "this metadata record", level: SECOND_RELEASE };
 

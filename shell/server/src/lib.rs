@@ -15,12 +15,14 @@ mod zookeeper;
 
 pub use broker::log::checkpoint;
 pub use broker::types::limits;
-pub use broker::{Found, LastUser, PartitionFate, Recovery, acl, between_brokers};
+pub use broker::{Found, LastUser, MetaProperties, PartitionFate, Recovery, acl, between_brokers, stored_topic_ids};
 pub use observability::{extension, logging};
 pub use offline::inspect;
 pub use offline::inspect::{bring_metadata, give_back, inspect};
+pub use offline::properties::read_meta_properties;
 pub use offline::quorum_recovery::plan_recovery;
 pub use offline::restore;
+pub use offline::startup_plan::describe_startup;
 pub use runtime::server::Server;
 pub use security::tls::try_certificate;
 pub use storage::disk;

@@ -17,8 +17,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterReplicaLogDi
     let mut shard_ops = Vec::new();
     for wanted in &body.dirs {
         let path = wanted.path.trim_end_matches('/');
-        let directory = shard.replicas.paths().position(|known| known.trim_end_matches('/') == path);
-        let directory = directory.filter(|directory| shard.replicas.takes_replicas(*directory));
+        let directory = shard.replicas.directories.iter().position(|known| known.path.trim_end_matches('/') == path);
+        let directory = directory.filter(|directory| shard.replicas.directories[*directory].takes_replicas);
         for topic in &wanted.topics {
             for index in &topic.partitions {
                 named.push((topic.name.detached(), *index));

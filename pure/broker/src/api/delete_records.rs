@@ -3,7 +3,7 @@
 //! 2 is flexible.
 
 use super::authorization::Caller;
-use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step, of_each};
+use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::config::{Overrides, Resource, TopicConfig};
 use ::metadata::names::is_internal;
@@ -13,7 +13,6 @@ use wire::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsT
 use wire::{DeleteRecordsRequest, DeleteRecordsResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteRecordsRequest) -> Step {
-    let topics = body.topics.into_iter().map(|topic| (topic.name, topic.partitions)).collect();
     let caller = Caller::of(shard, &request);
     let shard_op = |topic: &Text, part: &DeleteRecordsPartition| {
         let may = caller.may(shard, Operation::Delete, ResourceType::Topic, topic);
@@ -21,19 +20,42 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteRecordsRequ
         let resolved = resolved.and_then(|partition| allowed(shard, topic).map(|()| partition));
         ShardOp::of_partition(resolved, PartitionOp::DeleteRecords { before: Offset(part.offset) })
     };
-    of_each(request, topics, shard_op, partition_result, |topics| {
-        let topic = |(name, partitions)| DeleteRecordsTopicResult { name, partitions, ..Default::default() };
-        DeleteRecordsResponse { topics: topics.into_iter().map(topic).collect(), ..Default::default() }
+    let shard_ops =
+        body.topics.iter().flat_map(|topic| topic.partitions.iter().map(|part| shard_op(&topic.name, part)));
+    Step::all(shard_ops.collect(), move |shard, outcomes| {
+        if !outcomes.iter().any(|outcome| matches!(outcome, Outcome::Deleted { .. })) {
+            return respond(shard, &request, body, outcomes);
+        }
+        // Until the log start offsets are durable, a crash would bring the records back.
+        Step::one(ShardOp::AwaitCheckpoint, move |shard, checkpointed| {
+            let is_durable = matches!(checkpointed, Outcome::Changed);
+            let confirm = |outcome| match outcome {
+                Outcome::Deleted { .. } if !is_durable => Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, ""),
+                other => other,
+            };
+            respond(shard, &request, body, outcomes.into_iter().map(confirm).collect())
+        })
     })
 }
 
-fn partition_result(requested: DeleteRecordsPartition, outcome: Outcome) -> (ErrorCode, DeleteRecordsPartitionResult) {
+fn respond(shard: &mut Shard, request: &Request, body: DeleteRecordsRequest, outcomes: Vec<Outcome>) -> Step {
+    let mut outcomes = outcomes.into_iter();
+    let mut topics = Vec::new();
+    for topic in body.topics {
+        let partitions: Vec<_> = topic.partitions.iter().zip(outcomes.by_ref()).map(partition_result).collect();
+        partitions.iter().for_each(|result| shard.context.metrics.error(request.key, result.error_code));
+        topics.push(DeleteRecordsTopicResult { name: topic.name, partitions, ..Default::default() });
+    }
+    request.reply(&DeleteRecordsResponse { topics, ..Default::default() })
+}
+
+fn partition_result((requested, outcome): (&DeleteRecordsPartition, Outcome)) -> DeleteRecordsPartitionResult {
     let (error_code, low_watermark) = match outcome {
         Outcome::Deleted { log_start_offset } => (ErrorCode::NONE, log_start_offset.0),
         other => (other.into_failure().0, -1),
     };
     let partition_index = requested.partition_index;
-    (error_code, DeleteRecordsPartitionResult { partition_index, low_watermark, error_code, ..Default::default() })
+    DeleteRecordsPartitionResult { partition_index, low_watermark, error_code, ..Default::default() }
 }
 
 /// Records may be deleted by offset only if the cleanup policy includes `delete`.

@@ -6,7 +6,7 @@
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use log::Disk;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{PartitionIndex, Text};
+use types::{ErrorCode, PartitionIndex, Text};
 use wire::describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic};
 use wire::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
@@ -37,7 +37,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeLogDirsRe
                 });
             }
         }
-        let all = (0..shard.replicas.paths().len()).filter(|directory| shard.replicas.takes_replicas(*directory));
+        let directories = &shard.replicas.directories;
+        let all = (0..directories.iter().len()).filter(|directory| directories[*directory].takes_replicas);
         let results = all.map(|directory| result(shard, directory, found.remove(&directory).unwrap_or_default()));
         request.reply(&DescribeLogDirsResponse { results: results.collect(), ..Default::default() })
     })
@@ -46,13 +47,14 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeLogDirsRe
 type Topics = BTreeMap<Text, Vec<DescribeLogDirsPartition>>;
 
 fn result(shard: &Shard, directory: usize, topics: Topics) -> DescribeLogDirsResult {
-    let log_dir = shard.replicas.paths().nth(directory).cloned().unwrap_or_default();
-    let error_code = shard.replicas.directory_error(directory);
-    if !error_code.is_ok() {
+    let directories = &shard.replicas.directories;
+    let log_dir = directories[directory].path.clone();
+    if !directories.is_online(directory) {
+        let error_code = ErrorCode::KAFKA_STORAGE_ERROR;
         return DescribeLogDirsResult { error_code, log_dir, total_bytes: -1, usable_bytes: -1, ..Default::default() };
     }
     let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-    let space = shard.replicas.disk(directory).space().ok();
+    let space = directories.disk(directory).space().ok();
     let topic = |(name, partitions)| DescribeLogDirsTopic { name, partitions, ..Default::default() };
     DescribeLogDirsResult {
         log_dir,

@@ -281,7 +281,7 @@ fn consider(shard: &mut Shard, fetching: PendingFetch, outcomes: Vec<Outcome>) -
     if enough || shard.context.now.at >= fetching.deadline || shard.context.stopping {
         return respond(shard, &fetching, outcomes);
     }
-    let counts = fetching.follower.is_some() && shard.replicas.is_sending_throttled();
+    let counts = fetching.follower.is_some() && shard.replicas.throttles.leader.is_on();
     if counts {
         let unsent = fetching.parts.iter().zip(&outcomes).filter_map(|((key, _), outcome)| match outcome {
             Outcome::Fetched(slice) if slice.length() > 0 => Some((resolve(shard, key).ok()?, slice.length())),
@@ -362,7 +362,7 @@ fn respond(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) -
     let mut last_in_turn = None;
     let mut leaders = Leaders::default();
     let mut unsent = Vec::new();
-    let counts = fetching.follower.is_some() && shard.replicas.is_sending_throttled();
+    let counts = fetching.follower.is_some() && shard.replicas.throttles.leader.is_on();
     for ((key, wanted), outcome) in fetching.parts.iter().zip(outcomes) {
         let mut pieces = Vec::new();
         let mut all = false;

@@ -38,7 +38,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result
     let produce: ProduceRequest = request.decode(body)?;
     let claim = produce_in_transaction::claim(shard, &request, produce.transactional_id.as_ref());
     shard.throttler().charge(&request, Limit::Produce, request.bytes as u64);
-    shard.replicas.check_min_free_bytes(&mut shard.context);
+    shard.replicas.space.check_min_free_bytes(&mut shard.context, &shard.replicas.directories);
     let caller = Caller::of(shard, &request);
     let refusal = refuse(shard, &caller, &produce);
     let deadline = shard.context.now.at.plus_ms(u64::try_from(produce.timeout_ms).unwrap_or(0));
@@ -143,7 +143,7 @@ fn produce_op(
         let message = format!("acks must be -1 (all), 0 or 1, not {acks}");
         return ShardOp::refused(ErrorCode::INVALID_REQUIRED_ACKS, message);
     }
-    if let Some(why) = shard.replicas.lacks_space(&shard.context, partition) {
+    if let Some(why) = shard.replicas.space.lacks_space(&shard.context, partition) {
         return ShardOp::refused(ErrorCode::KAFKA_STORAGE_ERROR, why);
     }
     ShardOp::Partition { partition, op: PartitionOp::Produce { records, acknowledge, claim } }

@@ -12,17 +12,17 @@ pub use directories::is_new;
 pub use listeners::{between_brokers, controller_listener};
 
 use crate::api::api;
-use crate::boot::directories::{Opened, open_directories};
+use crate::boot::directories::{Opened, Plan};
 use crate::boot::listeners::{advertised, controller_endpoint, inter_broker, peer_endpoint};
 use crate::interface::loggers::Loggers;
 use crate::interface::node::{Listener, Node};
 use crate::interface::security::Security;
 use crate::interface::{ActiveController, Level};
+use crate::log_dir::{Directory, METADATA_DIR, Missing, has_metadata_log};
 use crate::membership::broker_lifecycle::Lifecycle;
 use crate::membership::controller::ControllerHost;
 use crate::membership::metadata_store::{MetadataStore, StoreResources};
 use crate::membership::{Membership, relocation};
-use crate::replicas::{Directory, METADATA_DIR, Missing, has_metadata_log};
 use crate::shard::{Parts, Shard};
 use crate::takeover;
 use log::{Disk, DynDisk, Trust};
@@ -88,6 +88,11 @@ impl fmt::Display for BootError {
 
 impl std::error::Error for BootError {}
 
+/// What `boot` would do with the log directories, one line each. Writes nothing.
+pub(crate) fn describe_plan(start: &Start) -> Result<Vec<String>, BootError> {
+    Ok(Plan::new(start, None, &mut Rng::new(start.seed))?.describe())
+}
+
 pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Result<Booted, BootError> {
     let mut rng = Rng::new(start.seed);
     let (settings, now) = (start.settings.clone(), start.now);
@@ -101,21 +106,21 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
         return Err(BootError(format!("this broker cannot use {}", metadata::remote_storage::URL)));
     }
     let bucket = storage.as_ref().map(|storage| &*storage.bucket);
-    let Opened { identity, directories, last_stop, mut notes } = open_directories(&start, bucket, &mut rng)?;
+    let Opened { owner, directories, last_stop, mut notes } = Plan::new(&start, bucket, &mut rng)?.apply()?;
     let inter_broker = inter_broker(&settings, &start.listeners, &mut notes);
     let trust = directories[METADATA_DIR].last_run.trust;
     let disk = directories[METADATA_DIR].disk.clone().expect("the metadata directory is online");
     let node = Node {
-        id: identity.node_id,
-        cluster_id: identity.cluster_id.clone(),
-        directory_id: identity.directory_id,
+        id: owner.node_id,
+        cluster_id: owner.cluster_id.clone(),
+        directory_id: directories[METADATA_DIR].id,
         shards: start.shards.max(1).saturating_add(start.has_control_shard.into()),
         has_control_shard: start.has_control_shard,
         advertised: if start.is_controller_alone { BTreeMap::new() } else { advertised(&settings, &start.listeners)? },
         controller_endpoint: controller_endpoint(&start, &inter_broker),
         inter_broker,
         rack: settings.text("broker.rack").filter(|rack| !rack.is_empty()).cloned(),
-        peer_name: Text::from(format!("vltava-node-{}", identity.node_id)),
+        peer_name: Text::from(format!("vltava-node-{}", owner.node_id)),
         listeners: start.listeners.clone(),
         has_controller_listener: start.peer.is_some(),
         loggers: start.loggers.clone(),
@@ -188,7 +193,7 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
     });
     let advertised = node.advertised.values().cloned().collect();
     let shards = shards.collect();
-    Ok(Booted { shards, node_id: identity.node_id, cluster_id: identity.cluster_id, advertised, notes })
+    Ok(Booted { shards, node_id: owner.node_id, cluster_id: owner.cluster_id, advertised, notes })
 }
 
 fn quorum_config(start: &Start, node: &Node) -> quorum::Config {

@@ -26,6 +26,8 @@ pub(crate) enum Wait {
     Coordinator,
     /// A share fetch that waits for records.
     Share,
+    /// An operation that waits until its effect is checkpointed.
+    Checkpoint,
 }
 
 pub(crate) struct Waiting {
@@ -56,6 +58,10 @@ impl Waits {
             }
         }
         Some(waiting)
+    }
+
+    pub fn contains(&self, waiter: u64) -> bool {
+        self.waiting.contains_key(&waiter)
     }
 
     /// The changes that a waiter waits for, if it still does.

@@ -2,10 +2,10 @@
 
 use crate::interface::Opaque;
 use crate::interface::backup::{BackedUp, BackupJob};
-use crate::interface::checkpoint::Checkpoint;
 use crate::interface::log_swap::{Swap, Swapping};
+use crate::log_dir::Checkpoint;
 use bytes::Bytes;
-use log::{Disk, DiskError, DiskFile, DynDisk, FileRange, Log, Recovery, Report, Synced};
+use log::{Disk, DiskError, DiskFile, DynDisk, Evidence, FileRange, Log, Recovery, Report, Synced};
 use metadata::Image;
 use quorum::{SnapshotWriter, WrittenSnapshot};
 use types::TopicPartition;
@@ -13,7 +13,7 @@ use types::TopicPartition;
 /// A job, to be run on another thread or by the simulator.
 pub enum Job<D: Disk = DynDisk> {
     /// Opens a partition's log.
-    Recover(Box<Recovery>),
+    Recover(Box<Recover>),
     /// Syncs, removals and compactions of a partition's log.
     Log(log::Job),
     /// Loads ranges into the page cache.
@@ -32,6 +32,20 @@ pub enum Job<D: Disk = DynDisk> {
     Remote(remote::Job),
     /// Uploads the metadata, and deletes the objects of deleted topics.
     Backup(Box<BackupJob>),
+}
+
+/// The recovery of a log, with what its log directory knows about it.
+pub struct Recover {
+    pub(crate) recovery: Recovery,
+    pub(crate) evidence: Evidence,
+}
+
+impl std::ops::Deref for Recover {
+    type Target = Recovery;
+
+    fn deref(&self) -> &Recovery {
+        &self.recovery
+    }
 }
 
 /// Jobs of different classes must not wait for each other.
@@ -167,7 +181,7 @@ impl<D: Disk> Job<D> {
 impl Job {
     pub(crate) fn execute(self) -> JobDone {
         match self {
-            Job::Recover(recovery) => JobDone::Recovered(recovery.run().map(Box::new)),
+            Job::Recover(job) => JobDone::Recovered(job.recovery.run_with(job.evidence).map(Box::new)),
             Job::Log(job) => JobDone::Log(job.run()),
             Job::Warm(ranges) => {
                 let warm = |range: &FileRange| range.file.warm(range.position, u64::from(range.length));

@@ -5,7 +5,6 @@
 
 pub(crate) mod audit;
 pub(crate) mod backup;
-pub(crate) mod checkpoint;
 pub(crate) mod delayed;
 pub(crate) mod job;
 pub(crate) mod log_swap;
@@ -21,10 +20,10 @@ pub(crate) mod share_state;
 use crate::interface::audit::AuditEvent;
 pub use crate::interface::job::{Job, JobDone};
 use crate::interface::metrics::MetricsSnapshot;
-use crate::interface::operation::CheckpointRow;
 use crate::interface::operation::{CallId, Outcome, ShardOp};
 use crate::interface::rpc::Address;
 use crate::interface::security::{ConnectionSecurity, PeerListener};
+use crate::log_dir::CheckpointRow;
 use bytes::Bytes;
 use core::net::SocketAddr;
 use log::{Disk, DiskFile, DynDisk, DynFile};

@@ -1,6 +1,7 @@
 //! The operations that a shard performs, and their outcomes.
 
 use crate::interface::{ConnId, share, share_state};
+use crate::log_dir::CheckpointRow;
 use coordinator::machine::Producer;
 use coordinator::{group, transaction};
 use log::{Disk, DynDisk};
@@ -20,32 +21,6 @@ pub struct ReplyTo {
     pub shard: ShardId,
     pub call: CallId,
     pub index: u32,
-}
-
-/// One partition's entries in the checkpoint files.
-#[derive(Clone, Debug)]
-pub struct CheckpointRow {
-    /// The index of its log directory, which has checkpoint files of its own.
-    pub directory: usize,
-    pub topic: Text,
-    pub partition: TopicPartition,
-    pub recovery_point: Offset,
-    pub log_start_offset: Offset,
-    pub high_watermark: Offset,
-    pub cleaned_to: Offset,
-}
-
-impl CheckpointRow {
-    pub(crate) fn of(
-        offsets: replica::CheckpointOffsets,
-        high_watermark: Offset,
-        directory: usize,
-        topic: Text,
-        partition: TopicPartition,
-    ) -> CheckpointRow {
-        let replica::CheckpointOffsets { recovery_point, log_start_offset, cleaned_to } = offsets;
-        CheckpointRow { directory, topic, partition, recovery_point, log_start_offset, high_watermark, cleaned_to }
-    }
 }
 
 /// The size of one replica in one log directory.
@@ -93,6 +68,8 @@ pub enum ShardOp {
     Checkpoint {
         shard: ShardId,
     },
+    /// Waits until the log directories have durably stored every change that preceded it.
+    AwaitCheckpoint,
     /// The sizes of all partitions of a shard.
     Sizes {
         shard: ShardId,

@@ -9,9 +9,9 @@ use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
 use crate::interface::rpc::{Address, Rpc, RpcChannel};
-use crate::membership::Membership;
+use crate::log_dir::Joining;
+use crate::membership::{Event, Membership};
 use crate::raft::METADATA_NAME;
-use log::Disk;
 use quorum::Quorum;
 use types::{Instant, Uuid};
 use wire::add_raft_voter_request::Listener;
@@ -19,10 +19,6 @@ use wire::describe_quorum_request::{PartitionData, TopicData};
 use wire::describe_quorum_response::{PartitionData as Described, ReplicaState};
 use wire::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest};
 
-/// Marks a node that has joined a cluster and has neither become a voter nor found that enough others vote.
-pub(crate) const NEWCOMER: &str = ".vltava_newcomer";
-/// Marks a node between removing its former directory from the voter set and adding the new one.
-const REPLACING: &str = ".vltava_replacing_voter";
 const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
 const INTERVAL_MS: u64 = 1_000;
 const TIMEOUT_MS: u64 = 5_000;
@@ -31,6 +27,8 @@ const VOTERS: usize = 3;
 
 #[derive(Default)]
 pub(crate) struct AutoJoin {
+    /// What a restart would find.
+    stored: Joining,
     is_newcomer: bool,
     is_replacing: bool,
     /// The leader of a static quorum lists this node as a voter, but its own configuration does not list it.
@@ -58,12 +56,13 @@ impl Membership {
         self.controller_host.as_mut()?.store.quorum()
     }
 
+    pub(crate) fn note_stored_joining(&mut self, stored: Joining) {
+        self.auto_join.stored = stored;
+    }
+
     pub(super) fn start_voting(&mut self, context: &mut Context) {
-        let Some(disk) = self.controller_host.as_ref().map(|controller_host| controller_host.store.disk()) else {
-            return;
-        };
-        self.auto_join.is_newcomer |= may_join(context) && disk.exists(NEWCOMER);
-        self.auto_join.is_replacing = may_join(context) && disk.exists(REPLACING);
+        self.auto_join.is_newcomer |= may_join(context) && self.auto_join.stored == Joining::Newcomer;
+        self.auto_join.is_replacing = may_join(context) && self.auto_join.stored == Joining::Replacing;
         self.consider_voting(context);
     }
 
@@ -86,7 +85,7 @@ impl Membership {
         let Some(quorum) = self.quorum() else { return };
         if quorum.is_voter() {
             if is_pending && !quorum.has_uncommitted_voters() {
-                self.stop_joining(context);
+                self.stop_joining();
             }
             return;
         }
@@ -121,7 +120,7 @@ impl Membership {
             Some(_) => {}
             None if self.auto_join.is_replacing => self.add_self(context, to),
             None if !self.auto_join.is_newcomer => {}
-            None if voters >= VOTERS => self.stop_joining(context),
+            None if voters >= VOTERS => self.stop_joining(),
             None if voters.is_multiple_of(2) || described.observers.len() >= 2 => self.add_self(context, to),
             None => {}
         }
@@ -136,9 +135,9 @@ impl Membership {
     }
 
     fn remove_former(&mut self, context: &mut Context, to: Address, directory: Uuid) {
-        let Some(controller_host) = &self.controller_host else { return };
-        if let Err(error) = controller_host.store.disk().write_small(REPLACING, &[], true) {
-            return context.log(Level::Warn, format!("cannot restore this node's vote: {error}"));
+        // After a restart, this node must still know that it has to add itself.
+        if self.auto_join.stored != Joining::Replacing {
+            return self.events.push_back(Event::Joining(Joining::Replacing));
         }
         self.auto_join.is_replacing = true;
         let request = RemoveRaftVoterRequest {
@@ -177,19 +176,15 @@ impl Membership {
         self.send_rpc(context, &rpc, |membership, context, response| {
             if response.is_ok_and(|response| response.error_code.is_ok()) {
                 context.log(Level::Info, "this node votes in the metadata quorum now".to_owned());
-                membership.stop_joining(context);
+                membership.stop_joining();
             }
         });
     }
 
-    fn stop_joining(&mut self, context: &mut Context) {
-        self.auto_join = AutoJoin { wake_at: self.auto_join.wake_at, ..AutoJoin::default() };
-        let Some(disk) = self.controller_host.as_ref().map(|controller_host| controller_host.store.disk()) else {
-            return;
-        };
-        if let Err(error) = disk.remove(NEWCOMER).and_then(|()| disk.remove(REPLACING)) {
-            context.log(Level::Warn, error.message);
-        }
+    fn stop_joining(&mut self) {
+        self.auto_join =
+            AutoJoin { stored: self.auto_join.stored, wake_at: self.auto_join.wake_at, ..AutoJoin::default() };
+        self.events.push_back(Event::Joining(Joining::Settled));
     }
 
     /// Why the quorum tolerates fewer failures than the operator expects, as far as this node knows.

@@ -79,6 +79,8 @@ pub(crate) enum Event {
     SendRpc { encoded: EncodedRpc, then: RpcCallback },
     /// This connection to another node is not needed any longer.
     HangUp { channel: RpcChannel, to: Address },
+    /// This must be stored in the metadata directory. `note_stored_joining` confirms it.
+    Joining(crate::log_dir::Joining),
     /// The controlled shutdown is over, and the broker may stop.
     Leave,
 }

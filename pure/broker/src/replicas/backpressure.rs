@@ -7,7 +7,6 @@ use crate::context::{Context, Deadline};
 use crate::interface::metrics::HealthIssue;
 use crate::interface::operation::{CallId, Claim, PartitionOp, ReplyTo};
 use crate::replicas::{Event, Replicas};
-use log::Disk;
 use metadata::names;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{Instant, ShardId, TopicPartition};
@@ -117,7 +116,7 @@ impl Replicas {
             return Some(op);
         };
         let queued = self.backpressure.producing.get(&partition).map(|(directory, _)| *directory);
-        let leads = |_: &usize| self.partitions.peek(partition).is_some_and(|replica| replica.is_leader());
+        let leads = |_: &usize| self.table.peek(partition).is_some_and(|replica| replica.is_leader());
         let Some(directory) = queued.or_else(|| self.congested_directory(context, partition).filter(leads)) else {
             return Some(op);
         };
@@ -134,7 +133,7 @@ impl Replicas {
     /// Makes a follower that has appended to a congested directory wait for its turn. Coordinators must not wait for that.
     pub(crate) fn delay_follower(&mut self, context: &mut Context, partition: TopicPartition) {
         if let Some(directory) = self.congested_directory(context, partition)
-            && self.partitions.hosted.get(&partition).is_some_and(|hosted| !names::is_internal(&hosted.topic))
+            && self.table.hosted(partition).is_some_and(|entry| !names::is_internal(entry.topic()))
             && self.backpressure.following.insert(partition)
         {
             let until = context.now.at.plus_ms(WAIT_MAX_MS);
@@ -147,12 +146,9 @@ impl Replicas {
     }
 
     fn congested_directory(&self, context: &Context, partition: TopicPartition) -> Option<usize> {
-        let directory = self.partitions.hosted.get(&partition).filter(|_| !context.stopping)?.directory;
-        (self.backpressure.queues.contains_key(&directory) || self.is_congested(directory)).then_some(directory)
-    }
-
-    pub(super) fn is_congested(&self, directory: usize) -> bool {
-        self.is_online(directory) && self.disk(directory).is_congested()
+        let directory = self.table.hosted(partition).filter(|_| !context.stopping)?.directory();
+        (self.backpressure.queues.contains_key(&directory) || self.directories.is_congested(directory))
+            .then_some(directory)
     }
 
     /// Lets the appends proceed whose turn has come, or all at shutdown.
@@ -171,7 +167,7 @@ impl Replicas {
             }
             while let Some(delayed) = queue.pop_front_if(|first| {
                 let is_over = context.stopping || first.until <= context.now.at || self.backpressure.bytes > bytes_max;
-                is_over || !self.is_congested(directory)
+                is_over || !self.directories.is_congested(directory)
             }) {
                 self.release(context, delayed);
             }
@@ -183,8 +179,9 @@ impl Replicas {
     }
 
     fn waits_for(&self, directory: usize, delayed: &Delayed) -> bool {
-        let leads = self.partitions.peek(delayed.partition).map(|replica| replica.is_leader());
-        leads == Some(delayed.request.is_some()) && self.partitions.hosted[&delayed.partition].directory == directory
+        let leads = self.table.peek(delayed.partition).map(|replica| replica.is_leader());
+        leads == Some(delayed.request.is_some())
+            && self.table.get(delayed.partition).is_some_and(|entry| entry.directory() == directory)
     }
 
     fn release(&mut self, context: &mut Context, Delayed { partition, request, .. }: Delayed) {

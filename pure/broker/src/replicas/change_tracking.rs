@@ -6,7 +6,6 @@
 use crate::context::Context;
 use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::{ChangeWatch, Outcome, ReplyTo};
-use crate::replicas::Replicas;
 use log::Log;
 use replica::Replica;
 use std::collections::BTreeMap;
@@ -106,48 +105,46 @@ fn mark(replica: &Replica) -> Mark {
     })
 }
 
-impl Replicas {
+impl Changes {
     /// The partitions that changed from number `since` on. If it is missing or too old, any may have changed.
-    pub(crate) fn changes_since(&mut self, context: &mut Context, since: Option<u64>) -> Outcome {
-        let changes = &mut self.changes;
-        changes.queried_at = Some(context.now.at);
+    pub fn since(&mut self, context: &mut Context, since: Option<u64>) -> Outcome {
+        self.queried_at = Some(context.now.at);
         let partitions = since
-            .filter(|since| *since >= changes.from)
-            .map(|since| changes.order.range(since..).map(|(_, partition)| *partition).collect());
-        Outcome::Changes { next: changes.next + 1, partitions }
+            .filter(|since| *since >= self.from)
+            .map(|since| self.order.range(since..).map(|(_, partition)| *partition).collect());
+        Outcome::Changes { next: self.next + 1, partitions }
     }
 
     /// Completes at once if anything changed since the watch began, and otherwise with the next change.
-    pub(crate) fn watch_changes(&mut self, context: &mut Context, watch: ChangeWatch, to: ReplyTo) -> Option<Outcome> {
+    pub fn watch(&mut self, context: &mut Context, watch: ChangeWatch, to: ReplyTo) -> Option<Outcome> {
         let waiter = context.next_id();
-        if self.changes.completes(watch) {
+        if self.completes(watch) {
             return Some(Outcome::Changed);
         }
-        self.changes.waiters.push(waiter);
+        self.waiters.push(waiter);
         context.waits.insert(waiter, Waiting { to, wait: Wait::Changes(watch) });
         None
     }
 
     /// Records a touched partition if its visible state changed.
-    pub(crate) fn note_change(&mut self, partition: TopicPartition) {
-        if self.changes.queried_at.is_some() {
-            let mark = self.partitions.replica(partition).and_then(|replica| mark(replica));
-            self.changes.note(partition, mark);
+    pub fn note_replica(&mut self, partition: TopicPartition, replica: Option<&Replica>) {
+        if self.queried_at.is_some() {
+            self.note(partition, replica.and_then(mark));
         }
     }
 
     /// Completes the watches that have seen a change. Returns whether there were any.
-    pub(crate) fn complete_change_watches(&mut self, context: &mut Context) -> bool {
-        let waiters = std::mem::take(&mut self.changes.waiters);
+    pub fn complete_watches(&mut self, context: &mut Context) -> bool {
+        let waiters = std::mem::take(&mut self.waiters);
         let mut completed = false;
         for waiter in waiters {
-            if context.waits.change_watch(waiter).is_none_or(|watch| self.changes.completes(watch)) {
+            if context.waits.change_watch(waiter).is_none_or(|watch| self.completes(watch)) {
                 if let Some(waiting) = context.waits.take(waiter) {
                     context.done.push((waiting.to, Outcome::Changed));
                     completed = true;
                 }
             } else {
-                self.changes.waiters.push(waiter);
+                self.waiters.push(waiter);
             }
         }
         completed

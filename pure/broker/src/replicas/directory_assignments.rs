@@ -3,8 +3,11 @@
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::operation::Outcome;
-use crate::replicas::Replicas;
-use crate::replicas::partitions::{Hosted, State};
+use crate::replicas::directories::Directories;
+use crate::replicas::directory_moves::Move;
+use crate::replicas::placement::assigned;
+use crate::replicas::state::{Cause, Missing};
+use crate::replicas::table::Table;
 use metadata::MetadataVersion;
 use metadata::controller::{Command, Reply};
 use std::collections::BTreeSet;
@@ -22,88 +25,94 @@ pub(crate) struct Assignments {
     in_flight: bool,
 }
 
-impl Replicas {
+impl Assignments {
     /// Queues an assignment if the metadata has the replica in another directory.
-    pub(crate) fn consider_directory(&mut self, context: &mut Context, partition: TopicPartition) {
-        if self.wanted_assignment(context, partition).is_some() {
-            self.assignments.pending.insert(partition);
+    pub(super) fn consider(&mut self, context: &Context, local: (&Directories, &Table), partition: TopicPartition) {
+        if wanted(context, local, partition).is_some() {
+            self.pending.insert(partition);
         }
-    }
-
-    fn wanted_assignment(&self, context: &Context, partition: TopicPartition) -> Option<Uuid> {
-        let (directory, assigned) = (self.target_directory(partition)?, self.assigned(context, partition));
-        let is_lost = self.is_lost(partition);
-        let id = if is_lost { context.image.lost_directory() } else { self.directories[directory].id };
-        // With a single directory there is nothing to report.
-        let is_known = id == assigned || (assigned.is_zero() && self.directories.len() == 1 && !is_lost);
-        let is_ours = context.image.partition(partition)?.replicas.contains(&context.node.id);
-        let is_needed = !is_known || !is_lost && self.awaits_confirmation(partition);
-        (is_needed && is_ours && !id.is_zero() && tracks_directories(context)).then_some(id)
-    }
-
-    /// Whether a replica is offline until the next start although its directory is online.
-    fn is_lost(&self, partition: TopicPartition) -> bool {
-        let Some(Hosted { directory, state: State::Open(replica), .. }) = self.partitions.hosted.get(&partition) else {
-            return false;
-        };
-        replica.offline_reason().is_some() && self.is_online(*directory) && !self.reopen.contains(&partition)
-    }
-
-    /// Whether the metadata assigns the replica to `directory`.
-    pub(crate) fn is_assigned_to(&self, context: &Context, partition: TopicPartition, directory: usize) -> bool {
-        let id = self.directories[directory].id;
-        let is_assigned = self.assigned(context, partition) == id && !self.awaits_confirmation(partition);
-        id.is_zero() || !tracks_directories(context) || is_assigned
     }
 
     /// The next request to the controller, if any.
-    pub(crate) fn next_assignments(&mut self, context: &mut Context) -> Option<Command> {
-        if self.assignments.in_flight || self.assignments.pending.is_empty() || context.stopping {
+    pub(super) fn next(&mut self, context: &Context, local: (&Directories, &Table)) -> Option<Command> {
+        if self.in_flight || self.pending.is_empty() || context.stopping {
             return None;
         }
         let epoch = context.image.broker(context.node.id)?.epoch;
-        let pending: Vec<TopicPartition> = self.assignments.pending.iter().copied().take(ASSIGNMENTS_MAX).collect();
         let mut assignments = Vec::new();
-        for partition in pending {
-            match self.wanted_assignment(context, partition) {
+        for partition in self.pending.iter().copied().take(ASSIGNMENTS_MAX).collect::<Vec<_>>() {
+            match wanted(context, local, partition) {
                 Some(directory) => assignments.push((partition, directory)),
-                None => drop(self.assignments.pending.remove(&partition)),
+                None => drop(self.pending.remove(&partition)),
             }
         }
-        if assignments.is_empty() {
-            return None;
-        }
-        self.assignments.in_flight = true;
-        Some(Command::AssignReplicasToDirs { broker: context.node.id, epoch, assignments })
+        self.in_flight = !assignments.is_empty();
+        self.in_flight.then_some(Command::AssignReplicasToDirs { broker: context.node.id, epoch, assignments })
     }
 
-    pub(crate) fn assigned_by(&mut self, context: &mut Context, outcome: Outcome) {
-        match outcome {
-            Outcome::Controller(Reply::AssignReplicasToDirs(Ok(results))) => {
-                // Rejected assignments are retried after the backoff if the image still requires them. Otherwise there
-                // is no need to wait.
-                self.assignments.in_flight = results.iter().any(|(_, _, code)| !code.is_ok());
-                for (partition, id, _) in results.into_iter().filter(|(_, _, code)| code.is_ok()) {
-                    self.confirm_move(partition, id);
-                    // The replica may have moved or failed since the request.
-                    if self.wanted_assignment(context, partition).is_none_or(|wanted| wanted == id) {
-                        self.assignments.pending.remove(&partition);
-                    }
-                }
-            }
-            other => {
-                let code = other.into_failure().0;
-                let text = format!("AssignReplicasToDirs failed, retrying: {code}");
-                context.log(Level::Debug, text);
-            }
-        }
+    /// Returns the moving partitions whose assignment has changed.
+    pub(super) fn on_response(
+        &mut self,
+        context: &mut Context,
+        (directories, table): (&Directories, &mut Table),
+        outcome: Outcome,
+    ) -> Vec<TopicPartition> {
         // Retries the pending assignments that the image does not show by then.
         context.set_timer(context.now.at.plus_ms(RETRY_MS), Deadline::Assignments);
+        let mut moving = Vec::new();
+        let Outcome::Controller(Reply::AssignReplicasToDirs(Ok(results))) = outcome else {
+            context.log(Level::Debug, format!("AssignReplicasToDirs failed, retrying: {}", outcome.into_failure().0));
+            return moving;
+        };
+        // Rejected assignments are retried after the backoff if the image still requires them. Otherwise there is no need to
+        // wait.
+        self.in_flight = results.iter().any(|(_, _, code)| !code.is_ok());
+        for (partition, id, _) in results.into_iter().filter(|(_, _, code)| code.is_ok()) {
+            if let Some((_, current)) = table.moving(partition) {
+                current.confirm(directories[current.destination()].id == id);
+                moving.push(partition);
+            }
+            // The replica may have moved or failed since the request.
+            if wanted(context, (directories, table), partition).is_none_or(|wanted| wanted == id) {
+                self.pending.remove(&partition);
+            }
+        }
+        moving
     }
 
-    pub(crate) fn retry_assignments(&mut self) {
-        self.assignments.in_flight = false;
+    pub fn end_backoff(&mut self) {
+        self.in_flight = false;
     }
+}
+
+/// The directory to report for a replica, unless the controller knows it.
+fn wanted(context: &Context, (directories, table): (&Directories, &Table), partition: TopicPartition) -> Option<Uuid> {
+    let (entry, moving) = (table.hosted(partition)?, table.peek_move(partition));
+    let directory = moving.filter(|moving| moving.has_caught_up()).map_or(entry.directory(), Move::destination);
+    let assigned = assigned(context, partition);
+    let id = match entry.state().cause() {
+        Some(Cause::Missing(Missing::Unreported)) => metadata::MISSING,
+        Some(Cause::Missing(Missing::Reported | Missing::GivenUp)) => return None,
+        // It is offline until the next start although its directory is not.
+        Some(Cause::Failed | Cause::Unrecovered) if directories.is_online(directory) => context.image.lost_directory(),
+        // With a single directory there is nothing to report.
+        _ if assigned.is_zero() && directories.iter().len() == 1 => return None,
+        _ => directories[directory].id,
+    };
+    let is_ours = context.image.partition(partition)?.replicas.contains(&context.node.id);
+    let is_needed = id != assigned || moving.is_some_and(Move::awaits_confirmation);
+    (is_needed && is_ours && !id.is_zero() && tracks_directories(context)).then_some(id)
+}
+
+/// Whether the metadata assigns the replica to the destination of its move.
+pub(super) fn is_assigned_to(
+    context: &Context,
+    directories: &Directories,
+    partition: TopicPartition,
+    moving: &Move,
+) -> bool {
+    let id = directories[moving.destination()].id;
+    id.is_zero() || !tracks_directories(context) || assigned(context, partition) == id && !moving.awaits_confirmation()
 }
 
 fn tracks_directories(context: &Context) -> bool {

@@ -3,7 +3,8 @@
 
 use crate::context::Context;
 use crate::interface::Level;
-use crate::replicas::Replicas;
+use crate::replicas::directories::Directories;
+use crate::replicas::table::Table;
 use log::Disk;
 use std::collections::BTreeMap;
 use types::{Instant, Text, TopicPartition, Uuid};
@@ -15,24 +16,25 @@ const SETTING: &str = "vltava.log.free.bytes.min";
 /// With this much free space a directory no longer counts as full: about one batch of the default maximum size.
 const FREE_BYTES_MIN: u64 = 1 << 20;
 
-/// The result of the last check.
 #[derive(Default)]
 pub(crate) struct DiskSpace {
     next_check: Instant,
     /// The paths of the directories that are low on space, by id.
     low_space: BTreeMap<Uuid, Text>,
+    /// The disk rejected a write and has not accepted one since.
+    is_refusing_writes: bool,
 }
 
-impl Replicas {
-    pub(crate) fn check_min_free_bytes(&mut self, context: &mut Context) {
-        if context.now.at < self.space.next_check {
+impl DiskSpace {
+    pub fn check_min_free_bytes(&mut self, context: &mut Context, directories: &Directories) {
+        if context.now.at < self.next_check {
             return;
         }
-        self.space.next_check = context.now.at.plus_ms(CHECK_INTERVAL_MS);
+        self.next_check = context.now.at.plus_ms(CHECK_INTERVAL_MS);
         let min_free = context.settings.unsigned(SETTING);
-        let low_space = if min_free > 0 { self.low_space_directories(min_free) } else { BTreeMap::new() };
-        let before = std::mem::replace(&mut self.space.low_space, low_space);
-        for (id, path) in &self.space.low_space {
+        let low_space = if min_free > 0 { low_space_directories(directories, min_free) } else { BTreeMap::new() };
+        let before = std::mem::replace(&mut self.low_space, low_space);
+        for (id, path) in &self.low_space {
             if !before.contains_key(id) {
                 let text = format!(
                     "log directory {path} has less than {min_free} bytes free ({SETTING}); rejecting produce \
@@ -41,7 +43,7 @@ impl Replicas {
                 context.out.log(Level::Warn, text);
             }
         }
-        for path in before.iter().filter(|(id, _)| !self.space.low_space.contains_key(*id)).map(|(_, path)| path) {
+        for path in before.iter().filter(|(id, _)| !self.low_space.contains_key(*id)).map(|(_, path)| path) {
             context.out.log(
                 Level::Info,
                 format!("log directory {path} has enough free space again; accepting produce requests"),
@@ -49,34 +51,50 @@ impl Replicas {
         }
     }
 
-    fn low_space_directories(&self, min_free: u64) -> BTreeMap<Uuid, Text> {
-        let all = self.directories.iter().zip(self.directory_metrics());
-        all.filter(|(directory, space)| directory.takes_replicas && !space.failed && space.usable_bytes < min_free)
-            .map(|(directory, space)| (directory.id, space.path))
-            .collect()
-    }
-
     /// The error message for producers, if the partition's directory is low on space.
-    pub(crate) fn lacks_space(&self, context: &Context, partition: TopicPartition) -> Option<String> {
-        if self.space.low_space.is_empty() {
+    pub fn lacks_space(&self, context: &Context, partition: TopicPartition) -> Option<String> {
+        if self.low_space.is_empty() {
             return None;
         }
         let state = context.image.partition(partition)?;
         let at = state.replicas.iter().position(|replica| *replica == context.node.id)?;
-        let path = self.space.low_space.get(state.directories.get(at)?)?;
+        let path = self.low_space.get(state.directories.get(at)?)?;
         Some(format!("log directory {path} is nearly full: delete data, add disk space, or lower {SETTING}"))
     }
 
-    /// Clears `refused_writes` without waiting for a produce request: a full broker has handed its leaderships away.
-    pub(super) fn check_free_space(&mut self, context: &mut Context) {
-        let has_space = |at| self.disk(at).space().is_ok_and(|space| space.usable_bytes >= FREE_BYTES_MIN);
-        if self.refusing_writes
-            && !self.partitions.active_replicas().any(|(_, replica)| replica.was_full_recently(context.now.at))
-            && self.offline.iter().all(|partition| !self.partitions.hosted.contains_key(partition))
-            && self.online_directories().all(has_space)
-        {
-            self.refusing_writes = false;
+    pub(super) fn is_refusing_writes(&self) -> bool {
+        self.is_refusing_writes
+    }
+
+    /// Logs a write failure once until a write succeeds, because producers keep retrying.
+    pub(super) fn note_refused(&mut self, context: &mut Context, reason: &str) {
+        if !std::mem::replace(&mut self.is_refusing_writes, true) {
+            context.log(Level::Error, format!("rejecting produce requests until the disk accepts writes: {reason}"));
+        }
+    }
+
+    pub(super) fn note_accepted(&mut self, context: &mut Context) {
+        if std::mem::take(&mut self.is_refusing_writes) {
             context.log(Level::Info, "the disk accepts writes again".to_owned());
         }
     }
+
+    /// Clears `refused_writes` without waiting for a produce request: a full broker has handed its leaderships away.
+    pub(super) fn check_recovery(&mut self, context: &mut Context, directories: &Directories, table: &Table) {
+        let has_space = |at| directories.disk(at).space().is_ok_and(|space| space.usable_bytes >= FREE_BYTES_MIN);
+        if self.is_refusing_writes
+            && !table.active_replicas().any(|(_, replica)| replica.was_full_recently(context.now.at))
+            && table.offline().is_empty()
+            && directories.online().all(has_space)
+        {
+            self.note_accepted(context);
+        }
+    }
+}
+
+fn low_space_directories(directories: &Directories, min_free: u64) -> BTreeMap<Uuid, Text> {
+    let all = directories.iter().zip(directories.metrics());
+    all.filter(|(directory, space)| directory.takes_replicas && !space.failed && space.usable_bytes < min_free)
+        .map(|(directory, space)| (directory.id, space.path))
+        .collect()
 }

@@ -2,28 +2,27 @@
 
 use crate::context::Context;
 use crate::interface::metrics::HealthIssue;
-use crate::replicas::Replicas;
+use replica::Replica;
 use std::collections::BTreeSet;
-use types::{ShardId, TopicPartition};
+use types::TopicPartition;
 
 /// The leaders that lack in-sync replicas, and the followers on a full disk. Entries of active partitions may be outdated.
 #[derive(Default)]
-pub(crate) struct Degraded {
+pub(super) struct Degraded {
     full_followers: BTreeSet<TopicPartition>,
     under_min_isr: BTreeSet<TopicPartition>,
-    pub under_replicated: BTreeSet<TopicPartition>,
+    under_replicated: BTreeSet<TopicPartition>,
 }
 
-impl Replicas {
-    pub(super) fn refresh_health(&mut self, context: &Context, partition: TopicPartition) {
-        let replica = self.partitions.peek(partition);
+impl Degraded {
+    pub fn refresh(&mut self, context: &Context, partition: TopicPartition, replica: Option<&Replica>) {
         let leader = replica.filter(|replica| replica.is_leader());
         let is_full = replica.is_some_and(|replica| !replica.is_leader() && replica.was_full_recently(context.now.at));
         let state = leader.and_then(|_| context.image.partition(partition));
         for (set, is_member) in [
-            (&mut self.degraded.full_followers, is_full),
-            (&mut self.degraded.under_min_isr, leader.is_some_and(|replica| replica.has_too_few_in_sync())),
-            (&mut self.degraded.under_replicated, state.is_some_and(|state| state.isr.len() < state.replicas.len())),
+            (&mut self.full_followers, is_full),
+            (&mut self.under_min_isr, leader.is_some_and(Replica::has_too_few_in_sync)),
+            (&mut self.under_replicated, state.is_some_and(|state| state.isr.len() < state.replicas.len())),
         ] {
             if is_member {
                 set.insert(partition);
@@ -33,47 +32,30 @@ impl Replicas {
         }
     }
 
-    /// The health issues of this shard's replicas.
-    pub(crate) fn health_issues(&mut self, context: &Context) -> Vec<HealthIssue> {
-        if !self.partitions.schedule.exceeds_check_limit() {
-            for partition in self.partitions.schedule.active().clone() {
-                self.refresh_health(context, partition);
-            }
-        }
-        let mut found = Vec::new();
-        let mut add = |kind, text: String| found.push(HealthIssue::hinders(kind, text));
-        if !self.recovered {
-            add("starting", "waiting for cluster metadata or loading partition logs".to_owned());
-        }
-        for at in self.failed.iter().filter(|_| context.me == ShardId(0)) {
-            add(
-                "failed_directory",
-                format!(
-                    "log directory {} is offline; repair or replace its disk, then restart the broker",
-                    self.directories[*at].path
-                ),
-            );
-        }
-        if self.refusing_writes || !self.degraded.full_followers.is_empty() {
-            add("refused_writes", "writes are failing because a disk is full or faulty".to_owned());
-        }
-        let offline: Vec<TopicPartition> = self.offline.iter().copied().collect();
-        if !offline.is_empty() {
-            add("offline_replicas", format!("offline replicas: {}", context.titles(&offline)));
-        }
-        let short: Vec<TopicPartition> = self.degraded.under_min_isr.iter().copied().collect();
-        if !short.is_empty() {
-            let what = "partitions that reject acks=all because their ISR is smaller than min.insync.replicas";
-            add("under_min_isr", format!("{what}: {}", context.titles(&short)));
-        }
-        let behind: Vec<TopicPartition> = self.degraded.under_replicated.iter().copied().collect();
-        if !behind.is_empty() {
-            let text = format!("under-replicated partitions: {}", context.titles(&behind));
-            found.push(HealthIssue::note("under_replicated", text));
-        }
-        found.extend(self.congestion_warnings(context.now.at));
-        found.extend(self.stray_warning());
-        found.extend(self.remote_warnings(context));
-        found
+    pub fn under_replicated(&self) -> &BTreeSet<TopicPartition> {
+        &self.under_replicated
+    }
+
+    pub fn issues(
+        &self,
+        context: &Context,
+        is_refusing_writes: bool,
+        offline: &BTreeSet<TopicPartition>,
+    ) -> Vec<HealthIssue> {
+        let list = |what: &str, partitions: &BTreeSet<TopicPartition>| {
+            let partitions = Vec::from_iter(partitions.iter().copied());
+            (!partitions.is_empty()).then(|| format!("{what}: {}", context.titles(&partitions)))
+        };
+        let is_full = is_refusing_writes || !self.full_followers.is_empty();
+        let full = is_full.then(|| "writes are failing because a disk is full or faulty".to_owned());
+        let under_min_isr = "partitions that reject acks=all because their ISR is smaller than min.insync.replicas";
+        let found = [
+            full.map(|text| HealthIssue::hinders("refused_writes", text)),
+            list("offline replicas", offline).map(|text| HealthIssue::hinders("offline_replicas", text)),
+            list(under_min_isr, &self.under_min_isr).map(|text| HealthIssue::hinders("under_min_isr", text)),
+            list("under-replicated partitions", &self.under_replicated)
+                .map(|text| HealthIssue::note("under_replicated", text)),
+        ];
+        found.into_iter().flatten().collect()
     }
 }

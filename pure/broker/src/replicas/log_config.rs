@@ -1,47 +1,34 @@
-//! Derives each topic's log configuration and applies changes to its open logs.
+//! Derives each topic's log configuration.
 
 use crate::context::Context;
-use crate::replicas::Replicas;
 use log::{Cleanup, RemoteConfig};
 use metadata::config::{Compression, Overrides, Resource, TopicConfig};
 use record::{Codec, TimestampType};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use types::{PartitionIndex, Text, TopicId, TopicPartition};
+use types::{Text, TopicId};
 
-impl Replicas {
-    pub(super) fn configure_topic(&mut self, context: &mut Context, id: TopicId) {
-        let Some(topic) = context.image.topic(id).cloned() else {
-            return;
+/// The configurations of topics that have partitions here, each shared by its logs.
+#[derive(Default)]
+pub(super) struct Configs(BTreeMap<TopicId, Arc<log::Config>>);
+
+impl Configs {
+    pub fn get(&mut self, context: &Context, id: TopicId, name: &Text) -> Arc<log::Config> {
+        let derive = || {
+            let none = Overrides::new();
+            let set = context.image.overrides(&Resource::topic(name.clone())).unwrap_or(&none);
+            let topic = TopicConfig::effective(&context.settings.values, set);
+            Arc::new(log::Config { remote: remote_config(name, &topic), ..log_config(&topic, &context.settings) })
         };
-        self.partitions.configs.remove(&id);
-        for index in (0..topic.partition_count()).map(PartitionIndex) {
-            let partition = TopicPartition { topic: id, partition: index };
-            if context.node.shard_of(partition) != context.me {
-                continue;
-            }
-            let config = self.topic_config(context, id, &topic.name);
-            if let Some(future) = self.moves.get_mut(&partition) {
-                future.set_config(config.clone());
-            }
-            if let Some(replica) = self.partitions.replica(partition) {
-                replica.set_config(config);
-                self.touch(partition);
-            }
-        }
+        self.0.entry(id).or_insert_with(derive).clone()
     }
 
-    /// The configuration of a topic's logs, shared by its partitions.
-    pub(super) fn topic_config(&mut self, context: &mut Context, id: TopicId, name: &Text) -> Arc<log::Config> {
-        if let Some(config) = self.partitions.configs.get(&id) {
-            return config.clone();
-        }
-        let none = Overrides::new();
-        let set = context.image.overrides(&Resource::topic(name.clone())).unwrap_or(&none);
-        let topic = TopicConfig::effective(&context.settings.values, set);
-        let config =
-            Arc::new(log::Config { remote: remote_config(name, &topic), ..log_config(&topic, &context.settings) });
-        self.partitions.configs.insert(id, config.clone());
-        config
+    pub fn forget(&mut self, id: TopicId) {
+        self.0.remove(&id);
+    }
+
+    pub fn topics(&self) -> Vec<TopicId> {
+        self.0.keys().copied().collect()
     }
 }
 

@@ -6,18 +6,12 @@
 use crate::context::Context;
 use crate::replicas::{Event, Replicas};
 use coordinator::group::DeletedTopic;
-use log::checkpoint::decode_partition_metadata;
-use log::{Disk, DiskError, DynDisk, ErrorKind};
 use metadata::config::ResourceKind;
 use metadata::names;
 use metadata::{Delta, Topic, TopicChange};
 use replica::{Following, Leadership};
 use std::collections::BTreeSet;
 use types::{ErrorCode, PartitionEpoch, PartitionIndex, Text, TopicId, TopicPartition};
-
-/// The file that holds a partition directory's topic id, and its maximum size.
-const PARTITION_METADATA: &str = "partition.metadata";
-const PARTITION_METADATA_BYTES_MAX: usize = 4 << 10;
 
 /// The most partitions that are updated before other inputs get a turn.
 const SLICE: usize = 256;
@@ -44,8 +38,7 @@ impl Replicas {
         }
         self.configure_remote(context);
         if delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker) {
-            let topics: Vec<TopicId> = self.partitions.configs.keys().copied().collect();
-            topics.into_iter().for_each(|topic| self.configure_topic(context, topic));
+            self.configs.topics().into_iter().for_each(|topic| self.configure_topic(context, topic));
         }
         // Before the roles: a smaller ISR was decided under the `min.insync.replicas` of its time, and must not commit
         // under an older value.
@@ -54,11 +47,11 @@ impl Replicas {
                 self.configure_topic(context, topic);
             }
         }
-        self.set_throttles(context);
+        self.throttles.configure(context);
         if !delta.brokers.is_empty() {
             // A follower that is already caught up may have become eligible for the ISR.
             let active = self.active_leaders();
-            self.followed.extend(self.degraded.under_replicated.iter().chain(&active));
+            self.work.followed.extend(self.degraded.under_replicated().iter().chain(&active));
         }
         let mut deleted = Vec::new();
         let image = context.image.clone();
@@ -67,19 +60,19 @@ impl Replicas {
             let topic = image.topic(id).map(AsRef::as_ref);
             match change {
                 TopicChange::Created => {
-                    debug_assert!(!self.partitions.hosts_topic(id), "a topic is created once");
+                    debug_assert!(!self.table.has_topic(id), "a topic is created once");
                     self.note_changed(context, id, topic, topic.into_iter().flat_map(all));
                 }
                 TopicChange::Changed(indexes) => self.note_changed(context, id, topic, indexes.iter().copied()),
                 TopicChange::Deleted(topic) => {
-                    self.partitions.configs.remove(&id);
-                    self.preferred.retain(|partition, _| partition.topic != id);
+                    self.configs.forget(id);
+                    self.placement.forget_topic(id);
                     self.note_changed(context, id, None, all(topic));
                     deleted.push(DeletedTopic { name: topic.name.clone(), id });
                 }
             }
         }
-        self.note_recovered(context);
+        self.advance_phase(context);
         deleted
     }
 
@@ -96,7 +89,7 @@ impl Replicas {
                 continue;
             }
             let is_placed = topic.is_some_and(|topic| has_replica(context, topic, partition.partition));
-            let is_active = self.partitions.hosted.get(&partition).map(|hosted| hosted.activity.is_active());
+            let is_active = self.table.hosted(partition).map(|entry| entry.is_active());
             match (is_placed, is_active) {
                 (true, Some(is_active)) if is_active || is_internal => self.reconcile(context, partition),
                 (true, _) => drop(self.unapplied.updates.insert(partition)),
@@ -116,7 +109,7 @@ impl Replicas {
             let Some(partition) = next else { break };
             self.reconcile(context, partition);
         }
-        self.note_recovered(context);
+        self.advance_phase(context);
     }
 
     pub(super) fn awaits_removal(&self, partition: TopicPartition) -> bool {
@@ -133,38 +126,44 @@ impl Replicas {
     /// Updates a replica ahead of its slice.
     pub(super) fn apply_now(&mut self, context: &mut Context, partition: TopicPartition) {
         let Unapplied { removals, updates } = &mut self.unapplied;
-        let may_update = removals.is_empty() || self.partitions.hosted.contains_key(&partition);
+        let may_update = removals.is_empty() || self.table.hosted(partition).is_some();
         if removals.remove(&partition) || may_update && updates.remove(&partition) {
             self.reconcile(context, partition);
         }
     }
 
-    /// The partitions of a topic that this shard has a replica of.
-    pub(super) fn placed(&self, context: &Context, topic: &Topic) -> Vec<Placed> {
-        let indexes = (0..topic.partition_count()).map(PartitionIndex);
-        indexes.filter_map(|index| self.placed_one(context, topic, index)).collect()
-    }
-
-    pub(super) fn placed_one(&self, context: &Context, topic: &Topic, index: PartitionIndex) -> Option<Placed> {
-        let partition = TopicPartition { topic: topic.id, partition: index };
-        let is_here = context.node.shard_of(partition) == context.me && has_replica(context, topic, index);
-        is_here.then(|| Placed { partition, topic: topic.name.clone() })
+    /// Applies a topic's configuration to its logs.
+    fn configure_topic(&mut self, context: &Context, id: TopicId) {
+        let Some(topic) = context.image.topic(id) else { return };
+        self.configs.forget(id);
+        let all =
+            (0..topic.partition_count()).map(|index| TopicPartition { topic: id, partition: PartitionIndex(index) });
+        for partition in all.filter(|partition| context.node.shard_of(*partition) == context.me) {
+            let config = self.configs.get(context, id, &topic.name);
+            if let Some((_, moving)) = self.table.moving(partition) {
+                moving.set_config(&config);
+            }
+            if let Some(replica) = self.table.replica(partition) {
+                replica.set_config(config);
+                self.touch(partition);
+            }
+        }
     }
 
     /// Makes a partition match the current image.
-    fn reconcile(&mut self, context: &mut Context, partition: TopicPartition) {
+    pub(super) fn reconcile(&mut self, context: &mut Context, partition: TopicPartition) {
         let topic = context.image.topic(partition.topic);
-        let place = topic.and_then(|topic| self.placed_one(context, topic, partition.partition));
-        match (place, self.partitions.hosted.contains_key(&partition)) {
+        let place = topic.and_then(|topic| placed_one(context, topic, partition.partition));
+        match (place, self.table.hosted(partition).is_some()) {
             (Some(_), true) => self.take_role(context, partition),
-            (Some(place), false) => self.open_partition(context, place),
+            (Some(place), false) => self.open_partition(context, place, None),
             (None, true) => {
                 let code = match topic {
                     Some(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
                     None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
                 };
                 self.drop_partition(context, partition, code);
-                self.note_recovered(context);
+                self.advance_phase(context);
             }
             (None, false) => {}
         }
@@ -176,6 +175,7 @@ impl Replicas {
             // The role is applied after the swap.
             return;
         }
+        self.review_missing(context, partition);
         let must_catch_up = self.note_election(context, partition);
         self.assume_role(context, partition, must_catch_up);
     }
@@ -188,7 +188,7 @@ impl Replicas {
         let Some(state) = image.partition(partition) else {
             return;
         };
-        let Some(replica) = self.partitions.replica(partition) else {
+        let Some(replica) = self.table.replica(partition) else {
             return;
         };
         let (led, serves) = (replica.is_leader(), replica.offline_reason().is_none());
@@ -217,10 +217,10 @@ impl Replicas {
         self.events.push(Event::Follows { partition, leader: state.leader.filter(|_| !is_elected && serves) });
         self.touch(partition);
         if leads && state.replicas.len() > 1 {
-            self.followed.insert(partition);
+            self.work.followed.insert(partition);
         }
         self.coordinate(context, partition, led, leads);
-        self.consider_directory(context, partition);
+        self.assignments.consider(context, (&self.directories, &self.table), partition);
     }
 
     /// A coordinator runs on the leader of its partition.
@@ -230,30 +230,19 @@ impl Replicas {
             self.events.push(Event::Coordinates { partition, leads });
         }
     }
+}
 
-    pub(crate) fn stored_topic_id(&self, directory: usize, path: &str) -> Result<Option<TopicId>, DiskError> {
-        stored_topic_id(self.disk(directory), path)
-    }
+/// The partitions of a topic that this shard has a replica of.
+pub(super) fn placed(context: &Context, topic: &Topic) -> Vec<Placed> {
+    (0..topic.partition_count()).filter_map(|index| placed_one(context, topic, PartitionIndex(index))).collect()
+}
+
+pub(super) fn placed_one(context: &Context, topic: &Topic, index: PartitionIndex) -> Option<Placed> {
+    let partition = TopicPartition { topic: topic.id, partition: index };
+    let is_here = context.node.shard_of(partition) == context.me && has_replica(context, topic, index);
+    is_here.then(|| Placed { partition, topic: topic.name.clone() })
 }
 
 fn has_replica(context: &Context, topic: &Topic, index: PartitionIndex) -> bool {
     topic.partition(index).is_some_and(|partition| partition.replicas.contains(&context.node.id))
-}
-
-/// Kafka's name for a partition's directory.
-pub(crate) fn dir_name(topic: &str, index: PartitionIndex) -> String {
-    format!("{topic}-{index}")
-}
-
-/// The topic id in a directory's `partition.metadata`. `None` if the file is missing or malformed.
-pub(crate) fn stored_topic_id(disk: &DynDisk, path: &str) -> Result<Option<TopicId>, DiskError> {
-    match read_partition_metadata(disk, path) {
-        Ok(bytes) => Ok(decode_partition_metadata(&bytes)),
-        Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
-    }
-}
-
-pub(super) fn read_partition_metadata(disk: &DynDisk, path: &str) -> Result<Vec<u8>, DiskError> {
-    disk.read_small(&format!("{path}/{PARTITION_METADATA}"), PARTITION_METADATA_BYTES_MAX)
 }

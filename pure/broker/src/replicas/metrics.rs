@@ -1,11 +1,11 @@
-//! Metrics of partitions and log directories, and the replica sizes for DescribeLogDirs.
+//! Metrics of partitions, and the replica sizes for DescribeLogDirs.
 
 use crate::context::Context;
-use crate::interface::metrics::{DirectoryMetrics, LeaderMetrics, PartitionMetrics};
+use crate::interface::metrics::{LeaderMetrics, PartitionMetrics};
 use crate::interface::operation::ReplicaSize;
-use crate::replicas::partitions::{Hosted, State};
-use crate::replicas::{Directory, Replicas};
-use log::{Disk, Log};
+use crate::replicas::Replicas;
+use crate::replicas::table::Entry;
+use log::Log;
 use metadata::{Delta, Image, TopicChange};
 use replica::Replica;
 use types::{Offset, Text, TopicPartition};
@@ -30,32 +30,35 @@ impl Replicas {
             led: led(partition, replica),
             remote: self.remote_metrics(partition, replica),
         };
-        self.partitions.named_replicas().map(metrics).collect()
+        let loaded = self
+            .table
+            .entries()
+            .filter_map(|(partition, entry)| Some((partition, entry.topic(), entry.state().replica()?)));
+        loaded.map(metrics).collect()
     }
 
+    /// The current replicas, and then the future ones.
     pub(crate) fn partition_sizes(&self) -> Vec<ReplicaSize> {
-        let size = |(partition, hosted): (&TopicPartition, &Hosted)| {
-            let State::Open(replica) = &hosted.state else { return None };
+        let current = |(partition, entry): (TopicPartition, &Entry)| {
+            let replica = entry.state().replica()?;
             let log = replica.log();
             Some(ReplicaSize {
-                topic: hosted.topic.clone(),
+                topic: entry.topic().clone(),
                 partition: partition.partition,
-                directory: hosted.directory,
+                directory: entry.directory(),
                 size_bytes: log.map_or(0, Log::size_bytes),
                 lag: log.map_or(0, |log| replica.high_watermark().minus(log.end_offset()).max(0) + unrecalled(log)),
                 is_future: false,
             })
         };
-        self.partitions.hosted.iter().filter_map(size).chain(self.future_sizes()).collect()
-    }
-
-    pub(crate) fn directory_metrics(&self) -> Vec<DirectoryMetrics> {
-        let metrics = |(at, directory): (usize, &Directory)| {
-            let space = directory.disk.as_ref().and_then(|disk| disk.space().ok()).unwrap_or_default();
-            let (total_bytes, usable_bytes) = (space.total_bytes, space.usable_bytes);
-            DirectoryMetrics { path: directory.path.clone(), failed: !self.is_online(at), total_bytes, usable_bytes }
+        let future = |partition: TopicPartition| {
+            let (entry, moving) = self.table.get(partition).zip(self.table.peek_move(partition))?;
+            let (log, end) = (moving.log()?, entry.state().replica()?.log().map_or(Offset::ZERO, Log::end_offset));
+            let (directory, size_bytes, lag) =
+                (moving.destination(), log.size_bytes(), end.minus(log.end_offset()).max(0));
+            Some(ReplicaSize { directory, size_bytes, lag, is_future: true, ..current((partition, entry))? })
         };
-        self.directories.iter().enumerate().map(metrics).collect()
+        self.table.entries().filter_map(current).chain(self.table.all_moving().into_iter().filter_map(future)).collect()
     }
 
     /// Counts the ISR shrinks and expansions of the partitions that this shard leads.
@@ -64,7 +67,7 @@ impl Replicas {
             let TopicChange::Changed(partitions) = change else { continue };
             for partition in partitions {
                 let of = TopicPartition { topic: *topic, partition: *partition };
-                let after = self.partitions.peek(of).and_then(|_| context.image.partition(of));
+                let after = self.table.peek(of).and_then(|_| context.image.partition(of));
                 let Some(after) = after.filter(|after| after.leader == Some(context.node.id)) else { continue };
                 let Some(before) = last.partition(of) else { continue };
                 let metrics = &mut context.metrics;

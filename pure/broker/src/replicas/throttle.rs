@@ -5,11 +5,10 @@
 //! shards need not coordinate.
 
 use crate::context::Context;
-use crate::replicas::Replicas;
+use metadata::Partition;
 use metadata::config::{ResourceKind, ThrottledReplicas};
-use metadata::{Image, Partition};
 use std::collections::{BTreeSet, VecDeque};
-use types::{Instant, NodeId, PartitionIndex, TopicPartition};
+use types::{Instant, PartitionIndex, TopicPartition};
 
 /// Kafka's default rate, which means no limit.
 const UNLIMITED: u64 = i64::MAX.unsigned_abs();
@@ -134,24 +133,20 @@ struct Candidate {
     lags: bool,
 }
 
-impl Replicas {
+impl Throttles {
     /// Recomputes the throttles after a change of the image or the settings.
-    pub(crate) fn set_throttles(&mut self, context: &mut Context) {
-        let (me, image) = (context.node.id, context.image.clone());
+    pub fn configure(&mut self, context: &Context) {
+        let me = context.node.id;
         let sends = |of: &Partition| (of.leader == Some(me)).then(|| of.replicas.iter().any(|id| !of.isr.contains(id)));
         let takes = |of: &Partition| of.replicas.contains(&me).then(|| of.leader != Some(me) && !of.isr.contains(&me));
-        let leader = self.throttled(context, &image, "leader.replication.throttled", sends);
-        let follower = self.throttled(context, &image, "follower.replication.throttled", takes);
-        let samples = self.samples(context, "replication.quota.window");
-        let moves =
-            (context.settings.unsigned(MOVES_RATE), self.samples(context, "alter.log.dirs.replication.quota.window"));
-        let shards = u64::from(context.node.data_shard_count());
-        let move_throttle = &mut self.throttles.moves;
-        move_throttle.rate = (moves.0 != UNLIMITED).then(|| moves.0.div_ceil(shards));
-        (move_throttle.window.sample_ms, move_throttle.window.count) = moves.1;
-        let throttles = &mut self.throttles;
-        for (throttle, found) in [(&mut throttles.leader, leader), (&mut throttles.follower, follower)] {
-            (throttle.window.sample_ms, throttle.window.count) = samples;
+        let leader = throttled(context, "leader.replication.throttled", sends);
+        let follower = throttled(context, "follower.replication.throttled", takes);
+        let (rate, shards) = (context.settings.unsigned(MOVES_RATE), u64::from(context.node.data_shard_count()));
+        self.moves.rate = (rate != UNLIMITED).then(|| rate.div_ceil(shards));
+        (self.moves.window.sample_ms, self.moves.window.count) =
+            samples(context, "alter.log.dirs.replication.quota.window");
+        for (throttle, found) in [(&mut self.leader, leader), (&mut self.follower, follower)] {
+            (throttle.window.sample_ms, throttle.window.count) = samples(context, "replication.quota.window");
             match found {
                 Some((rate, candidates, lagging)) => throttle.set(rate, candidates, lagging),
                 None => *throttle = Throttle::default(),
@@ -159,78 +154,50 @@ impl Replicas {
         }
     }
 
-    /// Whether the leader throttle is active on this shard.
-    pub(crate) fn is_sending_throttled(&self) -> bool {
-        self.throttles.leader.is_on()
-    }
-
-    /// How many bytes an out-of-sync follower may fetch now. `None` if it is not throttled.
-    pub(crate) fn may_take(&self, now: Instant, partition: TopicPartition) -> Option<u64> {
-        self.throttles.follower.left(now, partition)
-    }
-
-    /// Counts fetched bytes against the follower throttle.
-    pub(crate) fn note_taken(&mut self, now: Instant, partition: TopicPartition, bytes: u64) {
-        self.throttles.follower.record(now, partition, bytes);
-    }
-
-    /// The length and number of a rate's samples.
-    fn samples(&self, context: &Context, prefix: &str) -> (u64, usize) {
-        let size_ms = context.settings.unsigned(&format!("{prefix}.size.seconds")).saturating_mul(1000);
-        let count = context.settings.unsigned(&format!("{prefix}.num"));
-        (size_ms, usize::try_from(count).unwrap_or(usize::MAX))
-    }
-
-    /// The broker's rate, this shard's throttled replicas, and the number of lagging ones on all shards. `None` if
-    /// nothing is throttled. `role` returns whether a partition lags, or `None` if it does not count.
-    fn throttled(
-        &self,
-        context: &Context,
-        image: &Image,
-        prefix: &str,
-        role: impl Fn(&Partition) -> Option<bool>,
-    ) -> Option<(u64, Vec<Candidate>, u64)> {
-        let rate = context.settings.unsigned(&format!("{prefix}.rate"));
-        if rate == UNLIMITED {
-            return None;
+    /// Refunds bytes that the leader throttle counted but that were not sent.
+    pub fn take_back(&mut self, partition: TopicPartition, bytes: u64) {
+        if self.leader.replicas.contains(&partition) {
+            self.leader.window.take_back(bytes);
         }
-        let (mut found, mut lagging) = (Vec::new(), 0);
-        for (resource, set) in image.configured().filter(|(resource, _)| resource.kind == ResourceKind::Topic) {
-            let listed = ThrottledReplicas::of(set, &format!("{prefix}.replicas"));
-            let Some(topic) = image.topic_by_name(&resource.name).filter(|_| listed != ThrottledReplicas::None) else {
+    }
+}
+
+/// The length and number of a rate's samples.
+fn samples(context: &Context, prefix: &str) -> (u64, usize) {
+    let size_ms = context.settings.unsigned(&format!("{prefix}.size.seconds")).saturating_mul(1000);
+    let count = context.settings.unsigned(&format!("{prefix}.num"));
+    (size_ms, usize::try_from(count).unwrap_or(usize::MAX))
+}
+
+/// The broker's rate, this shard's throttled replicas, and the number of lagging ones on all shards. `None` if
+/// nothing is throttled. `role` returns whether a partition lags, or `None` if it does not count.
+fn throttled(
+    context: &Context,
+    prefix: &str,
+    role: impl Fn(&Partition) -> Option<bool>,
+) -> Option<(u64, Vec<Candidate>, u64)> {
+    let (rate, image) = (context.settings.unsigned(&format!("{prefix}.rate")), &context.image);
+    if rate == UNLIMITED {
+        return None;
+    }
+    let (mut found, mut lagging) = (Vec::new(), 0);
+    for (resource, set) in image.configured().filter(|(resource, _)| resource.kind == ResourceKind::Topic) {
+        let listed = ThrottledReplicas::of(set, &format!("{prefix}.replicas"));
+        let Some(topic) = image.topic_by_name(&resource.name).filter(|_| listed != ThrottledReplicas::None) else {
+            continue;
+        };
+        for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+            let Some(lags) = role(state).filter(|_| listed.contains(index, context.node.id)) else {
                 continue;
             };
-            for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
-                let Some(lags) = role(state).filter(|_| listed.contains(index, context.node.id)) else {
-                    continue;
-                };
-                let partition = TopicPartition { topic: topic.id, partition: index };
-                lagging += u64::from(lags);
-                if context.node.shard_of(partition) == context.me {
-                    found.push(Candidate { partition, lags });
-                }
+            let partition = TopicPartition { topic: topic.id, partition: index };
+            lagging += u64::from(lags);
+            if context.node.shard_of(partition) == context.me {
+                found.push(Candidate { partition, lags });
             }
         }
-        (!found.is_empty() || lagging > 0).then_some((rate, found, lagging))
     }
-
-    /// How many bytes of a partition may be sent to a follower. `None` if it is not throttled.
-    pub(crate) fn may_send(
-        &mut self,
-        context: &mut Context,
-        partition: TopicPartition,
-        follower: NodeId,
-    ) -> Option<u64> {
-        let left = self.throttles.leader.left(context.now.at, partition)?;
-        let replica = self.partitions.replica(partition)?;
-        (!replica.waits_for(follower)).then_some(left)
-    }
-
-    pub(crate) fn take_back(&mut self, partition: TopicPartition, bytes: u64) {
-        if self.throttles.leader.replicas.contains(&partition) {
-            self.throttles.leader.window.take_back(bytes);
-        }
-    }
+    (!found.is_empty() || lagging > 0).then_some((rate, found, lagging))
 }
 
 #[cfg(test)]

@@ -3,8 +3,7 @@
 
 use crate::context::Context;
 use crate::interface::ConnId;
-use crate::interface::operation::{Acknowledge, Claim, Outcome, PartitionOp, ReplyTo};
-use crate::replicas::Replicas;
+use crate::interface::operation::{Acknowledge, Outcome, ReplyTo};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use types::{ErrorCode, Instant, ProducerId, TopicPartition};
@@ -18,11 +17,13 @@ const TIMEOUT_MS: u64 = 15_000;
 #[derive(Default)]
 pub(crate) struct TxnVerifications(BTreeMap<(TopicPartition, ProducerId), Verification>);
 
+type Queued = (Bytes, Option<Acknowledge>, ReplyTo);
+
 struct Verification {
     /// The connection of the request that started it. If it closes, the result is never delivered.
     connection: ConnId,
     until: Instant,
-    queued: Vec<(Bytes, Option<Acknowledge>, ReplyTo)>,
+    queued: Vec<Queued>,
 }
 
 impl TxnVerifications {
@@ -41,12 +42,7 @@ impl TxnVerifications {
     }
 
     /// Queues records behind the verification. Returns an error if the queue is full.
-    pub fn wait(
-        &mut self,
-        partition: TopicPartition,
-        producer: ProducerId,
-        waiting: (Bytes, Option<Acknowledge>, ReplyTo),
-    ) -> Option<Outcome> {
+    pub fn wait(&mut self, partition: TopicPartition, producer: ProducerId, waiting: Queued) -> Option<Outcome> {
         let verification = self.0.get_mut(&(partition, producer))?;
         if verification.queued.len() >= QUEUED_MAX {
             let message = "too many requests from this producer are waiting for transaction verification";
@@ -55,36 +51,19 @@ impl TxnVerifications {
         verification.queued.push(waiting);
         None
     }
-}
 
-impl Replicas {
-    /// Ends a verification and performs the requests that queued behind it.
-    pub(super) fn end_verification(&mut self, context: &mut Context, partition: TopicPartition, producer: ProducerId) {
-        let Some(verification) = self.verifications.0.remove(&(partition, producer)) else { return };
-        for (records, acknowledge, to) in verification.queued {
-            let claim = Claim::Unverified(verification.connection);
-            let op = PartitionOp::Produce { records, acknowledge, claim };
-            if let Some(outcome) = self.perform_partition(context, partition, op, to) {
-                context.done.push((to, outcome));
-            }
-        }
+    /// Ends a verification. Returns its connection and the requests that queued behind it.
+    pub fn end(&mut self, partition: TopicPartition, producer: ProducerId) -> Option<(ConnId, Vec<Queued>)> {
+        self.0.remove(&(partition, producer)).map(|verification| (verification.connection, verification.queued))
     }
 
     /// Fails the requests that queue behind timed-out verifications.
-    pub(super) fn expire_verifications(&mut self, context: &mut Context) {
-        let old = self
-            .verifications
-            .0
-            .iter()
-            .filter(|(_, verification)| verification.until <= context.now.at)
-            .map(|(key, _)| *key);
-        for key in old.collect::<Vec<_>>() {
-            for (_, _, to) in
-                self.verifications.0.remove(&key).map(|verification| verification.queued).unwrap_or_default()
-            {
-                let message = "transaction verification timed out waiting for the transaction coordinator";
-                context.done.push((to, Outcome::refused(ErrorCode::NOT_ENOUGH_REPLICAS, message)));
-            }
+    pub fn expire(&mut self, context: &mut Context) {
+        let now = context.now.at;
+        for (_, verification) in self.0.extract_if(.., |_, verification| verification.until <= now) {
+            let message = "transaction verification timed out waiting for the transaction coordinator";
+            let refuse = |(_, _, to)| (to, Outcome::refused(ErrorCode::NOT_ENOUGH_REPLICAS, message));
+            context.done.extend(verification.queued.into_iter().map(refuse));
         }
     }
 }

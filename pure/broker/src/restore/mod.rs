@@ -7,8 +7,8 @@ mod group_offsets;
 mod retention;
 mod snapshot;
 
+use crate::log_dir::{self, offline};
 use crate::recovery::{SKIPPED_EPOCHS, unknown_endpoint};
-use crate::replicas::META_PROPERTIES;
 use crate::takeover::{compatibility, image_of};
 use log::{Disk, DynDisk};
 use metadata::backup_history::FORK_OFFSETS;
@@ -238,8 +238,7 @@ impl Restore {
             group_offsets::lower(self, reports, now)?;
         }
         let directory = Uuid::random(rng);
-        let identity = format!("version=1\ncluster.id={}\nnode.id={node}\ndirectory.id={directory}\n", self.cluster_id);
-        disk.write_small(META_PROPERTIES, identity.as_bytes(), true).map_err(|error| error.to_string())?;
+        log_dir::apply(disk, &offline::format(&self.cluster_id, node, directory)).map_err(|error| error.message)?;
         // The backup has no quorum epoch, but each earlier fork has skipped as many.
         let forks = i32::try_from(self.image.forks().count() + 1).unwrap_or(i32::MAX);
         let id = SnapshotId { end_offset: Offset(offset), epoch: LeaderEpoch(SKIPPED_EPOCHS.saturating_mul(forks)) };

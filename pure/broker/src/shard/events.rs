@@ -36,8 +36,10 @@ impl Shard {
                         self.transactions.fired(&mut self.context, &mut self.replicas, waiter, code);
                     }
                 }
-                replicas::Event::DirectoryFailed => {
-                    self.membership.note_failures(self.replicas.failed_ids());
+                replicas::Event::AwaitsCheckpoint { partition, move_id } => self.await_checkpoint(partition, move_id),
+                replicas::Event::DirectoryFailed(directory) => {
+                    self.checkpoints.directory_failed(&mut self.context, directory);
+                    self.membership.note_failures(self.replicas.directories.failed_ids());
                     self.membership.report_failures(&mut self.context);
                 }
             }
@@ -114,6 +116,7 @@ impl Shard {
                     let completions = self.peers.hang_up(&mut self.context, channel, &to);
                     self.complete_rpcs(completions);
                 }
+                membership::Event::Joining(joining) => self.checkpoints.set_joining(joining),
                 membership::Event::Leave => self.leave(),
             }
         }

@@ -55,7 +55,7 @@ impl Shard {
             waiting_requests: self.calls.count(),
             cluster: if is_first { self.membership.cluster_metrics(&self.context) } else { ClusterMetrics::default() },
             ailments,
-            directories: if reads_disks { self.replicas.directory_metrics() } else { Vec::new() },
+            directories: if reads_disks { self.replicas.directories.metrics() } else { Vec::new() },
             traffic: metrics.traffic.iter().map(|(topic, traffic)| (*topic, *traffic)).filter_map(named).collect(),
             isr_shrinks: metrics.isr_shrinks,
             isr_growths: metrics.isr_growths,

@@ -13,6 +13,7 @@ impl Shard {
     /// Opens this shard's partitions, on the first image.
     pub(crate) fn open(&mut self) {
         self.membership.know_image();
+        self.checkpoints.choose_format(&self.context);
         if self.context.me == ShardId(0) {
             health::warn_of_ignored_min_isr(&mut self.context);
         }
@@ -42,6 +43,7 @@ impl Shard {
         if delta.topics.values().any(|change| matches!(change, TopicChange::Deleted(_))) {
             self.backups.topics_deleted();
         }
+        self.checkpoints.choose_format(&self.context);
         self.replicas.count_isr_changes(&mut self.context, &last, delta);
         let deleted = self.replicas.apply(&mut self.context, delta);
         // Shard 0 responds to the request that made the change without waiting for itself.

@@ -1,41 +1,40 @@
 //! Operations that the shard starts itself: checkpoints, shutdown, replica fetches and requests to the controller.
 
-use crate::context::Deadline;
 use crate::interface::operation::{ControllerOp, Outcome, PartitionOp, ShardOp};
-use crate::interface::{ConnId, Message};
+use crate::interface::{ConnId, Message, Output};
 use crate::membership::producer_ids;
 use crate::replication::Range;
 use crate::requests::SlotId;
 use crate::shard::Shard;
 use crate::shard::requests::Step;
 use metadata::controller::Reply;
-use types::{Offset, TopicPartition};
+use types::{Offset, ShardId, TopicPartition};
 
 /// The slot of operations that belong to no client request.
 pub(crate) const INTERNAL: SlotId = SlotId { connection: ConnId(u64::MAX), number: 0 };
 
 impl Shard {
-    /// Gathers the offsets of all shards and checkpoints them.
-    pub(crate) fn checkpoint(&mut self) {
-        let at = self.context.now.at.plus_ms(self.context.settings.checkpoint_ms());
-        self.context.set_timer(at, Deadline::Checkpoint);
-        if self.replicas.begin_checkpoint(&mut self.context) {
-            self.checkpoint_once();
+    /// Gathers the rows of all shards, if a checkpoint is needed now.
+    pub(crate) fn drive_checkpoints(&mut self) {
+        if !self.checkpoints.begin_round(&self.context) {
+            return;
         }
-    }
-
-    pub(crate) fn checkpoint_once(&mut self) {
         let shard_ops = self.context.node.data_shards().map(|shard| ShardOp::Checkpoint { shard }).collect();
         let step = Step::all(shard_ops, |shard: &mut Shard, outcomes| {
             let rows = outcomes.into_iter().map(|outcome| match outcome {
                 Outcome::Checkpoint(rows) => Some(rows),
                 _ => None,
             });
-            match rows.collect::<Option<Vec<_>>>() {
-                Some(rows) => shard.replicas.write_checkpoints(&mut shard.context, rows.into_iter().flatten()),
-                // A shard without an image would lose its entries.
-                None => shard.replicas.outdate_checkpoints(),
-            }
+            shard.checkpoints.gathered(&mut shard.context, rows.collect());
+            Step::Silent
+        });
+        self.run(INTERNAL, step);
+    }
+
+    /// Lets a replica continue after the next checkpoint. One that fails is repeated anyway, and must not block the replica.
+    pub(crate) fn await_checkpoint(&mut self, partition: TopicPartition, move_id: Option<u64>) {
+        let step = Step::one(ShardOp::AwaitCheckpoint, move |shard: &mut Shard, _| {
+            shard.replicas.checkpointed(&mut shard.context, partition, move_id);
             Step::Silent
         });
         self.run(INTERNAL, step);
@@ -57,8 +56,23 @@ impl Shard {
         self.replicas.release_delayed(&mut self.context);
         self.membership.close(&mut self.context);
         self.route_membership_events();
-        self.replicas.set_broker_epoch(self.membership.last_broker_epoch());
         self.replicas.close(&mut self.context);
+    }
+
+    /// Shard 0 closes its logs last, and then stores the rows of all shards.
+    pub(crate) fn finish_stopping(&mut self) {
+        let is_first = self.context.me == ShardId(0);
+        if is_first && !self.checkpoints.may_finish(&self.context) {
+            return;
+        }
+        let Some((rows, recovered)) = self.replicas.finish_closing(&mut self.context) else { return };
+        if is_first {
+            self.checkpoints.shard_closed(rows, recovered);
+            self.checkpoints.finish(&mut self.context, self.membership.last_broker_epoch());
+        } else {
+            self.context.send_to_shard(ShardId(0), Message::Closed { rows, recovered });
+        }
+        self.context.out.push(Output::Stopped);
     }
 
     /// Refunds bytes that the leader throttle counted but that did not fit in the response to a follower.
@@ -78,7 +92,7 @@ impl Shard {
 
     /// Sends pending directory assignments to the controller.
     pub(crate) fn send_assignments(&mut self) {
-        if let Some(command) = self.replicas.next_assignments(&mut self.context) {
+        if let Some(command) = self.replicas.next_assignments(&self.context) {
             let step = Step::one(ShardOp::controller(command), |shard: &mut Shard, outcome| {
                 shard.replicas.assigned_by(&mut shard.context, outcome);
                 Step::Silent

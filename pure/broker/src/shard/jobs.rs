@@ -23,7 +23,11 @@ impl Shard {
                 self.membership.snapshot_written(&mut self.context, written)
             }
             (JobFor::Checkpoint { directory }, JobDone::Checkpointed(errors)) => {
-                self.replicas.checkpoint_done(&mut self.context, directory, &errors)
+                self.checkpoints.job_done(&mut self.context, directory, &errors);
+                self.membership.note_stored_joining(self.checkpoints.stored_joining());
+                if let Some(error) = errors.iter().find(|error| error.kind == log::ErrorKind::Failed) {
+                    self.replicas.disk_failed(&mut self.context, directory, &error.message);
+                }
             }
             (JobFor::Warm { waiter }, JobDone::Warmed(result)) => {
                 self.replicas.warmed(&mut self.context, waiter, result)

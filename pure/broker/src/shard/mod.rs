@@ -15,6 +15,7 @@ pub(crate) mod share;
 pub(crate) mod share_state;
 
 use crate::backup::Backups;
+use crate::checkpoints::Checkpoints;
 use crate::context::{Context, Deadline};
 use crate::coordinators::share_state::ShareState;
 use crate::coordinators::{Groups, Transactions};
@@ -24,8 +25,9 @@ use crate::interface::metrics::MetricsSnapshot;
 use crate::interface::node::Node;
 use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
 use crate::interface::{Input, Message, Outbox, Output};
+use crate::log_dir::Directory;
 use crate::membership::Membership;
-use crate::replicas::{Directory, Replicas};
+use crate::replicas::Replicas;
 use crate::replication::Replication;
 use crate::requests::authorizer::AuthorizationCache;
 use crate::requests::calls::Calls;
@@ -68,6 +70,7 @@ pub(crate) struct Shard {
     pub(crate) membership: Membership,
     pub(crate) health: Health,
     backups: Backups,
+    checkpoints: Checkpoints,
     /// The images to acknowledge to shard 0 once all their slices are applied.
     unacknowledged_images: Vec<u64>,
     is_slice_planned: bool,
@@ -97,6 +100,7 @@ impl Shard {
         let slots = usize::try_from(slots).unwrap_or(usize::MAX) / usize::from(context.node.data_shard_count());
         Shard {
             quotas: Quotas::new(&context.settings),
+            checkpoints: Checkpoints::new(me, &parts.directories),
             replicas: Replicas::new(&context, parts.directories, parts.storage.clone()),
             backups: Backups::new(parts.storage),
             context,
@@ -184,6 +188,9 @@ impl Shard {
         self.replicas.close_files(&mut self.context);
         self.replicas.schedule_maintenance(&mut self.context);
         self.replicas.report_outdated_checkpoints(&mut self.context);
+        if self.context.stopping {
+            self.finish_stopping();
+        }
         self.authorization.flush_logs(&mut self.context);
         std::mem::swap(&mut self.context.out, out);
     }
@@ -206,6 +213,7 @@ impl Shard {
             let routed = self.route_group_effects() | self.route_share_events() | self.route_share_state_events();
             self.drive_replication();
             self.prefetch_producer_ids();
+            self.drive_checkpoints();
             let has_events =
                 self.replicas.has_events() || self.membership.has_events() || self.transactions.has_events();
             if !fired && !routed && !has_events && self.context.done.is_empty() && !self.connections.has_ready() {
@@ -235,8 +243,8 @@ impl Shard {
                 Deadline::Quiescent => self.replicas.maintain_due(&mut self.context),
                 Deadline::Maintenance => self.replicas.check_shard(&mut self.context),
                 Deadline::Backpressure => self.replicas.release_delayed(&mut self.context),
-                Deadline::Checkpoint => self.checkpoint(),
-                Deadline::CheckpointOnce => self.checkpoint_once(),
+                Deadline::Checkpoint => self.checkpoints.tick(&mut self.context),
+                Deadline::CheckpointOnce => self.checkpoints.request_now(),
                 Deadline::Groups => self.groups.host().tick(&mut self.context, &mut self.replicas),
                 Deadline::ShareState(timer) => self.share_state_timer(timer),
                 Deadline::Share(timer) => self.shares.on_timer(&mut self.context, &mut self.replicas, timer),
@@ -259,7 +267,7 @@ impl Shard {
                 Deadline::Health => self.check_health(),
                 Deadline::Moves => self.replicas.retry_moves(&mut self.context),
                 Deadline::Names => self.replicas.retry_names(&mut self.context),
-                Deadline::Assignments => self.replicas.retry_assignments(),
+                Deadline::Assignments => self.replicas.assignments.end_backoff(),
                 Deadline::Isr => self.replication.consider_all_isrs(&mut self.context, &mut self.replicas),
                 Deadline::Quorum => self.membership.wake_quorum(&mut self.context),
                 Deadline::Sessions => self.membership.end_sessions(&mut self.context),
@@ -282,10 +290,6 @@ impl Shard {
         self.context.set_timer(self.context.now.at, Deadline::Health);
         self.context
             .set_timer(self.context.now.at.plus_ms(self.context.settings.maintenance_ms()), Deadline::Maintenance);
-        if self.context.me == self.context.node.first_data_shard() {
-            self.context
-                .set_timer(self.context.now.at.plus_ms(self.context.settings.checkpoint_ms()), Deadline::Checkpoint);
-        }
         if self.context.is_control_shard() {
             self.context.set_timer(self.context.now.at, Deadline::ShardProbe);
         }
@@ -295,7 +299,10 @@ impl Shard {
             self.context.set_timer(self.context.now.at.plus_ms(balance_ms.max(1000)), Deadline::Balance);
             self.context.set_timer(self.context.now.at, Deadline::Tokens);
             self.context.set_timer(self.context.now.at, Deadline::Backup);
-            self.membership.note_failures(self.replicas.failed_ids());
+            self.context
+                .set_timer(self.context.now.at.plus_ms(self.context.settings.checkpoint_ms()), Deadline::Checkpoint);
+            self.membership.note_failures(self.replicas.directories.failed_ids());
+            self.membership.note_stored_joining(self.checkpoints.stored_joining());
             self.membership.started(&mut self.context);
         }
     }
@@ -315,17 +322,15 @@ impl Shard {
             }
             Message::ApplySlice => self.apply_slice(),
             Message::ImageSeen { number } => self.membership.image_seen(&mut self.context, from, number),
-            Message::CheckpointSoon => self.replicas.checkpoint_soon(&mut self.context),
-            Message::CheckpointOutdated => self.replicas.outdate_checkpoints(),
-            Message::Recovered => self.replicas.shard_recovered(&mut self.context),
-            Message::Closed { rows, recovered } => self.replicas.shard_closed(&mut self.context, rows, recovered),
+            Message::CheckpointSoon => self.checkpoints.request_soon(&mut self.context),
+            Message::CheckpointOutdated => self.checkpoints.outdate(),
+            Message::Recovered => self.checkpoints.shard_recovered(&self.context),
+            Message::Closed { rows, recovered } => self.checkpoints.shard_closed(rows, recovered),
             Message::DynamicQuorum => self.membership.has_dynamic_quorum = true,
             Message::ActiveController(active_controller) => self.membership.set_active_controller(active_controller),
             Message::Suspect { broker, epoch } => self.heartbeats_lost(broker, epoch),
             Message::Doubt { broker } => self.replication.mark_suspected(&mut self.context, broker),
-            Message::DirectoryFailed { directory, reason } => {
-                self.replicas.directory_failed(&mut self.context, directory, &reason)
-            }
+            Message::DirectoryFailed { directory, .. } => self.replicas.directory_failed(&mut self.context, directory),
             Message::Stop => self.stop(),
         }
     }
@@ -338,7 +343,9 @@ impl Shard {
             ShardOp::Transaction { partition, .. } => self.owner_of(TRANSACTION_STATE, *partition),
             ShardOp::ShareState(op) => self.share_state_owner(op),
             ShardOp::Share(op) => op.shard,
-            ShardOp::Controller(_) | ShardOp::Quorum(_) | ShardOp::DescribeQuorum => ShardId(0),
+            ShardOp::Controller(_) | ShardOp::Quorum(_) | ShardOp::DescribeQuorum | ShardOp::AwaitCheckpoint => {
+                ShardId(0)
+            }
             ShardOp::Sizes { shard }
             | ShardOp::Checkpoint { shard }
             | ShardOp::Changes { shard, .. }
@@ -375,13 +382,17 @@ impl Shard {
                 Some(Outcome::refused(ErrorCode::BROKER_NOT_AVAILABLE, "the shard has no metadata yet"))
             }
             ShardOp::Checkpoint { .. } => Some(Outcome::Checkpoint(self.replicas.checkpoint_rows())),
+            ShardOp::AwaitCheckpoint => {
+                self.checkpoints.await_round(&mut self.context, to);
+                None
+            }
             ShardOp::Changes { since, follower_session, .. } => {
                 if let Some(session) = follower_session {
                     self.replicas.follower_sessions.note_poll(session, self.context.now.at);
                 }
-                Some(self.replicas.changes_since(&mut self.context, since))
+                Some(self.replicas.changes.since(&mut self.context, since))
             }
-            ShardOp::WatchChanges { watch, .. } => self.replicas.watch_changes(&mut self.context, watch, to),
+            ShardOp::WatchChanges { watch, .. } => self.replicas.changes.watch(&mut self.context, watch, to),
             ShardOp::Refused { code, message } => Some(Outcome::Refused { code, message }),
         }
     }

@@ -64,7 +64,7 @@ impl Shard {
     fn produce_dead_letters(&mut self, id: HostedId, partition: TopicPartition, records: Bytes) {
         let leader = self.context.image.partition(partition).and_then(|state| state.leader);
         if leader == Some(self.context.node.id) {
-            self.replicas.check_min_free_bytes(&mut self.context);
+            self.replicas.space.check_min_free_bytes(&mut self.context, &self.replicas.directories);
             let acknowledge =
                 Some(Acknowledge { all: true, by: self.context.now.at.plus_ms(COMMIT_MS.into()), request_bytes: None });
             let op = PartitionOp::Produce { records, acknowledge, claim: Claim::None };

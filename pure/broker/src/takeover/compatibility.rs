@@ -1,7 +1,7 @@
 //! Which clusters this release can run, and which Kafka releases can run them after a rollback.
 
 use super::tiered;
-use crate::replicas::has_metadata_log;
+use crate::log_dir::has_metadata_log;
 use bytes::Bytes;
 use log::DynDisk;
 use metadata::config::Settings;

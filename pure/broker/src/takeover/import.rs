@@ -1,13 +1,13 @@
 //! Imports a Kafka cluster's ZooKeeper metadata into a metadata log, on disk or in ZooKeeper.
 
+use crate::log_dir::{MetaProperties, offline};
 use crate::membership::metadata_store::local_copy;
-use crate::replicas::META_PROPERTIES;
 use crate::takeover::{LastUser, has_metadata, image_of, last_user, read_properties, tiered};
 use bytes::Bytes;
 use log::{Disk, DynDisk};
 use metadata::zookeeper::{self, Cluster, Tree, is_encrypted};
 use metadata::{Record, wire_version};
-use types::{Rng, Uuid};
+use types::Rng;
 
 /// Reads a cluster's metadata from a ZooKeeper tree. None of its brokers may be running.
 pub fn read_zookeeper(tree: &Tree) -> Result<Cluster, String> {
@@ -52,8 +52,8 @@ pub fn check_import<D: Disk>(disks: &[D], cluster: &Cluster, stays: bool) -> Res
         return Err(text.to_owned());
     }
     for disk in disks {
-        if !read_properties(disk)?.lines().any(|line| line.trim() == format!("cluster.id={}", cluster.id)) {
-            let path = disk.describe(META_PROPERTIES);
+        if read_properties(disk)?.cluster_id() != Some(&cluster.id) {
+            let path = disk.describe(MetaProperties::FILE);
             return Err(format!(
                 "{path} does not belong to cluster {}, which is stored in ZooKeeper; check \
                  zookeeper.connect and its chroot path",
@@ -77,12 +77,6 @@ fn identify<'a>(disks: &'a [DynDisk], rng: &mut Rng) -> Result<&'a DynDisk, Stri
     if has_metadata(disks) {
         return Err(format!("{}: this node already has a metadata log", metadata_dir.describe("")));
     }
-    for disk in disks {
-        let properties = read_properties(disk)?;
-        if !properties.contains("directory.id=") {
-            let text = format!("{}\ndirectory.id={}\n", properties.trim_end(), Uuid::random(rng));
-            disk.write_small(META_PROPERTIES, text.as_bytes(), true).map_err(|error| error.to_string())?;
-        }
-    }
+    offline::change_all(disks, |overview| offline::identify(overview, rng))?;
     Ok(metadata_dir)
 }

@@ -1,8 +1,8 @@
 //! Reports what a stopped node's log directories contain, and what would block a migration. Writes nothing.
 
-use crate::replicas::{FUTURE_DIR_SUFFIX, META_PROPERTIES, has_metadata_log};
+use crate::log_dir::{MetaProperties, has_metadata_log, replica_dirs};
 use crate::takeover::log_scan::{note_groups, partitions, segments};
-use crate::takeover::rollback::{older_properties, oldest_kafka};
+use crate::takeover::rollback::oldest_kafka;
 use crate::takeover::{LastUser, dead_letters, last_user, read_image, read_properties, tiered};
 use log::{Disk, DynDisk};
 use metadata::Image;
@@ -112,24 +112,19 @@ pub fn inspect_with<D: Disk>(disks: &[D], cluster: &Cluster) -> Result<Found, St
     let Some(metadata_dir) = disks.first() else { return Err("log.dirs is empty".to_owned()) };
     let mut found = inspect_image(disks, &read_properties(metadata_dir)?, &image)?;
     found.is_kept = cluster.is_kept;
-    for disk in disks.iter().filter(|disk| disk.exists(META_PROPERTIES)) {
-        if older_properties(&read_properties(disk)?).is_some() {
-            found.begun_here.push(disk.describe(META_PROPERTIES));
+    for disk in disks.iter().filter(|disk| disk.exists(MetaProperties::FILE)) {
+        if !read_properties(disk)?.is_for_zookeeper() {
+            found.begun_here.push(disk.describe(MetaProperties::FILE));
         }
     }
     Ok(found)
 }
 
-fn inspect_image(disks: &[DynDisk], properties: &str, image: &Image) -> Result<Found, String> {
-    let property = |name: &str| {
-        let line = properties.lines().find_map(|line| line.strip_prefix(name)?.trim_start().strip_prefix('='));
-        line.map(|value| value.trim().to_owned()).unwrap_or_default()
-    };
-    let node_id = [property("node.id"), property("broker.id")].into_iter().find(|id| !id.is_empty());
+fn inspect_image(disks: &[DynDisk], properties: &MetaProperties, image: &Image) -> Result<Found, String> {
     let loses_dead_letters = !dead_letters::are_written_by_kafka(image);
     let mut found = Found {
-        cluster_id: property("cluster.id"),
-        node_id: node_id.unwrap_or_default(),
+        cluster_id: properties.cluster_id().unwrap_or_default().to_owned(),
+        node_id: properties.node_id().map(|id| id.to_string()).unwrap_or_default(),
         last_user: last_user(disks)?,
         is_kept: false,
         behind: 0,
@@ -156,7 +151,7 @@ fn inspect_image(disks: &[DynDisk], properties: &str, image: &Image) -> Result<F
     };
     for disk in disks {
         let names = disk.list("").map_err(|error| error.to_string())?;
-        let futures = names.iter().filter(|name| name.ends_with(FUTURE_DIR_SUFFIX));
+        let futures = names.iter().filter(|name| name.ends_with(replica_dirs::FUTURE));
         found.future_replicas.extend(futures.map(|name| disk.describe(name)));
         for (topic, dir) in partitions(disk)? {
             found.replicas += 1;
@@ -206,7 +201,7 @@ pub(super) fn passwords(image: &Image, encrypted: bool) -> Vec<String> {
 fn without_metadata(disks: &[DynDisk]) -> String {
     let paths: Vec<String> = disks.iter().map(|disk| disk.describe("")).collect();
     let paths = paths.join(", ");
-    if disks.iter().any(|disk| disk.exists(META_PROPERTIES)) {
+    if disks.iter().any(|disk| disk.exists(MetaProperties::FILE)) {
         return format!(
             "{paths}: no metadata log found. Set zookeeper.connect if the metadata is in ZooKeeper, or \
              metadata.log.dir if it is in another directory"

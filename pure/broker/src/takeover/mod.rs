@@ -16,12 +16,11 @@ pub use compatibility::refuse_features;
 pub use import::{begin_from, begin_in_zookeeper, check_import, read_zookeeper};
 pub use inspection::{Found, inspect, inspect_with};
 pub(crate) use log_scan::old_formats;
-pub(crate) use rollback::older_properties;
 pub use rollback::{catch_up, give_back, unmirrored};
 pub(crate) use tiered::check_restored;
 pub use tiered::{check_tiered_topics, has_used_bucket};
 
-use crate::replicas::{self, CLEAN_SHUTDOWN, has_metadata_log, was_kafka};
+use crate::log_dir::{MetaProperties, Overview, Shutdown, has_metadata_log};
 use bytes::Bytes;
 use log::{Disk, DynDisk};
 use metadata::{Image, Record};
@@ -35,8 +34,8 @@ pub enum LastUser {
     Crashed,
 }
 
-fn read_properties(disk: &DynDisk) -> Result<String, String> {
-    replicas::read_properties(disk).map_err(|error| error.to_string())
+fn read_properties(disk: &DynDisk) -> Result<MetaProperties, String> {
+    Overview::read(disk).map_err(|error| error.message)?.require_properties().cloned()
 }
 
 /// Whether a node has the metadata of its cluster here.
@@ -47,10 +46,12 @@ pub fn has_metadata<D: Disk>(disks: &[D]) -> bool {
 
 /// Kafka leaves no clean shutdown marker in a dedicated metadata directory.
 pub fn last_user<D: Disk>(disks: &[D]) -> Result<LastUser, String> {
-    let disks = &DynDisk::all(disks);
-    let Some(marked) = disks.iter().find(|disk| disk.exists(CLEAN_SHUTDOWN)) else { return Ok(LastUser::Crashed) };
-    let was_kafka = was_kafka(marked).map_err(|error| error.to_string())?;
-    Ok(if was_kafka { LastUser::Kafka } else { LastUser::Vltava })
+    let user = |overview: &Overview| match overview.shutdown {
+        Shutdown::Kafka { .. } => Some(LastUser::Kafka),
+        Shutdown::Vltava { .. } => Some(LastUser::Vltava),
+        Shutdown::Unclean => None,
+    };
+    Ok(Overview::read_all(&DynDisk::all(disks))?.iter().find_map(user).unwrap_or(LastUser::Crashed))
 }
 
 fn read_image(metadata_dir: &DynDisk) -> Result<Image, String> {

@@ -1,7 +1,7 @@
 //! A node whose metadata log came from ZooKeeper, where Kafka may have run again since.
 
-use super::{LastUser, last_user, older_properties, read_image, read_properties};
-use crate::replicas::{META_PROPERTIES, has_metadata_log};
+use super::{LastUser, last_user, read_image, read_properties};
+use crate::log_dir::{self, MetaProperties, Overview, Step, has_metadata_log, offline, replica_dirs};
 use log::{Disk, DynDisk};
 use metadata::Image;
 use metadata::config::{METADATA_HOME, Resource, ResourceKind};
@@ -15,7 +15,7 @@ pub const ROOTS: [&str; 3] = ["/cluster/id", zookeeper_log::EPOCH, zookeeper_log
 /// The metadata that an earlier `takeover --apply` or `cluster move-metadata` brought to this node.
 pub struct Import {
     image: Image,
-    properties: String,
+    properties: MetaProperties,
     /// ZooKeeper's controller epoch at the takeover; None after `move-metadata`.
     controller_epoch: Option<i64>,
     pub last_user: LastUser,
@@ -46,8 +46,7 @@ impl Import {
     #[must_use]
     pub fn is_stale(&self, tree: &Tree) -> bool {
         let id = tree.get("/cluster/id").and_then(|data| zookeeper::cluster_id(data));
-        let is_same =
-            id.is_some_and(|id| self.properties.lines().any(|line| line.trim() == format!("cluster.id={id}")));
+        let is_same = id.is_some_and(|id| self.properties.cluster_id() == Some(&id));
         let is_newer = |epoch| epoch < i64::from(zookeeper_log::last_epoch(tree).0);
         is_same && self.controller_epoch.map_or_else(|| zookeeper_log::is_overtaken(tree), is_newer)
     }
@@ -67,8 +66,8 @@ impl Import {
 /// Reads the import only if it is needed and the caller passes none.
 pub fn fence_zookeeper_mode<D: Disk>(disks: &[D], import: Option<Import>) -> Result<(), String> {
     let disks = &DynDisk::all(disks);
-    let version_0 = |disk| Some((disk, read_properties(disk).ok().filter(|text| older_properties(text).is_none())?));
-    let unfenced: Vec<(&DynDisk, String)> = disks.iter().filter_map(version_0).collect();
+    let plan = |disk| Some((disk, offline::convert(&Overview::read(disk).ok()?, false)));
+    let unfenced: Vec<_> = disks.iter().filter_map(plan).filter(|(_, steps)| !steps.is_empty()).collect();
     if unfenced.is_empty() {
         return Ok(());
     }
@@ -78,14 +77,8 @@ pub fn fence_zookeeper_mode<D: Disk>(disks: &[D], import: Option<Import>) -> Res
     if import.controller_epoch.is_none() || partitions.all(|partition| partition.replicas.len() == 1) {
         return Ok(());
     }
-    for (disk, text) in unfenced {
-        let raised = |line: &str| match line.trim().split_once('=') {
-            Some(("version", _)) => "version=1\n".to_owned(),
-            Some(("broker.id", id)) => format!("node.id={id}\n"),
-            _ => format!("{line}\n"),
-        };
-        let text: String = text.lines().map(raised).collect();
-        match disk.write_small(META_PROPERTIES, text.as_bytes(), true) {
+    for (disk, steps) in unfenced {
+        match log_dir::apply(disk, &steps) {
             // A broker must start on a full disk. The next start tries again.
             Err(error) if error.kind == log::ErrorKind::Full => {}
             written => written.map_err(|error| error.to_string())?,
@@ -98,8 +91,10 @@ pub fn fence_zookeeper_mode<D: Disk>(disks: &[D], import: Option<Import>) -> Res
 pub fn set_aside<D: Disk>(disks: &[D], rng: &mut Rng) -> Result<Option<String>, String> {
     let disks = &DynDisk::all(disks);
     let Some(disk) = disks.iter().find(|disk| has_metadata_log(disk)) else { return Ok(None) };
-    let log = format!("{CLUSTER_METADATA}-0");
-    let aside = format!("{log}.{:016x}-stray", rng.next_u64());
-    disk.rename(&log, &aside).and_then(|()| disk.sync_folder("")).map_err(|error| error.to_string())?;
-    Ok(Some(disk.describe(&aside)))
+    let name = format!("{CLUSTER_METADATA}-0");
+    let new_name = replica_dirs::stray_name(&name, rng.next_u64());
+    let path = disk.describe(&new_name);
+    let step = Step::SetAside { name, new_name, reason: "a new import replaces it" };
+    log_dir::apply(disk, &[step]).map_err(|error| error.message)?;
+    Ok(Some(path))
 }

@@ -1,12 +1,12 @@
 //! Rollback to Kafka: which releases can run the cluster, and the preparation of log directories and znodes for
 //! ZooKeeper mode.
 
+use crate::log_dir::offline;
 use crate::membership::metadata_store::local_copy;
 use crate::membership::zookeeper_mirror;
-use crate::replicas::META_PROPERTIES;
 use crate::takeover::compatibility::kafka_releases;
+use crate::takeover::image_of;
 use crate::takeover::inspection::passwords;
-use crate::takeover::{image_of, read_properties};
 use log::Disk;
 use log::DynDisk;
 use metadata::Image;
@@ -24,24 +24,7 @@ pub(super) fn oldest_kafka(image: &Image) -> &'static str {
 pub fn give_back<D: Disk>(disks: &[D]) -> Result<(), String> {
     let disks = &DynDisk::all(disks);
     disks.iter().try_for_each(local_copy::set_aside)?;
-    for disk in disks.iter().filter(|disk| disk.exists(META_PROPERTIES)) {
-        if let Some(text) = older_properties(&read_properties(disk)?) {
-            disk.write_small(META_PROPERTIES, text.as_bytes(), true).map_err(|error| error.to_string())?;
-        }
-    }
-    Ok(())
-}
-
-/// Converts `meta.properties` to version 0, which Kafka in ZooKeeper mode requires. `None` if it already has that
-/// version.
-pub(crate) fn older_properties(properties: &str) -> Option<String> {
-    let older = |line: &str| match line.split_once('=') {
-        Some(("version", _)) => "version=0\n".to_owned(),
-        Some(("node.id", id)) => format!("broker.id={id}\n"),
-        _ => format!("{line}\n"),
-    };
-    let is_older = properties.lines().any(|line| line.trim() == "version=0");
-    (!is_older).then(|| properties.lines().map(older).collect())
+    offline::change_all(disks, |overview| offline::convert(overview, true))
 }
 
 /// The changes that bring the znodes in Kafka's layout up to the end of Vltava's log in ZooKeeper. Call only if Vltava

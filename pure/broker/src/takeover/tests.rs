@@ -2,7 +2,6 @@
 
 use super::import::encoded;
 use super::*;
-use crate::replicas::META_PROPERTIES;
 use log::{DiskFile, MemoryDisk, Open};
 use metadata::FeatureLevelRecord;
 use metadata::zookeeper::{Cluster, Tree};
@@ -40,11 +39,11 @@ fn topics_with_messages_of_an_old_format_are_named() {
 #[test]
 fn metadata_that_vltava_stores_in_zookeeper_is_not_imported() {
     let disk = MemoryDisk::new(1);
-    disk.write_small(META_PROPERTIES, b"version=1\nnode.id=4\ncluster.id=a\n", false).expect("there is room");
+    disk.write_small(MetaProperties::FILE, b"version=1\nnode.id=4\ncluster.id=a\n", false).expect("there is room");
     let mut cluster = Cluster { id: "a".to_owned(), records: Vec::new(), is_kept: true, notes: Vec::new() };
     let disks = [disk];
     let found = inspect_with(&disks, &cluster).expect("it is of this cluster");
-    assert!(found.is_kept && found.begun_here == [disks[0].describe(META_PROPERTIES)], "{found:?}");
+    assert!(found.is_kept && found.begun_here == [disks[0].describe(MetaProperties::FILE)], "{found:?}");
     let refused = begin_from(&disks, &cluster, &mut Rng::new(1));
     assert!(refused.is_err_and(|error| error.contains("`vltava cluster move-metadata`")));
     cluster.is_kept = false;
@@ -74,12 +73,12 @@ fn every_feature_level_counts_for_the_oldest_kafka() {
 fn rollback_converts_meta_properties_to_version_0() {
     let disk = MemoryDisk::new(1);
     let ours = "version=1\ncluster.id=a\nnode.id=4\ndirectory.id=R3AYIRt4TJ-3Myh-uDwpCQ\n";
-    disk.write_small(META_PROPERTIES, ours.as_bytes(), false).expect("there is room");
+    disk.write_small(MetaProperties::FILE, ours.as_bytes(), false).expect("there is room");
     let disks = [disk];
     let wanted = "version=0\ncluster.id=a\nbroker.id=4\ndirectory.id=R3AYIRt4TJ-3Myh-uDwpCQ\n";
     for _ in 0..2 {
         assert_eq!(give_back(&disks), Ok(()));
-        assert_eq!(read_properties(&DynDisk::new(&disks[0])).as_deref(), Ok(wanted));
+        assert_eq!(disks[0].read_small(MetaProperties::FILE, 1000), Ok(wanted.into()));
     }
 }
 

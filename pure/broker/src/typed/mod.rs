@@ -44,6 +44,11 @@ pub fn boot_with_bucket<D: Disk>(
     Ok(Booted { shards, node_id, cluster_id, advertised, notes })
 }
 
+/// What `boot` would do with the log directories, one line each. Writes nothing.
+pub fn describe_startup<D: Disk>(start: Start<D>) -> Result<Vec<String>, BootError> {
+    crate::boot::describe_plan(&start.erase())
+}
+
 /// The connections and partitions of one thread.
 pub struct Shard<D: Disk> {
     inner: crate::shard::Shard,

@@ -61,5 +61,9 @@ fn assign_one(
     if lost {
         change.leave_isr(broker.id);
     }
+    // It is elected again if its disk returns.
+    if directory == crate::MISSING && partition.isr.is_empty() {
+        change.after.last_known_elr = vec![broker.id];
+    }
     Ok(change.record(of.partition.0))
 }

@@ -86,6 +86,9 @@ fn elect_one(
     let topic_rules = rules.topic(topic);
     let mut change = Change::new(rules, &topic_rules, partition);
     change.election = election;
+    if election == Election::Unclean {
+        change.give_up_missing(index);
+    }
     change.record(index.0).ok_or_else(|| Refused::new(code, message))
 }
 

@@ -4,12 +4,12 @@
 //! subset of the replicas; a replica stays eligible if the ISR falls below `min.insync.replicas` when it leaves,
 //! because nothing more is committed; and any other replica needs an unclean election.
 
-use crate::MetadataVersion;
 use crate::config::{Overrides, Resource, Settings, TopicConfig};
 use crate::generated::{PartitionChangeRecord, Record};
 use crate::image::{Broker, Image, LEADER_STAYS, Partition, Topic};
+use crate::{MISSING, MetadataVersion};
 use std::sync::Arc;
-use types::{NodeId, TopicId};
+use types::{NodeId, PartitionIndex, TopicId};
 
 /// The feature that keeps replicas eligible outside the ISR.
 pub(super) const ELIGIBLE_REPLICAS: &str = "eligible.leader.replicas.version";
@@ -137,6 +137,19 @@ impl<'a> Change<'a> {
         self.leave_isr(node);
         self.after.last_known_elr.retain(|member| *member != node);
         self.damaged = Some(node);
+    }
+
+    /// Lets a replica whose directory is missing start again empty, by assigning it an online directory. Only an operator's unclean
+    /// election does that: `unclean.leader.election.enable` must not turn an unmounted disk into data loss.
+    pub fn give_up_missing(&mut self, index: PartitionIndex) {
+        let after = &mut self.after;
+        for (node, directory) in after.replicas.iter().zip(&mut after.directories).filter(|(_, id)| **id == MISSING) {
+            let online = self.rules.broker(*node).filter(|broker| broker.is_alive()).map(|broker| &broker.directories);
+            if let Some(online) = online.filter(|online| !online.is_empty()) {
+                *directory = online[usize::try_from(index.0).unwrap_or(0) % online.len()];
+                after.recovering = true;
+            }
+        }
     }
 
     /// The `PartitionChangeRecord`, or `None` if nothing changes.

@@ -3,7 +3,7 @@
 //! Releases before `vltava.version` 3 mark a lost replica with the id that Kafka gives an unassigned one, so that id's meaning
 //! depends on the finalized level.
 
-use super::topic::{LOST, UNASSIGNED};
+use super::topic::{LOST, MISSING, UNASSIGNED};
 use super::{Broker, Image, Partition};
 use crate::upgrade::KAFKA_DIRECTORY_IDS;
 use types::Uuid;
@@ -22,7 +22,7 @@ impl Image {
     }
 
     pub(crate) fn is_lost(&self, directory: Uuid) -> bool {
-        directory == LOST || directory == UNASSIGNED && self.lost_directory() == UNASSIGNED
+        directory == LOST || directory == MISSING || directory == UNASSIGNED && self.lost_directory() == UNASSIGNED
     }
 
     pub(crate) fn is_online(&self, broker: &Broker, directory: Uuid) -> bool {

@@ -8,6 +8,9 @@ use types::{LeaderEpoch, NodeId, PartitionIndex, Text, TopicId, Uuid};
 pub(crate) const UNASSIGNED: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 /// The directory of an offline replica. Brokers report `Image::lost_directory`, which older releases understand too.
 pub const LOST: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]);
+/// The directory of a partition's only replica, if its broker cannot find it. Kafka and older releases take it for an offline
+/// directory, because no broker registers it. It is one of the ids that Kafka reserves.
+pub const MISSING: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 99]);
 /// The `leader` of a `PartitionChangeRecord` that does not change the leader.
 pub(crate) const LEADER_STAYS: i32 = -2;
 

@@ -2,6 +2,7 @@
 
 use super::console::embedded::{self, Banner};
 use crate::error::CliError;
+use crate::output::write_out;
 use clap::Args;
 use server::Server;
 use server::config::{Config, Options};
@@ -48,6 +49,9 @@ pub struct Serve {
     /// Override a setting; may be repeated
     #[arg(long, alias = "override", value_name = "KEY=VALUE")]
     set: Vec<String>,
+    /// Print what a start would do with the log directories, and exit
+    #[arg(long)]
+    dry_run: bool,
     /// The log level: error, warn, info, debug, or a filter such as info,server=debug
     #[arg(long, value_name = "LEVEL", env = "VLTAVA_LOG", default_value = "info")]
     pub log_level: String,
@@ -72,6 +76,9 @@ impl Serve {
 
     pub fn run(self) -> Result<(), CliError> {
         let mut config = read_config(&self.options())?;
+        if self.dry_run {
+            return write_out(server::describe_startup(&config).map_err(CliError::failed)?.join("\n") + "\n");
+        }
         config.signals = true;
         logging::start(&self.log_level, self.log_format.unwrap_or(config.log_format)).map_err(CliError::failed)?;
         if let Some(zookeeper) = config.zookeeper.as_ref().filter(|_| std::env::var_os("VLTAVA_KAFKA_ENV").is_some()) {

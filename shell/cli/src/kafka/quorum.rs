@@ -4,7 +4,6 @@ use super::arguments::Rule::*;
 use super::arguments::{Arguments, Properties, Syntax, Tool};
 use super::connection::admin;
 use super::output::{joined, row, say, tabbed};
-use super::storage::meta_properties;
 use crate::error::CliError;
 use crate::output::write_out;
 use crate::session::Session;
@@ -57,7 +56,7 @@ fn controller(config: &Properties) -> Result<(NodeId, Uuid, Vec<VoterListener>),
     }
     let path =
         list("metadata.log.dir").chain(list("log.dirs")).next().ok_or("it has no metadata.log.dir or log.dirs")?;
-    let directory = meta_properties(Path::new(path))?.and_then(|meta| Uuid::parse(meta.get("directory.id")?));
+    let directory = server::read_meta_properties(Path::new(path))?.and_then(|meta| meta.directory_id());
     let directory = directory.ok_or_else(|| format!("{path} has no directory id; start the controller first"))?;
     let listener = |name: &str| {
         let mut entries =

@@ -8,6 +8,7 @@ use super::releases::{self, LATEST, METADATA_VERSION, default_levels, feature_le
 use crate::error::CliError;
 use crate::output::write_out;
 use server::config::{BOOTSTRAP_FILE, Config, Options, hash_scram_users};
+use server::{MetaProperties, read_meta_properties};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Write;
@@ -81,10 +82,6 @@ pub fn random_uuid() -> Result<Uuid, CliError> {
     }
 }
 
-pub fn meta_properties(directory: &Path) -> Result<Option<Properties>, String> {
-    read_if_present(&directory.join("meta.properties"))
-}
-
 fn read_if_present(path: &Path) -> Result<Option<Properties>, String> {
     if !path.try_exists().map_err(|error| format!("{}: {error}", path.display()))? {
         return Ok(None);
@@ -93,18 +90,16 @@ fn read_if_present(path: &Path) -> Result<Option<Properties>, String> {
 }
 
 /// What `meta.properties` says, or will say after the first start. `None` if the directory is not formatted.
-fn identity(directory: &Path, config: &Config) -> Result<Option<Properties>, String> {
-    if let Some(meta) = meta_properties(directory)? {
+fn identity(directory: &Path, config: &Config) -> Result<Option<MetaProperties>, String> {
+    if let Some(meta) = read_meta_properties(directory)? {
         return Ok(Some(meta));
     }
     let cluster_id = read_if_present(&directory.join(BOOTSTRAP_FILE))?.and_then(|mut stored| stored.remove(CLUSTER_ID));
-    let fields =
-        |id| [("cluster.id", id), ("node.id", config.settings.node_id().to_string()), ("version", "1".to_owned())];
-    Ok(cluster_id.map(|id| fields(id).map(|(name, value)| (name.to_owned(), value)).into()))
+    Ok(cluster_id.map(|id| MetaProperties::new(&id, config.settings.node_id())))
 }
 
 fn info(config: &Config) -> Result<(), CliError> {
-    let (mut found, mut problems, mut first) = (Vec::new(), Vec::new(), None::<Properties>);
+    let (mut found, mut problems, mut first) = (Vec::new(), Vec::new(), None::<MetaProperties>);
     for directory in BTreeSet::from_iter(&config.data_dirs) {
         let path = directory.display();
         if !directory.is_dir() {
@@ -118,8 +113,9 @@ fn info(config: &Config) -> Result<(), CliError> {
             (Ok(None), _) => problems.push(format!("{path} is not formatted.")),
             (Ok(meta), None) => first = meta,
             (Ok(Some(meta)), Some(first)) => {
-                let differs = |kind: &&str| meta.get(&format!("{kind}.id")) != first.get(&format!("{kind}.id"));
-                let kind = ["cluster", "node"].into_iter().find(differs);
+                let ids =
+                    [("cluster", meta.cluster_id() != first.cluster_id()), ("node", meta.node_id() != first.node_id())];
+                let kind = ids.into_iter().find_map(|(kind, differs)| differs.then_some(kind));
                 problems.extend(kind.map(|kind| format!("Mismatched {kind} IDs between storage directories.")));
             }
         }
@@ -130,7 +126,8 @@ fn info(config: &Config) -> Result<(), CliError> {
     };
     section(["log directory", "log directories"], &found)?;
     if let Some(meta) = first {
-        let fields = joined(meta.iter().map(|(name, value)| format!("{name}={value}")), ", ");
+        let fields =
+            joined(BTreeMap::from_iter(meta.entries()).iter().map(|(name, value)| format!("{name}={value}")), ", ");
         write_out(format!("Found metadata: {{{fields}}}\n\n"))?;
     }
     section(["problem", "problems"], &problems)?;
@@ -188,14 +185,18 @@ fn unformatted<'a>(given: &Arguments, config: &'a Config, cluster_id: &str) -> R
     let mut empty = Vec::new();
     for directory in &config.data_dirs {
         // Scripts that look for meta.properties format again if the first start has failed.
-        let meta = if given.has("ignore-formatted") { identity(directory, config) } else { meta_properties(directory) };
+        let meta =
+            if given.has("ignore-formatted") { identity(directory, config) } else { read_meta_properties(directory) };
         let Some(meta) = meta.map_err(CliError::failed)? else {
             empty.push(directory.as_path());
             continue;
         };
         let path = directory.display();
-        for (name, expected) in [("cluster.id", cluster_id), ("node.id", &config.settings.node_id().to_string())] {
-            if let Some(found) = meta.get(name).filter(|found| *found != expected) {
+        let (node, stored_node) = (config.settings.node_id().to_string(), meta.node_id().map(|id| id.to_string()));
+        for (name, expected, found) in
+            [("cluster.id", cluster_id, meta.cluster_id()), ("node.id", &node, stored_node.as_deref())]
+        {
+            if let Some(found) = found.filter(|found| *found != expected) {
                 return Err(CliError::failed(format!(
                     "Invalid {name} in: {path}. Expected {expected}, but read {found}"
                 )));

@@ -3,3 +3,4 @@
 pub mod inspect;
 pub(crate) mod quorum_recovery;
 pub mod restore;
+pub mod startup_plan;

@@ -24,11 +24,15 @@ impl Replicas {
     ) -> Option<Outcome> {
         let now = context.now;
         let mut read = *read;
-        if let Some(left) = read.fetcher.and_then(|fetcher| self.may_send(context, partition, fetcher.id)) {
+        let replica = self.table.replica(partition)?;
+        // A follower that the high watermark waits for is never throttled.
+        if let Some(fetcher) = read.fetcher
+            && let Some(left) = self.throttles.leader.left(now.at, partition)
+            && !replica.waits_for(fetcher.id)
+        {
             read.max_bytes = read.max_bytes.min(u32::try_from(left).unwrap_or(u32::MAX));
             read.min_one_batch = left > 0;
         }
-        let replica = self.partitions.replica(partition)?;
         let slice = match replica.read(now, &read) {
             Ok(slice) => slice,
             Err(failure) if failure.code == ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE && read.fetcher.is_none() => {
@@ -37,7 +41,7 @@ impl Replicas {
             }
             Err(failure) => {
                 if failure.code == ErrorCode::NOT_LEADER_OR_FOLLOWER && replica.is_in_doubt() {
-                    self.followed.insert(partition);
+                    self.work.followed.insert(partition);
                     return self.await_leadership(context, partition, read, now.at.plus_ms(LEADERSHIP_WAIT_MS), to);
                 }
                 self.note_offline(context, partition);
@@ -49,7 +53,7 @@ impl Replicas {
         }
         if read.fetcher.is_some() {
             self.touch(partition);
-            self.followed.insert(partition);
+            self.work.followed.insert(partition);
             self.throttles.leader.record(now.at, partition, slice.length());
         }
         if slice.is_cached() {
@@ -91,7 +95,7 @@ impl Replicas {
             Ok(()) => Outcome::Fetched(slice),
             Err(error) => {
                 let message = error.message.clone();
-                if let Some(replica) = self.partitions.replica(partition) {
+                if let Some(replica) = self.table.replica(partition) {
                     replica.fail(&error.into());
                     self.note_offline(context, partition);
                 }
@@ -109,7 +113,7 @@ impl Replicas {
         isolation: Isolation,
         to: ReplyTo,
     ) -> Option<Outcome> {
-        let replica = self.partitions.replica(partition)?;
+        let replica = self.table.replica(partition)?;
         let now = replica.log().map(|log| Seen {
             end: match isolation {
                 Isolation::HighWatermark => replica.high_watermark(),

@@ -1,9 +1,7 @@
-//! Schedules background work on logs: flushing, retention, compaction, closing idle files and shutdown.
+//! Schedules background work on logs: flushing, retention, compaction, and closing idle files.
 
 use crate::context::{Context, Deadline};
-use crate::interface::Level;
 use crate::interface::job::{Job, JobFor};
-use crate::replicas::partitions::State;
 use crate::replicas::{Event, Replicas};
 use log::Disk;
 use types::TopicPartition;
@@ -23,7 +21,7 @@ impl Replicas {
         if self.is_held(partition) {
             return;
         }
-        let Some(replica) = self.partitions.replica(partition) else {
+        let Some(replica) = self.table.replica(partition) else {
             return;
         };
         let flush_ms = replica.log().map_or(u64::MAX, |log| log.config().flush_ms);
@@ -35,41 +33,42 @@ impl Replicas {
         self.flush_within(context, flush_ms.clamp(1, FLUSH_AFTER_MS));
     }
 
+    /// Syncs everything appended so far, after any sync that is running.
+    pub(in crate::replicas) fn sync_now(&mut self, context: &mut Context, partition: TopicPartition) {
+        self.table.replica(partition).into_iter().for_each(replica::Replica::request_sync);
+        self.schedule_flush(context, partition);
+    }
+
     fn flush_within(&mut self, context: &mut Context, ms: u64) {
         let at = context.now.at.plus_ms(ms);
-        if self.partitions.flush_at.is_none_or(|earlier| at < earlier) {
-            context.reset_timer(&mut self.partitions.flush_at, at, Deadline::Flush);
+        if self.work.flush_at.is_none_or(|earlier| at < earlier) {
+            context.reset_timer(&mut self.work.flush_at, at, Deadline::Flush);
         }
     }
 
     /// Sets the maintenance timers. Called after each input.
     pub(crate) fn schedule_maintenance(&mut self, context: &mut Context) {
-        if !self.partitions.schedule.active().is_empty() {
+        if !self.table.schedule.active().is_empty() {
             self.flush_within(context, FLUSH_AFTER_MS);
         }
-        let next = self.partitions.schedule.next_deadline().map(|at| at.max(context.now.at.plus_ms(TURN_MS)));
-        if let Some(at) = next.filter(|at| self.partitions.quiescent_at.is_none_or(|planned| *at < planned)) {
-            context.reset_timer(&mut self.partitions.quiescent_at, at, Deadline::Quiescent);
+        let next = self.table.schedule.next_deadline().map(|at| at.max(context.now.at.plus_ms(TURN_MS)));
+        if let Some(at) = next.filter(|at| self.work.quiescent_at.is_none_or(|planned| *at < planned)) {
+            context.reset_timer(&mut self.work.quiescent_at, at, Deadline::Quiescent);
         }
     }
 
     pub(crate) fn maintain_active(&mut self, context: &mut Context) {
-        self.partitions.flush_at = None;
-        let active = self.partitions.schedule.take_active(ACTIVE_PER_TURN);
+        self.work.flush_at = None;
+        let active = self.table.schedule.take_active(ACTIVE_PER_TURN);
         self.maintain(context, &active);
-        if self.partitions.schedule.is_in_round() {
+        if self.table.schedule.is_in_round() {
             self.flush_within(context, TURN_MS);
         }
     }
 
     pub(crate) fn maintain_due(&mut self, context: &mut Context) {
-        let partitions = &mut self.partitions;
-        partitions.quiescent_at = None;
-        let due = std::iter::from_fn(|| partitions.schedule.pop_due(context.now.at)).take(DUE_PER_TURN);
-        let claim = |partition: &TopicPartition| {
-            partitions.hosted.get_mut(partition).is_some_and(|hosted| hosted.activity.claim())
-        };
-        let due: Vec<TopicPartition> = due.filter(claim).collect();
+        self.work.quiescent_at = None;
+        let due = self.table.take_due(context.now, DUE_PER_TURN);
         self.maintain(context, &due);
     }
 
@@ -77,18 +76,11 @@ impl Replicas {
         partitions.iter().for_each(|partition| self.tick_partition(context, *partition));
         // Firing accesses the partitions, which would make them active again afterwards.
         self.fire_waiters(context);
-        let checks_isrs = self.partitions.schedule.round_does_checks();
+        let checks_isrs = self.table.schedule.round_does_checks();
         for &partition in partitions {
-            self.refresh_health(context, partition);
-            let Some(hosted) = self.partitions.hosted.get_mut(&partition) else { continue };
-            let next = match &hosted.state {
-                State::Open(_) if self.moves.contains_key(&partition) => Some(context.now.at),
-                State::Open(replica) => replica.next_tick(context.now),
-                State::Opening { .. } => None,
-            };
-            self.partitions.schedule.plan(context.now, partition, &mut hosted.activity, next);
-            if checks_isrs && hosted.activity.is_active() {
-                self.followed.insert(partition);
+            self.degraded.refresh(context, partition, self.table.peek(partition));
+            if self.table.plan(context.now, partition) && checks_isrs {
+                self.work.followed.insert(partition);
             }
         }
     }
@@ -96,10 +88,10 @@ impl Replicas {
     /// The periodic checks that concern the whole shard.
     pub(crate) fn check_shard(&mut self, context: &mut Context) {
         self.reopen_partitions(context);
-        self.check_free_space(context);
+        self.space.check_recovery(context, &self.directories, &self.table);
         self.changes.tick(context.now.at);
-        self.expire_verifications(context);
-        self.partitions.schedule.check_clock(context.now);
+        self.verifications.expire(context);
+        self.table.schedule.check_clock(context.now);
         // The interval may be set below the usual one of active partitions.
         self.flush_within(context, 0);
         let at = context.now.at.plus_ms(context.settings.maintenance_ms());
@@ -112,16 +104,17 @@ impl Replicas {
         if self.is_held(partition) {
             return;
         }
-        let Some(replica) = self.partitions.replica(partition) else {
+        let is_moving = self.table.is_moving(partition);
+        let Some(replica) = self.table.replica(partition) else {
             return;
         };
-        replica.set_cleaning_paused(self.moves.contains_key(&partition));
+        replica.set_cleaning_paused(is_moving);
         replica.tick(now, &mut jobs);
         let sync = if replica.needs_sync(now.at) { replica.start_sync(now.at) } else { None };
         jobs.extend(sync.map(log::Job::Sync));
         self.note_offline(context, partition);
         self.drive_remote(context, partition);
-        self.partitions.touched.push(partition);
+        self.work.touched.push(partition);
         for job in jobs {
             context.start_job(JobFor::Partition(partition), Job::Log(job));
         }
@@ -130,12 +123,12 @@ impl Replicas {
     /// Closes the files of the least recently used partitions when file descriptors run short. Files with unsynced
     /// writes are closed after a sync.
     pub(crate) fn close_files(&mut self, context: &mut Context) {
-        let directory = self.online_directories().next();
-        let too_many = directory.map_or(0, |directory| self.disk(directory).files_too_many());
+        let directory = self.directories.online().next();
+        let too_many = directory.map_or(0, |directory| self.directories.disk(directory).files_too_many());
         if too_many == 0 {
             return;
         }
-        let logs = self.partitions.open_replicas().filter_map(|(partition, replica)| Some((partition, replica.log()?)));
+        let logs = self.table.replicas().filter_map(|(partition, replica)| Some((partition, replica.log()?)));
         let (resting, used): (Vec<_>, Vec<_>) = logs
             .filter(|(_, log)| log.has_open_files())
             .map(|(partition, log)| (log.is_resting(), log.used_at(), partition))
@@ -145,7 +138,7 @@ impl Replicas {
         let mut used: Vec<_> = used.into_iter().map(|(_, at, partition)| (at, partition)).collect();
         used.sort_unstable();
         for (_, partition) in used.into_iter().take(count) {
-            if let Some(replica) = self.partitions.replica(partition) {
+            if let Some(replica) = self.table.replica(partition) {
                 replica.rest();
                 self.schedule_flush(context, partition);
             }
@@ -154,10 +147,10 @@ impl Replicas {
 
     pub(crate) fn partition_job_done(&mut self, context: &mut Context, partition: TopicPartition, done: log::JobDone) {
         let now = context.now;
-        let mut jobs = Vec::new();
-        if let Some(replica) = self.partitions.replica(partition) {
+        let (mut jobs, is_moving) = (Vec::new(), self.table.is_moving(partition));
+        if let Some(replica) = self.table.replica(partition) {
             let synced = matches!(done, log::JobDone::Synced(_));
-            replica.set_cleaning_paused(self.moves.contains_key(&partition));
+            replica.set_cleaning_paused(is_moving);
             replica.job_done(now, done, &mut jobs);
             self.note_offline(context, partition);
             self.touch(partition);
@@ -167,26 +160,6 @@ impl Replicas {
         }
         for job in jobs {
             context.start_job(JobFor::Partition(partition), Job::Log(job));
-        }
-    }
-
-    /// Persists the state that lets the next start skip recovery.
-    pub(crate) fn close_partitions(&mut self, context: &mut Context) {
-        for hosted in self.partitions.hosted.values_mut() {
-            if let State::Open(replica) = &mut hosted.state {
-                replica.stop();
-            }
-        }
-        let mut failures = Vec::new();
-        for (directory, log) in self.future_logs() {
-            failures.extend(log.stop().err().map(|error| (directory, error)));
-        }
-        for (directory, error) in failures {
-            let path = self.directories[directory].path.clone();
-            context.log(
-                Level::Warn,
-                format!("failed to close a future replica in {path}, so it will be copied again: {error}"),
-            );
         }
     }
 }

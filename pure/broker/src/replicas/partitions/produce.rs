@@ -1,9 +1,8 @@
 //! Appends produced records and transaction markers on the leader, and delays the acknowledgement as `acks` requires.
 
 use crate::context::{Context, Deadline};
-use crate::interface::Level;
 use crate::interface::delayed::{Wait, Waiting};
-use crate::interface::operation::{Acknowledge, Claim, Marker, Outcome, ReplyTo};
+use crate::interface::operation::{Acknowledge, Claim, Marker, Outcome, PartitionOp, ReplyTo};
 use crate::replicas::{Event, Replicas};
 use bytes::Bytes;
 use coordinator::machine::Producer;
@@ -11,7 +10,7 @@ use log::Admission;
 use metadata::names::CONSUMER_OFFSETS;
 use record::{EndTransaction, Header};
 use replica::{Acks, Appended, Origin};
-use types::{ErrorCode, Instant, TopicPartition};
+use types::{ErrorCode, Instant, ProducerId, TopicPartition};
 
 impl Replicas {
     pub(super) fn produce(
@@ -23,7 +22,7 @@ impl Replicas {
         to: ReplyTo,
     ) -> Option<Outcome> {
         let (now, bytes) = (context.now, records.len());
-        let replica = self.partitions.leader(partition)?;
+        let replica = self.table.leader(partition)?;
         let all = acknowledge.is_some_and(|acknowledge| acknowledge.all);
         let acks = if all { Acks::All } else { Acks::Leader };
         let appended = match replica.append(now, records, Origin::Client, acks) {
@@ -32,7 +31,7 @@ impl Replicas {
                 self.note_refused(context, partition, &rejected);
                 self.touch(partition);
                 let silent = [ErrorCode::MESSAGE_TOO_LARGE, ErrorCode::CORRUPT_MESSAGE, ErrorCode::KAFKA_STORAGE_ERROR];
-                let log = self.partitions.leader(partition).and_then(|replica| replica.log());
+                let log = self.table.leader(partition).and_then(|replica| replica.log());
                 let log_start_offset = log.filter(|_| !silent.contains(&rejected.code)).map(log::Log::start_offset);
                 return Some(Outcome::Rejected { rejected, log_start_offset });
             }
@@ -40,9 +39,7 @@ impl Replicas {
         let committed = appended.end_offset <= replica.high_watermark();
         // acks=1 covers only the leader's copy, which must be synced if `flush.messages=1`.
         let syncs = replica.log().is_some_and(|log| log.config().flush_messages == 1);
-        if std::mem::take(&mut self.refusing_writes) {
-            context.log(Level::Info, "the disk accepts writes again".to_owned());
-        }
+        self.space.note_accepted(context);
         let records = u64::try_from(appended.end_offset.minus(appended.base_offset)).unwrap_or(0);
         context.metrics.appended(partition.topic, records, bytes as u64);
         self.touch(partition);
@@ -62,7 +59,7 @@ impl Replicas {
         to: ReplyTo,
     ) -> Option<Outcome> {
         let waiter = context.next_id();
-        let replica = self.partitions.leader(partition)?;
+        let replica = self.table.leader(partition)?;
         match all {
             true => replica.wait_committed(appended.end_offset, waiter),
             false => replica.wait_stored(appended.end_offset, waiter),
@@ -92,7 +89,7 @@ impl Replicas {
         {
             return self.verifications.wait(partition, producer.id, (records, acknowledge, to));
         }
-        match self.partitions.leader(partition)?.admit(&header, verified, context.next_id()) {
+        match self.table.leader(partition)?.admit(&header, verified, context.next_id()) {
             Some(Admission::Ask(question)) => {
                 if let Claim::Unverified(connection) = claim {
                     self.verifications.begin(context.now.at, partition, producer.id, connection);
@@ -107,6 +104,14 @@ impl Replicas {
         }
     }
 
+    /// Ends a verification and performs the requests that queued behind it.
+    pub(super) fn end_verification(&mut self, context: &mut Context, partition: TopicPartition, producer: ProducerId) {
+        let Some((connection, queued)) = self.verifications.end(partition, producer) else { return };
+        let claim = Claim::Unverified(connection);
+        let op = |(records, acknowledge, to)| (PartitionOp::Produce { records, acknowledge, claim }, to);
+        self.perform_parked(context, partition, queued.into_iter().map(op).collect());
+    }
+
     /// Ends a producer's transaction in this partition.
     pub(super) fn mark(
         &mut self,
@@ -117,7 +122,7 @@ impl Replicas {
         to: ReplyTo,
     ) -> Option<Outcome> {
         let Marker { producer, commit, coordinator_epoch, bumped_epoch } = marker;
-        let replica = self.partitions.leader(partition)?;
+        let replica = self.table.leader(partition)?;
         let end = EndTransaction { commit, coordinator_epoch: coordinator_epoch.0 };
         let appended = match replica.end_transaction(context.now, (producer.id, producer.epoch), end, bumped_epoch) {
             Ok(appended) => appended,
@@ -138,15 +143,13 @@ impl Replicas {
         self.acknowledge_later(context, partition, appended, Acknowledge { all: true, by, request_bytes: None }, to)
     }
 
-    /// Logs a write failure once until a write succeeds, because producers keep retrying.
     fn note_refused(&mut self, context: &mut Context, partition: TopicPartition, rejected: &record::Rejected) {
-        let online = self.partitions.replica(partition).is_some_and(|replica| replica.offline_reason().is_none());
+        let online = self.table.replica(partition).is_some_and(|replica| replica.offline_reason().is_none());
         if !online {
             return self.note_offline(context, partition);
         }
-        if rejected.code == ErrorCode::KAFKA_STORAGE_ERROR && !std::mem::replace(&mut self.refusing_writes, true) {
-            let what = "rejecting produce requests until the disk accepts writes";
-            context.log(Level::Error, format!("{what}: {}", rejected.message));
+        if rejected.code == ErrorCode::KAFKA_STORAGE_ERROR {
+            self.space.note_refused(context, &rejected.message);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Completes, expires and cancels delayed produce and fetch operations.
 
 use crate::context::{Context, Deadline};
+use crate::interface::Level;
 use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::Outcome;
 use crate::replicas::{Event, Replicas};
@@ -10,32 +11,46 @@ use types::{ErrorCode, TopicPartition};
 impl Replicas {
     /// Marks a partition that may have fired waiters, or need a sync or maintenance.
     pub(crate) fn touch(&mut self, partition: TopicPartition) {
-        if self.partitions.touched.last() != Some(&partition) {
-            self.partitions.touched.push(partition);
+        if self.work.touched.last() != Some(&partition) {
+            self.work.touched.push(partition);
         }
     }
 
     /// Completes the fired waiters of touched partitions. Returns whether there were any.
     pub(crate) fn fire_waiters(&mut self, context: &mut Context) -> bool {
-        let mut fired = std::mem::take(&mut self.partitions.fired);
-        let touched = std::mem::take(&mut self.partitions.touched);
+        let mut fired = std::mem::take(&mut self.work.fired);
+        let touched = std::mem::take(&mut self.work.touched);
         for partition in &touched {
-            if let Some(replica) = self.partitions.replica(*partition) {
-                replica.take_fired(&mut fired);
+            let replica = self.table.replica(*partition);
+            self.changes.note_replica(*partition, replica.as_deref());
+            let Some(replica) = replica else { continue };
+            replica.take_fired(&mut fired);
+            if replica.has_discards() || replica.log().is_none() {
+                self.log_discards(context, *partition);
+                self.note_offline(context, *partition);
             }
-            self.note_change(*partition);
             self.schedule_flush(context, *partition);
-            if self.moves.contains_key(partition) {
-                self.step_move(context, *partition);
-            }
+            self.step_move(context, *partition);
         }
-        let completed = !touched.is_empty() && self.complete_change_watches(context);
+        let completed = !touched.is_empty() && self.changes.complete_watches(context);
         let any = completed || !fired.is_empty();
         for event in fired.drain(..) {
             self.fire(context, event);
         }
-        self.partitions.fired = fired;
+        self.work.fired = fired;
         any
+    }
+
+    /// Logs which records a replica has discarded and why, and checkpoints the offsets that changed.
+    fn log_discards(&mut self, context: &mut Context, partition: TopicPartition) {
+        let discards = self.table.replica(partition).map(replica::Replica::take_discards).unwrap_or_default();
+        for discard in &discards {
+            let level = if discard.is_routine() { Level::Debug } else { Level::Info };
+            context.log_about(context.about(partition), level, format!("{}: {discard}", context.title(partition)));
+        }
+        if discards.iter().any(|discard| !discard.is_routine()) {
+            self.checkpoint_soon(context);
+        }
     }
 
     fn fire(&mut self, context: &mut Context, fired: Fired) {
@@ -55,6 +70,7 @@ impl Replicas {
             Wait::Warm { .. }
             | Wait::Coordinator
             | Wait::Share
+            | Wait::Checkpoint
             | Wait::Changes(_)
             | Wait::Leadership { .. }
             | Wait::Remote { .. } => {
@@ -70,12 +86,12 @@ impl Replicas {
             return;
         };
         if let Wait::Remote { partition, op, until } = wait {
-            self.remote_waiters.remove(&(partition, waiter));
+            self.work.remote_waiters.remove(&(partition, waiter));
             let outcome = self.read_remote(context, partition, op, until, to);
             return context.done.extend(outcome.map(|outcome| (to, outcome)));
         }
         if let Wait::Leadership { partition, read, until, .. } = wait {
-            let outcome = match self.partitions.replica(partition).map(|replica| replica.is_in_doubt()) {
+            let outcome = match self.table.replica(partition).map(|replica| replica.is_in_doubt()) {
                 Some(true) => self.await_leadership(context, partition, read, until, to),
                 Some(false) => self.fetch(context, partition, &read, to),
                 None => Some(Outcome::refused(
@@ -86,7 +102,7 @@ impl Replicas {
             return context.done.extend(outcome.map(|outcome| (to, outcome)));
         }
         if let Wait::Produce { partition, .. } = wait
-            && let Some(replica) = self.partitions.replica(partition)
+            && let Some(replica) = self.table.replica(partition)
         {
             replica.cancel(waiter);
         }
@@ -111,17 +127,17 @@ impl Replicas {
                 Wait::Leadership { again_at, .. } => context.cancel_timer(again_at, Deadline::Waiter(waiter)),
                 Wait::Remote { partition, until, .. } => {
                     context.cancel_timer(until, Deadline::Waiter(waiter));
-                    self.remote_waiters.remove(&(partition, waiter));
+                    self.work.remote_waiters.remove(&(partition, waiter));
                 }
                 Wait::Changes(_) => self.changes.forget_waiter(waiter),
                 Wait::Share => self.events.push(Event::Fired { waiter, code: ErrorCode::REQUEST_TIMED_OUT }),
-                Wait::Warm { .. } | Wait::Coordinator => {}
+                Wait::Warm { .. } | Wait::Coordinator | Wait::Checkpoint => {}
             }
         }
     }
 
     pub(crate) fn cancel(&mut self, partition: TopicPartition, waiter: u64) {
-        if let Some(replica) = self.partitions.replica(partition) {
+        if let Some(replica) = self.table.replica(partition) {
             replica.cancel(waiter);
         }
     }

@@ -35,7 +35,7 @@ impl Replicas {
     pub(super) fn must_catch_up(&self, context: &Context, partition: TopicPartition) -> bool {
         let Some(remote) = self.remote.as_ref().filter(|remote| remote.is_active) else { return false };
         let state = context.image.partition(partition).filter(|state| state.leader == Some(context.node.id));
-        let replica = self.partitions.peek(partition);
+        let replica = self.table.peek(partition);
         let Some(((state, replica), log)) = state.zip(replica).zip(replica.and_then(|replica| replica.log())) else {
             return false;
         };
@@ -45,7 +45,7 @@ impl Replicas {
         if has_led_throughout || !(config.uploads || config.is_tiered || log.has_remote_records()) {
             return false;
         }
-        let directory = self.partitions.hosted[&partition].directory;
+        let directory = self.table.get(partition).expect("it has a replica").directory();
         let has_lost_power = self.directories[directory].last_run.trust == Trust::PowerLost && !replica.has_served();
         // The markers that end the transactions of a restore are written here, and no coordinator would repeat them.
         let may_lack_markers = has_lost_power && log.first_unstable_offset().is_some();

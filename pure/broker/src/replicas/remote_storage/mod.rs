@@ -44,7 +44,7 @@ impl Replicas {
         remote.manager.configure(tuning, context.image.offset.max(0).unsigned_abs());
         let is_active = context.image.allows_remote_storage();
         if std::mem::replace(&mut remote.is_active, is_active) != is_active || has_switched {
-            let open: Vec<TopicPartition> = self.partitions.open_replicas().map(|(partition, _)| partition).collect();
+            let open: Vec<TopicPartition> = self.table.replicas().map(|(partition, _)| partition).collect();
             open.into_iter().for_each(|partition| self.touch(partition));
         }
     }
@@ -59,8 +59,8 @@ impl Replicas {
     /// Does whatever is due in the bucket for a partition.
     pub(super) fn drive_remote(&mut self, context: &mut Context, partition: TopicPartition) {
         let Some(role) = self.remote_role(context, partition) else { return };
-        let may_recall = !self.moves.contains_key(&partition);
-        let (Some(remote), Some(replica)) = (&mut self.remote, self.partitions.replica(partition)) else { return };
+        let may_recall = !self.table.is_moving(partition);
+        let (Some(remote), Some(replica)) = (&mut self.remote, self.table.replica(partition)) else { return };
         let (now, start) = (context.now, replica.log().map(Log::start_offset));
         let needs = replica
             .with_log(now, |log| remote.manager.drive(now, partition, log, role, may_recall))
@@ -74,7 +74,7 @@ impl Replicas {
         }
         self.satisfy(context, partition, needs);
         self.note_offline(context, partition);
-        self.note_recovered(context);
+        self.advance_phase(context);
     }
 
     /// `None` if nothing may be done for the partition at the moment.
@@ -83,7 +83,7 @@ impl Replicas {
         if remote.elected.contains(&partition) && !self.must_catch_up(context, partition) {
             self.take_role(context, partition);
         }
-        let (remote, replica) = (self.remote.as_ref()?, self.partitions.peek(partition)?);
+        let (remote, replica) = (self.remote.as_ref()?, self.table.peek(partition)?);
         let Some((log, state)) = replica.log().zip(context.image.partition(partition)).filter(|_| remote.is_active)
         else {
             self.forget_remote(partition);
@@ -107,8 +107,7 @@ impl Replicas {
         if needs.sync {
             self.touch(partition);
         }
-        if let Some(log) =
-            self.partitions.peek(partition).and_then(|replica| replica.log()).filter(|_| needs.has_restarted)
+        if let Some(log) = self.table.peek(partition).and_then(|replica| replica.log()).filter(|_| needs.has_restarted)
         {
             let (title, start, local_start) = (context.title(partition), log.start_offset(), log.local_start_offset());
             let is_elected = self.remote.as_ref().is_some_and(|remote| remote.elected.contains(&partition));
@@ -133,7 +132,7 @@ impl Replicas {
         remote_offsets: Range<Offset>,
     ) {
         if let Some((remote, log)) =
-            self.remote.as_mut().zip(self.partitions.peek(partition).and_then(|replica| replica.log()))
+            self.remote.as_mut().zip(self.table.peek(partition).and_then(|replica| replica.log()))
         {
             remote.manager.restart_follower(context.now, partition, log, epoch, remote_offsets);
         }
@@ -143,7 +142,7 @@ impl Replicas {
         // A deposed leader must drop its writer first. It may have truncated the segment under a scan, which looks like corruption.
         self.drive_remote(context, done.partition);
         let (Some(remote), partition, now) = (&mut self.remote, done.partition, context.now) else { return };
-        match self.partitions.replica(partition).filter(|replica| replica.log().is_some()) {
+        match self.table.replica(partition).filter(|replica| replica.log().is_some()) {
             // A fatal error has taken the replica offline, and `remote` has reported any other.
             Some(replica) => drop(replica.with_log(now, |log| remote.manager.job_done(now, done, Some(log)))),
             None => drop(remote.manager.job_done(now, done, None)),
@@ -171,7 +170,7 @@ impl Replicas {
         let now = context.now;
         while let Some((partition, base)) = remote.manager.take_evicted(now.at) {
             let evicted = self
-                .partitions
+                .table
                 .replica(partition)
                 .and_then(|replica| replica.with_log(now, |log| Ok(log.evict_chunk(base))).ok());
             evicted.flatten().into_iter().for_each(|chunk| remote.manager.release(partition, chunk));

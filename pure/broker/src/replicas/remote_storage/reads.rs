@@ -42,14 +42,14 @@ impl Replicas {
             return Some(self.give_up_download(partition, wait));
         }
         let waiter = context.next_id();
-        self.remote_waiters.insert((partition, waiter));
+        self.work.remote_waiters.insert((partition, waiter));
         context.waits.insert(waiter, Waiting { to, wait: Wait::Remote { partition, op, until } });
         context.set_timer(until, Deadline::Waiter(waiter));
         None
     }
 
     fn give_up_download(&mut self, partition: TopicPartition, wait: remote::Wait) -> Outcome {
-        match (wait, self.partitions.replica(partition).expect("it has remote records").empty_slice()) {
+        match (wait, self.table.replica(partition).expect("it has remote records").empty_slice()) {
             (_, Err(failure)) => failed(failure),
             (remote::Wait::Pending, Ok(slice)) => Outcome::Fetched(Slice { is_pending: true, ..slice }),
             (remote::Wait::Failed(message), Ok(_)) => failed(unreadable(message)),
@@ -58,7 +58,7 @@ impl Replicas {
 
     /// Succeeds if the offset needs no download, or none any more.
     fn download(&mut self, context: &Context, partition: TopicPartition, offset: Offset) -> Result<(), remote::Wait> {
-        let log = self.partitions.peek(partition).and_then(|replica| replica.log()).filter(|log| log.is_remote(offset));
+        let log = self.table.peek(partition).and_then(|replica| replica.log()).filter(|log| log.is_remote(offset));
         match (log, &mut self.remote) {
             (None, _) => Ok(()),
             (Some(log), Some(remote)) => remote.manager.read(context.now, partition, log, offset),
@@ -83,7 +83,7 @@ impl Replicas {
             code: ErrorCode::NOT_LEADER_OR_FOLLOWER,
             message: "this broker no longer hosts the partition".to_owned(),
         };
-        let replica = self.partitions.replica(partition).ok_or_else(gone)?;
+        let replica = self.table.replica(partition).ok_or_else(gone)?;
         let local = replica.list_offset(OffsetSpec::At(timestamp), isolation, current_leader_epoch)?;
         let Some(log) = replica.log().filter(|log| log.has_remote_records()) else { return Ok(Some(local)) };
         let lookup = |remote: &mut super::RemoteStorage| {
@@ -101,7 +101,7 @@ impl Replicas {
 
     pub(super) fn retry_remote_reads(&mut self, context: &mut Context, partition: TopicPartition) {
         let waiters: Vec<_> =
-            self.remote_waiters.extract_if((partition, 0)..=(partition, u64::MAX), |_| true).collect();
+            self.work.remote_waiters.extract_if((partition, 0)..=(partition, u64::MAX), |_| true).collect();
         for (_, waiter) in waiters {
             let Some(Waiting { to, wait: Wait::Remote { op, until, .. } }) = context.waits.take(waiter) else {
                 continue;

@@ -139,7 +139,7 @@ impl Replication {
         }
         match appended {
             Ok(bytes) => {
-                replicas.note_taken(now.at, partition, bytes as u64);
+                replicas.throttles.follower.record(now.at, partition, bytes as u64);
                 if bytes > 0 {
                     part.logged_error = None;
                     replicas.delay_follower(context, partition);

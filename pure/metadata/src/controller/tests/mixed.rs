@@ -136,9 +136,9 @@ fn controllers_register_from_metadata_version_3_7() {
 #[test]
 fn kafkas_features_are_usable_while_no_level_is_stored() {
     let level = |brokers: &[Features], controllers: &[Features]| image(30, brokers, controllers).finalized_level();
-    assert_eq!(level(&[KAFKA_4_3], &[VLTAVA]), LATEST);
-    assert_eq!(level(&[KAFKA_4_3, VLTAVA], &[KAFKA_4_3]), LATEST);
-    assert_eq!(level(&[VLTAVA_UNDER_KAFKA, VLTAVA], &[KAFKA_4_3]), LATEST);
+    assert_eq!(level(&[KAFKA_4_3], &[VLTAVA]), 3);
+    assert_eq!(level(&[KAFKA_4_3, VLTAVA], &[KAFKA_4_3]), 3);
+    assert_eq!(level(&[VLTAVA_UNDER_KAFKA, VLTAVA], &[KAFKA_4_3]), 3);
     // The brokers of a 9a06232 cluster were upgraded before its controllers.
     assert_eq!(level(&[VLTAVA, VLTAVA], &[KAFKA_4_3]), 2);
     // A registration of this build is no sign of an upgrade from the first release.

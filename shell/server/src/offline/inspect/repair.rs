@@ -60,18 +60,15 @@ fn source(config: &Config) -> Result<Source, String> {
     if let Some(log) = find("__cluster_metadata-0") {
         return Err(format!("this broker's metadata is not in ZooKeeper, but in {}", log.display()));
     }
-    let path =
-        find("meta.properties").ok_or("the data directory has no meta.properties: check --data-dir or log.dirs")?;
+    let properties = config.data_dirs.iter().find_map(|directory| crate::read_meta_properties(directory).transpose());
+    let properties = properties.ok_or("the data directory has no meta.properties: check --data-dir or log.dirs")??;
     // The directories of a running broker are locked, and have no clean shutdown marker.
     if super::claim(&config.data_dirs).and_then(|disks| last_user(&disks)) == Ok(LastUser::Kafka) {
         return Err("Apache Kafka was the last to run this broker: use `vltava takeover`".to_owned());
     }
-    let properties = String::from_utf8_lossy(&read(&path)?).into_owned();
-    let property = |name: &str| properties.lines().find_map(|line| line.trim().strip_prefix(name)?.strip_prefix('='));
-    let node = property("broker.id").or_else(|| property("node.id")).and_then(|id| id.parse().ok());
-    let (Some(node), Some(cluster_id)) = (node, property("cluster.id")) else {
-        return Err(format!("{} lacks broker.id or cluster.id", path.display()));
+    let (Some(node), Some(cluster_id)) = (properties.node_id(), properties.cluster_id()) else {
+        return Err("meta.properties lacks broker.id or cluster.id".to_owned());
     };
     let copy = find(LOCAL_COPY).map(|path| decode_local_copy(read(&path)?, &path.display().to_string())).transpose()?;
-    Ok(Source { node: NodeId(node), cluster_id: cluster_id.to_owned(), copy })
+    Ok(Source { node, cluster_id: cluster_id.to_owned(), copy })
 }

@@ -67,14 +67,19 @@ impl<'a> Comparison<'a> {
         Ok(())
     }
 
-    /// Damaged batches cannot be compared. But if the leader has nothing at their offsets, they are all that is left.
+    /// Damaged batches cannot be compared. But if the leader has nothing at their offsets, or records of another leader
+    /// epoch, they are all that is left.
     async fn check_damage(&mut self, from: Offset, end: Offset) -> Result<(), CliError> {
         let mut next = from.max(self.retention.start);
         if self.retention.has_expired(self.timestamp) {
             next = next.max(self.leader.log_start_offset);
         }
         while next < end {
-            match self.leader.batch(next).await? {
+            let is_same_epoch = |header: &Header| {
+                let offset = header.base_offset.max(next);
+                offset >= end || self.replica.epoch_at(offset) == Some(header.leader_epoch)
+            };
+            match self.leader.batch(next).await?.filter(|(header, _)| is_same_epoch(header)) {
                 Some((header, _)) if header.base_offset <= next || self.retention.is_compacted => {
                     next = header.next_offset();
                 }

@@ -5,7 +5,7 @@ use crate::error::CliError;
 use server::checkpoint::{decode_offsets, decode_partition_metadata};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use vltava_client::{NodeId, Offset, PartitionIndex, TopicId, TopicPartition, read_properties};
+use vltava_client::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition};
 
 pub struct ReplicaDirectory {
     pub partition: TopicPartition,
@@ -18,6 +18,8 @@ pub struct ReplicaDirectory {
     pub log_start_offset: Offset,
     /// As of the last checkpoint, so later records may be committed too.
     pub high_watermark: Option<Offset>,
+    /// Each leader epoch with its first offset.
+    epochs: Vec<(LeaderEpoch, Offset)>,
 }
 
 impl ReplicaDirectory {
@@ -32,8 +34,9 @@ impl ReplicaDirectory {
             return Err(invalid("it has no segments"));
         }
         let topic_id = decode_partition_metadata(&read(&path.join("partition.metadata"))?);
-        let ids = read(&path.with_file_name(".vltava_topics"))?;
-        let is_outdated = topic_id.is_some_and(|id| names_other_id(&ids, partition.0.as_str(), id));
+        // Checkpoints name topics without their ids, so they may still describe a deleted topic of the same name.
+        let ids = server::stored_topic_ids(|name| read(&path.with_file_name(name)))?;
+        let is_outdated = topic_id.zip(ids.get(&partition.0)).is_some_and(|(id, stored)| id != *stored);
         let checkpoint = |name: &str| -> Result<Option<Offset>, CliError> {
             if is_outdated {
                 return Ok(None);
@@ -46,12 +49,17 @@ impl ReplicaDirectory {
         let start = checkpoint("log-start-offset-checkpoint")?.filter(|start| !is_suspect(start));
         Ok(ReplicaDirectory {
             topic_id,
-            node: node_id(&path.with_file_name("meta.properties"))?,
+            node: node_id(&path.with_file_name(""))?,
+            epochs: parse_epochs(&read(&path.join("leader-epoch-checkpoint"))?),
             log_start_offset: start.unwrap_or(Offset::ZERO),
             high_watermark: checkpoint("replication-offset-checkpoint")?,
             partition,
             segments,
         })
+    }
+
+    pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.epochs.iter().rfind(|(_, start)| *start <= offset).map(|(epoch, _)| *epoch)
     }
 
     /// The base offset of the next segment. Swap and quarantined files may overlap others, and so have no known end.
@@ -63,10 +71,13 @@ impl ReplicaDirectory {
     }
 }
 
-/// Checkpoints name topics without their ids, so they may still describe a deleted topic of the same name.
-fn names_other_id(ids: &[u8], topic: &str, id: TopicId) -> bool {
-    let (ids, id) = (String::from_utf8_lossy(ids), id.to_string());
-    ids.lines().filter_map(|line| line.split_once(' ')).any(|(listed, name)| name == topic && listed != id)
+/// The entries of a `leader-epoch-checkpoint`, after its version and count.
+fn parse_epochs(bytes: &[u8]) -> Vec<(LeaderEpoch, Offset)> {
+    let entry = |line: &str| {
+        let (epoch, start) = line.split_once(' ')?;
+        Some((LeaderEpoch(epoch.parse().ok()?), Offset(start.parse().ok()?)))
+    };
+    String::from_utf8_lossy(bytes).lines().skip(2).map_while(entry).collect()
 }
 
 /// Parses `TOPIC-PARTITION`, optionally with a suffix such as `.ID-stray`.
@@ -95,14 +106,10 @@ fn list_segments(directory: &Path) -> io::Result<Vec<(Offset, PathBuf)>> {
     Ok(segments)
 }
 
-fn node_id(path: &Path) -> Result<Option<NodeId>, CliError> {
-    if !path.exists() {
-        return Ok(None);
-    }
-    let properties = read_properties(path).map_err(inconclusive)?;
-    let id = properties.iter().find(|(name, _)| name == "node.id" || name == "broker.id");
-    let id = id.and_then(|(_, id)| id.parse().ok());
-    id.map(|id| Some(NodeId(id))).ok_or_else(|| inconclusive(format!("{} has no node id", path.display())))
+fn node_id(directory: &Path) -> Result<Option<NodeId>, CliError> {
+    let Some(properties) = server::read_meta_properties(directory).map_err(inconclusive)? else { return Ok(None) };
+    let lacks = || inconclusive(format!("the meta.properties in {} has no node id", directory.display()));
+    properties.node_id().map(Some).ok_or_else(lacks)
 }
 
 /// A missing file reads as empty.

@@ -30,20 +30,37 @@ pub(crate) struct Schedule {
     deadlines: BTreeSet<(Instant, TopicPartition)>,
     /// The least offset of the wall clock at which any of the deadlines was computed.
     clock_offset_ms: Option<i64>,
-    /// A partition was accessed or removed.
-    has_changed: bool,
+    change: Change,
+}
+
+/// Whether a partition was accessed or removed since the last checkpoint.
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord, Clone, Copy)]
+enum Change {
+    #[default]
+    None,
+    Unreported,
+    Reported,
 }
 
 impl Schedule {
     pub fn activate(&mut self, partition: TopicPartition, activity: &mut Activity) {
-        self.has_changed = true;
+        self.change = self.change.max(Change::Unreported);
         if activity.claim() {
             self.active.push_back(partition);
         }
     }
 
-    pub fn take_changed(&mut self) -> bool {
-        std::mem::take(&mut self.has_changed)
+    /// True once after `forget_changes`, when a partition has changed.
+    pub fn take_first_change(&mut self) -> bool {
+        let is_first = self.change == Change::Unreported;
+        if is_first {
+            self.change = Change::Reported;
+        }
+        is_first
+    }
+
+    pub fn forget_changes(&mut self) {
+        self.change = Change::None;
     }
 
     pub fn active(&self) -> &VecDeque<TopicPartition> {
@@ -98,7 +115,7 @@ impl Schedule {
     }
 
     pub fn remove(&mut self, partition: TopicPartition, activity: &Activity) {
-        self.has_changed = true;
+        self.change = self.change.max(Change::Unreported);
         if let Some(at) = activity.deadline {
             self.deadlines.remove(&(at, partition));
         }

@@ -1,0 +1,188 @@
+//! Decides from a scan what the last run left behind: who ran, which offsets hold, and how much recovery is needed.
+
+use super::kafka_checkpoints::{File, START_OFFSETS};
+use super::state::{self, StateFile};
+use super::{CheckpointRow, Format, Freshness, Recovery, Scan, State, replica_dirs};
+use log::Trust;
+use std::collections::BTreeMap;
+use types::{Offset, PartitionIndex, Text, TopicPartition, Uuid};
+
+/// What the last run left behind in one directory.
+#[derive(Clone, Debug)]
+pub(crate) struct LastRun {
+    pub trust: Trust,
+    /// Kafka wrote the logs last, and not all of them are recovered yet.
+    pub is_takeover: bool,
+    /// From the clean shutdown marker, whether Kafka or Vltava wrote it.
+    pub broker_epoch: Option<i64>,
+    rows: BTreeMap<(Text, PartitionIndex), CheckpointRow>,
+}
+
+impl LastRun {
+    /// For an unreadable directory.
+    pub fn none() -> LastRun {
+        LastRun { trust: Trust::PowerLost, is_takeover: false, broker_epoch: None, rows: BTreeMap::new() }
+    }
+
+    pub(super) fn new(scan: &Scan, state: State) -> LastRun {
+        let shutdown = scan.overview.shutdown;
+        let trust = match state.header.recovery == Recovery::Done(scan.boot_id) {
+            // Kafka syncs its indexes too before it writes the marker.
+            _ if shutdown.is_kafka() => Trust::Stopped,
+            true if shutdown.is_vltava() => Trust::Stopped,
+            true => Trust::Killed,
+            false => Trust::PowerLost,
+        };
+        let keyed = |mut row: CheckpointRow| {
+            if row.freshness == Freshness::Closed && !shutdown.is_vltava() {
+                row.freshness = Freshness::Running;
+            }
+            ((row.topic.clone(), row.partition.partition), row)
+        };
+        LastRun {
+            trust,
+            is_takeover: state.header.recovery == Recovery::Takeover,
+            broker_epoch: shutdown.broker_epoch(),
+            rows: state.replicas.into_iter().map(keyed).collect(),
+        }
+    }
+
+    /// The checkpointed offsets of a partition, unless they belong to a deleted topic of the same name.
+    pub fn row(&self, directory: usize, topic: &Text, partition: TopicPartition) -> Option<CheckpointRow> {
+        let row = self.rows.get(&(topic.clone(), partition.partition))?;
+        let is_same_topic = row.partition.topic == partition.topic || row.partition.topic.is_zero();
+        is_same_topic.then(|| CheckpointRow { directory, partition, ..row.clone() })
+    }
+}
+
+/// The state that a directory's files describe.
+pub(super) struct Found {
+    pub state: State,
+    pub format: Format,
+    /// Kafka has run since Vltava last did. It neither updates nor removes Vltava's files, so they are outdated.
+    pub has_kafka_run: bool,
+    pub warnings: Vec<String>,
+}
+
+/// The error names the damaged file and the remedy.
+pub(super) fn find(scan: &Scan) -> Result<Found, String> {
+    let has_kafka_run = has_kafka_run(scan);
+    let malformed = |name| format!("{} is malformed, and will be rewritten", scan.overview.path(name));
+    let mut warnings: Vec<String> = scan.checkpoints.malformed().map(malformed).collect();
+    let format = if matches!(scan.state_file, Some(Ok(_))) { Format::StateFile } else { Format::Markers };
+    let mut header = match &scan.state_file {
+        Some(Ok(file)) if !has_kafka_run => {
+            check_agreement(scan, file)?;
+            return Ok(Found { state: file.state.clone(), format, has_kafka_run, warnings });
+        }
+        Some(Ok(file)) => file.state.header.clone(),
+        Some(Err(why)) if !has_kafka_run => {
+            return Err(format!(
+                "{} {why}. Restore it, or delete it to rebuild it from Kafka's checkpoint files",
+                scan.overview.path(state::FILE)
+            ));
+        }
+        Some(Err(_)) | None => scan.markers.header.clone(),
+    };
+    if has_kafka_run {
+        header.recovery = Recovery::Takeover;
+    }
+    warnings.extend(check_start_offsets(scan, header.recovery)?);
+    let replicas = match scan.markers.topic_ids(&scan.replicas).filter(|_| !has_kafka_run) {
+        Some(ids) => scan.checkpoints.rows(|(topic, _)| ids.get(topic).copied()),
+        None => {
+            let id_of = |dir: &super::scan::ReplicaDir| dir.topic_id.unwrap_or(Uuid::ZERO);
+            let ids: BTreeMap<_, _> =
+                scan.topic_replicas().map(|dir| ((dir.topic.clone(), dir.index), id_of(dir))).collect();
+            scan.checkpoints.rows(|key| ids.get(key).copied())
+        }
+    };
+    if !has_kafka_run && !has_markers(scan) && !replicas.is_empty() {
+        let path = scan.overview.path(state::FILE);
+        warnings.push(format!("{path} is missing; rebuilding it from Kafka's checkpoint files"));
+    }
+    Ok(Found { state: State { header, replicas }, format, has_kafka_run, warnings })
+}
+
+fn has_markers(scan: &Scan) -> bool {
+    scan.markers.has_run || scan.markers.topics.is_some()
+}
+
+fn has_kafka_run(scan: &Scan) -> bool {
+    let shutdown = scan.overview.shutdown;
+    if shutdown.is_kafka() || shutdown.is_vltava() {
+        return shutdown.is_kafka();
+    }
+    let has_left_traces = match &scan.state_file {
+        // It died during its shutdown, after it had trimmed the indexes.
+        Some(Ok(file)) => {
+            let was_closed = file.state.replicas.iter().any(|row| row.freshness == Freshness::Closed);
+            was_closed && raised_start_offset(scan, file).is_some()
+        }
+        Some(Err(_)) => false,
+        None => !has_markers(scan) && scan.replicas.iter().any(|dir| dir.is_created_by_kafka),
+    };
+    has_left_traces || scan.replicas.iter().any(|dir| dir.has_padded_indexes)
+}
+
+/// A replica whose log start offset is higher in Kafka's checkpoint than in the state file, and those two offsets.
+fn raised_start_offset(scan: &Scan, file: &StateFile) -> Option<(String, Offset, Offset)> {
+    if scan.checkpoints.start_offsets_crc == file.previous_start_offsets_crc {
+        return None;
+    }
+    let listed = scan.checkpoints.start_offsets.offsets().filter(|listed| !listed.is_empty())?;
+    let rows = file.state.replicas.iter().filter(|row| row.log_start_offset > Offset::ZERO);
+    let stored: BTreeMap<_, _> =
+        rows.map(|row| ((&row.topic, row.partition.partition), row.log_start_offset)).collect();
+    scan.topic_replicas().find_map(|dir| {
+        let checkpointed = *listed.get(&(dir.topic.clone(), dir.index))?;
+        let stored = stored.get(&(&dir.topic, dir.index)).copied().unwrap_or(Offset::ZERO);
+        (checkpointed > stored).then(|| (replica_dirs::name(&dir.topic, dir.index), checkpointed, stored))
+    })
+}
+
+/// A checksum cannot show that the state file is outdated, but Kafka's files can. Either choice could hide or expose records.
+fn check_agreement(scan: &Scan, file: &StateFile) -> Result<(), String> {
+    let (overview, header) = (&scan.overview, &file.state.header);
+    let state_path = overview.path(state::FILE);
+    let is_same_owner = overview.properties.as_ref().is_none_or(|properties| {
+        properties.cluster_id() == Some(&header.cluster_id) && properties.directory_id() == Some(header.directory_id)
+    });
+    if !is_same_owner {
+        return Err(format!(
+            "{} does not have cluster.id={} and directory.id={}, which {state_path} records. Correct it, or delete {state_path} \
+             if you changed the ids on purpose",
+            overview.path(super::MetaProperties::FILE),
+            header.cluster_id,
+            header.directory_id
+        ));
+    }
+    let Some((replica, checkpointed, stored)) = raised_start_offset(scan, file) else { return Ok(()) };
+    Err(format!(
+        "{} has the log start offset {checkpointed} for {replica}, but {state_path} has {stored}. Delete the second file if it \
+         comes from a backup or Kafka has run here since; otherwise delete the first",
+        overview.path(START_OFFSETS)
+    ))
+}
+
+/// Without a state file, only this checkpoint keeps deleted records deleted. Returns a warning if it is rightly blank.
+fn check_start_offsets(scan: &Scan, recovery: Recovery) -> Result<Option<String>, String> {
+    let path = scan.overview.path(START_OFFSETS);
+    // Earlier releases create the file only with their first checkpoint.
+    let is_before_first_checkpoint =
+        scan.markers.has_run && scan.markers.topics.as_ref().is_none_or(BTreeMap::is_empty);
+    let problem = match scan.checkpoints.start_offsets {
+        _ if scan.topic_replicas().next().is_none() => return Ok(None),
+        File::Valid(_) => return Ok(None),
+        File::Blank if recovery == Recovery::Takeover || is_before_first_checkpoint => {
+            return Ok(Some(format!("{path} is missing or empty, so each log starts at its first segment")));
+        }
+        File::Blank => "missing or empty",
+        File::Malformed => "malformed",
+    };
+    Err(format!(
+        "{path} is {problem}, and there is no {} to replace it, so deleted records could become visible again. Restore the \
+         file, or accept that with `printf '0\\n0\\n' > {path}`",
+        state::FILE
+    ))
+}

@@ -1,0 +1,79 @@
+//! The owner of the files in the root of a log directory. No other module reads or writes them.
+//!
+//! Every change to a stopped node's directories has three phases: a read-only [`Scan`], a pure plan of [`Step`]s, and
+//! [`apply`]. A running node changes them only through [`Checkpoint`] jobs and [`mark_stopped`].
+
+mod checkpoint;
+mod entry;
+mod kafka_checkpoints;
+mod last_run;
+mod markers;
+pub(crate) mod offline;
+mod properties;
+pub(crate) mod replica_dirs;
+mod scan;
+mod shutdown_marker;
+mod startup;
+mod state;
+mod step;
+
+pub use checkpoint::Checkpoint;
+pub use entry::CheckpointRow;
+pub(crate) use entry::Freshness;
+pub(crate) use last_run::LastRun;
+pub use properties::MetaProperties;
+pub use scan::stored_topic_ids;
+pub(crate) use scan::{Overview, Scan, has_metadata_log};
+pub(crate) use shutdown_marker::{Shutdown, mark_stopped};
+pub(crate) use startup::{Owner, Refusal, Startup};
+pub(crate) use state::{Format, Header, Joining, Recovery, State};
+pub(crate) use step::{Step, apply};
+
+use log::{Disk, DiskResult, DynDisk, ErrorKind};
+use types::{Text, Uuid};
+
+/// The index of the directory with the metadata log.
+pub(crate) const METADATA_DIR: usize = 0;
+/// A checkpoint of a million partitions with the longest names fits.
+const FILE_BYTES_MAX: usize = 512 << 20;
+
+/// A log directory that cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Missing {
+    pub path: Text,
+    pub reason: String,
+}
+
+/// A log directory of a running node, as startup left it.
+pub(crate) struct Directory {
+    /// Zero if this node has never been able to read the directory.
+    pub id: Uuid,
+    pub path: Text,
+    /// `None` if the directory was unusable at startup.
+    pub disk: Option<DynDisk>,
+    pub header: Header,
+    pub last_run: LastRun,
+    /// False for a dedicated `metadata.log.dir`.
+    pub takes_replicas: bool,
+    /// The last run had another directory at this path.
+    pub is_replacement: bool,
+}
+
+/// `None` if the file does not exist.
+fn read(disk: &DynDisk, name: &str) -> DiskResult<Option<Vec<u8>>> {
+    match disk.read_small(name, FILE_BYTES_MAX) {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Replaces a file durably, unless it already has these contents. That saves two fsyncs, and works on a full disk.
+fn write(disk: &DynDisk, name: &str, bytes: &[u8]) -> DiskResult<()> {
+    if read(disk, name)?.as_deref() == Some(bytes) { Ok(()) } else { disk.write_small(name, bytes, true) }
+}
+
+/// Removes a file durably, if it exists.
+fn remove(disk: &DynDisk, name: &str) -> DiskResult<()> {
+    if disk.exists(name) { disk.remove(name).and_then(|()| disk.sync_folder("")) } else { Ok(()) }
+}

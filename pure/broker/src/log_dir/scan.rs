@@ -1,0 +1,148 @@
+//! Reads a log directory without changing it.
+
+use super::kafka_checkpoints::KafkaCheckpoints;
+use super::markers::{self, Markers};
+use super::state::{self, StateFile};
+use super::{MetaProperties, Recovery, Shutdown, replica_dirs};
+use log::checkpoint::decode_partition_metadata;
+use log::kafka::has_padded_indexes;
+use log::{Disk, DiskResult, DynDisk};
+use metadata::names::CLUSTER_METADATA;
+use std::collections::BTreeMap;
+use types::{PartitionIndex, Text, TopicId, Uuid};
+
+/// Who owns a directory and who used it last. Its cost does not depend on the number of replicas.
+#[derive(Debug)]
+pub(crate) struct Overview {
+    /// Only to describe paths.
+    disk: DynDisk,
+    /// `None` if the directory is not formatted.
+    pub properties: Option<MetaProperties>,
+    pub shutdown: Shutdown,
+    pub has_metadata_log: bool,
+}
+
+impl Overview {
+    pub fn read(disk: &DynDisk) -> DiskResult<Overview> {
+        Ok(Overview {
+            disk: disk.clone(),
+            properties: super::read(disk, MetaProperties::FILE)?.map(|bytes| MetaProperties::parse(&bytes)),
+            shutdown: Shutdown::read(disk)?,
+            has_metadata_log: has_metadata_log(disk),
+        })
+    }
+
+    pub fn read_all(disks: &[DynDisk]) -> Result<Vec<Overview>, String> {
+        disks.iter().map(|disk| Overview::read(disk).map_err(|error| error.message)).collect()
+    }
+
+    /// The full path of a file, or of the directory itself.
+    pub fn path(&self, name: &str) -> String {
+        self.disk.describe(name)
+    }
+
+    pub fn require_properties(&self) -> Result<&MetaProperties, String> {
+        self.properties.as_ref().ok_or_else(|| format!("{} is missing", self.path(MetaProperties::FILE)))
+    }
+}
+
+pub(crate) fn has_metadata_log(disk: &DynDisk) -> bool {
+    disk.exists(&replica_dirs::name(CLUSTER_METADATA, PartitionIndex(0)))
+}
+
+/// Everything that startup needs to know about a directory.
+#[derive(Debug)]
+pub(crate) struct Scan {
+    pub overview: Overview,
+    pub(super) boot_id: Uuid,
+    /// `None` if the markers hold the state.
+    pub(super) state_file: Option<Result<StateFile, &'static str>>,
+    pub(super) markers: Markers,
+    pub(super) checkpoints: KafkaCheckpoints,
+    /// Includes future replicas and the metadata log.
+    pub(super) replicas: Vec<ReplicaDir>,
+}
+
+/// A replica's directory. One that cannot be read is left to its own recovery, which reports the error.
+#[derive(Debug)]
+pub(super) struct ReplicaDir {
+    pub name: String,
+    pub topic: Text,
+    pub index: PartitionIndex,
+    /// This and the following fields are not read after Vltava's clean shutdown in this boot, which needs none of them.
+    pub topic_id: Option<TopicId>,
+    /// `partition.metadata` was read, and has no id.
+    pub lacks_topic_id: bool,
+    pub is_created_by_kafka: bool,
+    /// Kafka had it open when it died.
+    pub has_padded_indexes: bool,
+}
+
+impl Scan {
+    pub fn read(disk: &DynDisk) -> DiskResult<Scan> {
+        let markers = Markers::read(disk)?;
+        let state_file = super::read(disk, state::FILE)?.filter(|_| markers.topics.is_none());
+        let mut scan = Scan {
+            overview: Overview::read(disk)?,
+            boot_id: disk.boot_id(),
+            state_file: state_file.map(|bytes| StateFile::decode(&bytes)),
+            markers,
+            checkpoints: KafkaCheckpoints::read(disk)?,
+            replicas: disk.list("")?.into_iter().filter_map(ReplicaDir::named).collect(),
+        };
+        let recovery = match &scan.state_file {
+            Some(file) => file.as_ref().ok().map(|file| file.state.header.recovery),
+            None => scan.markers.topics.is_some().then_some(scan.markers.header.recovery),
+        };
+        // Kafka removes the clean shutdown marker when it starts, so Vltava's own proves that it has not.
+        let may_be_kafka = !scan.overview.shutdown.is_vltava();
+        if may_be_kafka || recovery != Some(Recovery::Done(scan.boot_id)) {
+            scan.replicas.iter_mut().for_each(|dir| dir.inspect(disk, may_be_kafka));
+        }
+        Ok(scan)
+    }
+
+    /// The directories of the replicas of topics.
+    pub fn replica_names(&self) -> impl Iterator<Item = &str> {
+        self.topic_replicas().map(|dir| dir.name.as_str())
+    }
+
+    pub(super) fn topic_replicas(&self) -> impl Iterator<Item = &ReplicaDir> {
+        self.replicas.iter().filter(|dir| dir.topic != CLUSTER_METADATA)
+    }
+}
+
+impl ReplicaDir {
+    fn named(name: String) -> Option<ReplicaDir> {
+        let (topic, index) = replica_dirs::parse(&name).or_else(|| replica_dirs::parse_future(&name))?;
+        Some(ReplicaDir {
+            topic: Text::from(topic),
+            index,
+            name,
+            topic_id: None,
+            lacks_topic_id: false,
+            is_created_by_kafka: false,
+            has_padded_indexes: false,
+        })
+    }
+
+    fn inspect(&mut self, disk: &DynDisk, may_be_kafka: bool) {
+        self.has_padded_indexes = may_be_kafka && has_padded_indexes(disk, &self.name).unwrap_or(false);
+        let Ok(metadata) = replica_dirs::partition_metadata(disk, &self.name) else { return };
+        self.topic_id = decode_partition_metadata(&metadata);
+        self.lacks_topic_id = self.topic_id.is_none();
+        // Vltava ends this file with a newline, Kafka does not.
+        self.is_created_by_kafka = self.topic_id.is_some() && !metadata.ends_with(b"\n");
+    }
+}
+
+/// The ids of the topics that a directory's checkpoints describe, as far as they are recorded. `read` returns the contents of a file
+/// in it, which are empty if it does not exist.
+pub fn stored_topic_ids<E>(read: impl Fn(&str) -> Result<Vec<u8>, E>) -> Result<BTreeMap<Text, TopicId>, E> {
+    let from_markers = markers::decode_ids(&read(markers::TOPICS)?);
+    let Some(file) = StateFile::decode(&read(state::FILE)?).ok().filter(|_| from_markers.is_empty()) else {
+        return Ok(from_markers);
+    };
+    let rows = file.state.replicas.into_iter().filter(|row| !row.partition.topic.is_zero());
+    Ok(rows.map(|row| (row.topic, row.partition.topic)).collect())
+}

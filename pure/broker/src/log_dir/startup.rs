@@ -1,0 +1,201 @@
+//! Plans what a starting node does with one log directory.
+
+use super::kafka_checkpoints::File;
+use super::last_run::{self, Found};
+use super::{Format, Header, Joining, LastRun, MetaProperties, Scan, State, Step, replica_dirs};
+use log::Trust;
+use std::collections::BTreeMap;
+use types::{NodeId, Rng, Text, Uuid};
+
+/// The node that all log directories must belong to.
+#[derive(Clone, Debug)]
+pub(crate) struct Owner {
+    pub node_id: NodeId,
+    pub cluster_id: Text,
+    /// The metadata is in ZooKeeper. A rollback to Kafka then needs version 0 of `meta.properties`.
+    pub in_zookeeper: bool,
+}
+
+/// Why a directory cannot be used. Each names the file and the remedy.
+#[derive(Debug)]
+pub(crate) enum Refusal {
+    /// It belongs to another node or cluster, so the configuration is wrong.
+    Foreign(String),
+    Damaged(String),
+}
+
+/// The plan for one directory.
+pub(crate) struct Startup<'a> {
+    scan: &'a Scan,
+    properties: MetaProperties,
+    found: Found,
+    /// What the node adds to the stored header.
+    header: Header,
+    must_catch_up: bool,
+    strays: Vec<(String, String)>,
+    pub last_run: LastRun,
+}
+
+impl<'a> Startup<'a> {
+    pub fn plan(scan: &'a Scan, owner: &Owner, rng: &mut Rng) -> Result<Startup<'a>, Refusal> {
+        let mut found = match &scan.overview.properties {
+            Some(_) => last_run::find(scan).map_err(Refusal::Damaged)?,
+            None => unformatted(scan)?,
+        };
+        let properties = properties(scan, owner, rng)?;
+        found.state.header.cluster_id = owner.cluster_id.clone();
+        found.state.header.directory_id = properties.directory_id().expect("it was just assigned");
+        let last_run = LastRun::new(scan, found.state.clone());
+        // A power loss can lose the topic id if nothing in the directory was synced. The log may belong to a deleted topic, so a
+        // later topic of that name must not adopt it. Kafka with ZooKeeper may have logs without an id.
+        let is_in_doubt = last_run.trust == Trust::PowerLost && !last_run.is_takeover;
+        let strays = scan.topic_replicas().filter(|dir| is_in_doubt && dir.lacks_topic_id);
+        let strays = strays.filter(|dir| replica_dirs::parse(&dir.name).is_some());
+        let strays =
+            strays.map(|dir| (dir.name.clone(), replica_dirs::stray_name(&dir.name, rng.next_u64()))).collect();
+        let header = found.state.header.clone();
+        Ok(Startup { scan, properties, found, header, must_catch_up: false, strays, last_run })
+    }
+
+    pub fn is_new(&self) -> bool {
+        self.scan.overview.properties.is_none()
+    }
+
+    /// The header after the steps.
+    pub fn header(&self) -> &Header {
+        &self.header
+    }
+
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        let stray = |(name, new_name): &(String, String)| {
+            let (metadata, stray) = (format!("{name}/partition.metadata"), self.scan.overview.path(new_name));
+            format!(
+                "{} has no topic id; renamed the replica to {stray}. Delete it if it is not needed",
+                self.scan.overview.path(&metadata)
+            )
+        };
+        self.found.warnings.iter().cloned().chain(self.strays.iter().map(stray))
+    }
+
+    /// For the metadata directory.
+    pub fn join_quorum(&mut self, must_catch_up: bool, joining: Joining) {
+        self.must_catch_up = must_catch_up;
+        if self.is_new() {
+            self.header.joining = joining;
+        }
+    }
+
+    /// For the metadata directory. The ids are not recorded while there has only ever been that one.
+    pub fn record_directories(&mut self, ids: BTreeMap<Text, Uuid>, count: usize) {
+        if count > 1 || !self.header.directories.is_empty() {
+            self.header.directories = ids;
+        }
+    }
+
+    pub fn steps(&self) -> Vec<Step> {
+        let (scan, format) = (self.scan, self.found.format);
+        let state = || State { header: self.header.clone(), replicas: self.found.state.replicas.clone() };
+        let mut steps = Vec::from_iter(self.must_catch_up.then_some(Step::BeginCatchUp));
+        if scan.overview.properties.as_ref().is_some_and(|stored| *stored != self.properties) {
+            steps.push(Step::WriteProperties(self.properties.clone()));
+        }
+        let has_leftovers = self.is_new() && (scan.state_file.is_some() || scan.markers.topics.is_some());
+        if self.found.has_kafka_run {
+            let replicas = scan.replicas.iter().map(|dir| dir.name.clone()).collect();
+            steps.push(Step::TakeOver { format, state: state(), replicas });
+        } else if self.header != self.found.state.header || has_leftovers {
+            steps.push(Step::WriteState(format, state()));
+        }
+        if format == Format::Markers && !matches!(scan.checkpoints.start_offsets, File::Valid(_)) {
+            steps.push(Step::CreateStartOffsets);
+        }
+        // A directory is new until it has this file, so it comes after everything that a new one needs.
+        steps.extend(self.is_new().then(|| Step::WriteProperties(self.properties.clone())));
+        steps.push(Step::RemoveShutdownMarker);
+        let reason = "it has no topic id";
+        steps.extend(self.strays.iter().cloned().map(|(name, new_name)| Step::SetAside { name, new_name, reason }));
+        steps
+    }
+}
+
+/// Only a directory without logs is formatted. New ids would separate any other from its cluster.
+fn unformatted(scan: &Scan) -> Result<Found, Refusal> {
+    match scan.replicas.iter().find(|dir| dir.topic_id.is_some()) {
+        None => {
+            Ok(Found { state: State::default(), format: Format::Markers, has_kafka_run: false, warnings: Vec::new() })
+        }
+        Some(dir) => Err(Refusal::Damaged(format!(
+            "{} is missing, but the directory holds {}. Restore the file, or write it with version=1 and the node's cluster.id \
+             and node.id; nothing was changed",
+            scan.overview.path(MetaProperties::FILE),
+            dir.name
+        ))),
+    }
+}
+
+/// The directory's `meta.properties` from now on.
+fn properties(scan: &Scan, owner: &Owner, rng: &mut Rng) -> Result<MetaProperties, Refusal> {
+    let new = MetaProperties::new(&owner.cluster_id, owner.node_id);
+    let stored = scan.overview.properties.clone().unwrap_or(new);
+    let path = scan.overview.path(MetaProperties::FILE);
+    let lacks = |name: &str| Refusal::Damaged(format!("{path} has no {name}"));
+    let (node, ours) = (stored.node_id().ok_or_else(|| lacks("node.id"))?, owner.node_id);
+    if node != ours {
+        return Err(Refusal::Foreign(format!(
+            "{path} belongs to node {node}, but this node's id is {ours}: start with --node-id {node}, or with another \
+             --data-dir"
+        )));
+    }
+    let (cluster, ours) = (stored.cluster_id().ok_or_else(|| lacks("cluster.id"))?, &owner.cluster_id);
+    if *cluster != **ours {
+        return Err(Refusal::Foreign(format!(
+            "{path} belongs to cluster {cluster}, but this node belongs to cluster {ours}; check log.dirs"
+        )));
+    }
+    let stored = if stored.directory_id().is_none() { stored.with_directory_id(Uuid::random(rng)) } else { stored };
+    Ok(if owner.in_zookeeper { stored.for_zookeeper(true) } else { stored })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log_dir::apply;
+    use log::{Disk, DiskResult, DynDisk, ErrorKind, Fault, MemoryDisk, Operation};
+
+    /// Whether it was a new takeover, and the trust.
+    fn start(disk: &MemoryDisk) -> DiskResult<(bool, Trust)> {
+        let disk = DynDisk::new(disk);
+        let owner = Owner { node_id: NodeId(1), cluster_id: Text::from("c"), in_zookeeper: false };
+        let scan = Scan::read(&disk)?;
+        let plan = Startup::plan(&scan, &owner, &mut Rng::new(1)).unwrap();
+        apply(&disk, &plan.steps())?;
+        Ok((plan.found.has_kafka_run, plan.last_run.trust))
+    }
+
+    #[test]
+    fn a_takeover_fails_while_a_partition_keeps_its_padding() {
+        let disk = MemoryDisk::new(1);
+        start(&disk).unwrap();
+        disk.create_folder("t-0").unwrap();
+        for (base, suffix) in [(0, "log"), (5, "log"), (5, "index"), (5, "timeindex")] {
+            disk.write_small(&format!("t-0/{base:020}.{suffix}"), &vec![0; 120_000], true).unwrap();
+        }
+        let (path, kind) = ("t-0".to_owned(), ErrorKind::Failed);
+        disk.inject(Fault { operation: Operation::Change, path, kind, after: 0, times: 1, torn_bytes: 0 });
+        assert!(start(&disk).unwrap_err().message.contains("t-0"));
+        assert_eq!(start(&disk), Ok((true, Trust::PowerLost)));
+        assert_eq!(start(&disk), Ok((false, Trust::PowerLost)), "the next start is not a takeover");
+    }
+
+    #[test]
+    fn a_power_loss_does_not_bring_back_kafkas_clean_shutdown_marker() {
+        for seed in 0..20 {
+            let disk = MemoryDisk::new(seed);
+            start(&disk).unwrap();
+            disk.write_small(".kafka_cleanshutdown", br#"{"version":0,"brokerEpoch":1}"#, true).unwrap();
+            assert_eq!(start(&disk), Ok((true, Trust::Stopped)));
+            disk.lose_power();
+            assert_eq!(start(&disk), Ok((false, Trust::PowerLost)), "seed {seed}");
+        }
+    }
+}

@@ -1,0 +1,403 @@
+//! Makes the transitions between the states of a replica, except those of moves.
+
+use crate::context::{Context, Deadline};
+use crate::interface::job::{Job, JobFor, Recover};
+use crate::interface::operation::Outcome;
+use crate::interface::{Level, LogFields, Message};
+use crate::log_dir::{CheckpointRow, Freshness, METADATA_DIR, replica_dirs};
+use crate::replicas::deletion::remove_replica_dir;
+use crate::replicas::futures::Future;
+use crate::replicas::metadata_updates::{Placed, placed_one};
+use crate::replicas::placement::{assigned, evidence_of_loss, is_only_replica};
+use crate::replicas::state::{Cause, Loading, Missing, Offline, State, current_row};
+use crate::replicas::{Event, Phase, Replicas};
+use log::{Disk, Evidence, Identity, Log, Recovery, Report};
+use metadata::names;
+use replica::Replica;
+use types::{ErrorCode, Offset, TopicPartition};
+
+/// How long to wait for the directory of a deleted topic of the same name to disappear, and the polling interval. The wait is
+/// bounded, in case nothing removes the directory.
+const NAME_WAIT_MS: u64 = 5_000;
+const NAME_RETRY_MS: u64 = 20;
+
+impl Replicas {
+    /// Gives a partition that is not hosted its first state. Only the first image has future replicas.
+    pub(super) fn open_partition(&mut self, context: &mut Context, place: Placed, future: Option<Future>) {
+        let since = match self.table.get(place.partition).map(|entry| entry.state()) {
+            // It is opened when its old directory is gone.
+            Some(State::Deleting) => return,
+            Some(State::Waiting { since }) => *since,
+            _ => context.now.at,
+        };
+        let name = replica_dirs::name(&place.topic, place.partition.partition);
+        let may_wait = self.phase != Phase::Opening && context.now.at < since.plus_ms(NAME_WAIT_MS);
+        let mut found = Vec::new();
+        for directory in self.directories.online().filter(|at| self.directories.disk(*at).exists(&name)) {
+            // A read error is left to log recovery, which reports it and loses no data.
+            let stored = self.directories.topic_id(directory, &name).unwrap_or(None);
+            if stored.is_none_or(|topic| topic == place.partition.topic) {
+                found.push(directory);
+            } else if may_wait {
+                context.set_timer(context.now.at.plus_ms(NAME_RETRY_MS), Deadline::Names);
+                return self.table.insert(place.partition, place.topic, directory, State::Waiting { since });
+            } else {
+                self.strays.set_aside(context, &self.directories, directory, &name);
+            }
+        }
+        let assigned = self.directories.by_id(assigned(context, place.partition)).filter(|at| found.contains(at));
+        let Some(directory) = assigned.or(found.first().copied()) else {
+            return self.open_absent(context, place, future);
+        };
+        for other in found.into_iter().filter(|other| *other != directory) {
+            self.strays.set_aside(context, &self.directories, other, &name);
+        }
+        let stored = self.directories.last_row(directory, &place.topic, place.partition);
+        self.load(context, Loading { parked: Vec::new(), stored, future, is_retry: false });
+    }
+
+    pub(crate) fn retry_names(&mut self, context: &mut Context) {
+        for partition in self.table.all_waiting() {
+            match context.image.topic(partition.topic).and_then(|topic| placed_one(context, topic, partition.partition))
+            {
+                Some(place) => self.open_partition(context, place, None),
+                None => drop(self.table.remove(partition)),
+            }
+        }
+    }
+
+    /// A replica that no online directory has is new, empty, in an offline directory, or lost.
+    fn open_absent(&mut self, context: &mut Context, place: Placed, future: Option<Future>) {
+        let (partition, is_opening) = (place.partition, self.phase == Phase::Opening);
+        // The last run may have ended before it reported where it created a replica, or the source of a move may be offline.
+        let is_in_doubt = is_opening && (assigned(context, partition).is_zero() || future.is_some());
+        let directory = match self.placement.choose(context, (&self.directories, &self.table), partition, is_in_doubt) {
+            Ok(directory) => directory,
+            Err(offline) => {
+                let reason = format!("log directory {} is offline", self.directories[offline].path);
+                let replica = Box::new(Replica::offline(reason, context.node.id));
+                let state = Offline { replica, cause: Cause::Directory, stored: None, future };
+                return self.begin_offline(context, place, offline, state);
+            }
+        };
+        let has_copy = !is_only_replica(context, partition)
+            || future.as_ref().is_some_and(|future| future.has_caught_up(context, &self.directories));
+        if is_opening
+            && !has_copy
+            && let Some((why, stored)) = evidence_of_loss(context, &self.directories, &place.topic, partition)
+        {
+            let reason = format!(
+                "{why}, and there is no other replica. Restore its directory or disk and restart this node, or give up its \
+                 records with `vltava cluster elect-leaders {}:{} --unclean`",
+                place.topic, partition.partition
+            );
+            let replica = Box::new(Replica::offline(reason, context.node.id));
+            let directory = stored.as_ref().map_or(directory, |row| row.directory);
+            let state = Offline { replica, cause: Cause::Missing(Missing::Unreported), stored, future };
+            return self.begin_offline(context, place, directory, state);
+        }
+        match future.and_then(|future| future.promote(context, &self.directories, &mut self.strays)) {
+            Some(stored) => self.load(context, Loading { parked: Vec::new(), stored, future: None, is_retry: false }),
+            None => self.create(context, place, directory),
+        }
+    }
+
+    /// Nothing is written before the first append.
+    fn create(&mut self, context: &mut Context, Placed { partition, topic }: Placed, directory: usize) {
+        let config = self.configs.get(context, partition.topic, &topic);
+        let identity =
+            Identity { folder: replica_dirs::name(&topic, partition.partition).into(), topic: partition.topic };
+        let log = Log::create(self.directories.disk(directory).clone(), identity, config, context.now);
+        let replica = self.open_replica(context, log, Offset::ZERO);
+        self.table.insert(partition, topic, directory, State::Online(replica));
+        self.placement.forget(partition);
+        self.take_role(context, partition);
+    }
+
+    fn open_replica(&self, context: &Context, log: Log, high_watermark: Offset) -> Box<Replica> {
+        Box::new(Replica::open(log, context.node.id, high_watermark))
+    }
+
+    fn begin_offline(&mut self, context: &mut Context, place: Placed, directory: usize, offline: Offline) {
+        log_offline(context, &place, offline.replica.offline_reason(), "");
+        self.table.insert(place.partition, place.topic, directory, State::Offline(Box::new(offline)));
+        self.placement.forget(place.partition);
+        self.take_role(context, place.partition);
+    }
+
+    fn load(&mut self, context: &mut Context, loading: Loading) {
+        let CheckpointRow { directory, topic, partition, .. } = loading.stored.clone();
+        let job = self.recovery(context, &loading.stored, &replica_dirs::name(&topic, partition.partition));
+        self.table.insert(partition, topic, directory, State::Loading(Box::new(loading)));
+        context.start_job(JobFor::Partition(partition), job);
+    }
+
+    /// The job that opens the log in the directory `name` from its checkpointed offsets.
+    pub(super) fn recovery(&mut self, context: &Context, row: &CheckpointRow, name: &str) -> Job {
+        let last_run = &self.directories[row.directory].last_run;
+        let recovery = Recovery {
+            disk: self.directories.disk(row.directory).clone(),
+            identity: Identity { folder: name.into(), topic: row.partition.topic },
+            config: self.configs.get(context, row.partition.topic, &row.topic),
+            now: context.now,
+            trust: last_run.trust,
+            recovery_point: row.recovery_point,
+            start_offset: row.log_start_offset,
+            cleaned_to: row.cleaned_to,
+        };
+        let evidence = Evidence {
+            is_takeover: last_run.is_takeover,
+            summary: row.summary,
+            is_final: row.is_final(),
+            is_only_replica: is_only_replica(context, row.partition) && replica_dirs::parse_future(name).is_none(),
+        };
+        Job::Recover(Box::new(Recover { recovery, evidence }))
+    }
+
+    pub(crate) fn partition_opened(
+        &mut self,
+        context: &mut Context,
+        partition: TopicPartition,
+        opened: Result<Box<(Log, Report)>, log::Error>,
+    ) {
+        if self.table.get(partition).is_some_and(|entry| matches!(entry.state(), State::Loading(_)))
+            && let Some((topic, _, State::Loading(loading))) = self.table.remove(partition)
+        {
+            let is_retry = loading.is_retry;
+            self.finish_loading(context, Placed { partition, topic }, *loading, opened.map(|opened| *opened));
+            if !is_retry {
+                self.log_progress(context);
+            }
+        }
+        self.advance_phase(context);
+    }
+
+    fn finish_loading(
+        &mut self,
+        context: &mut Context,
+        place: Placed,
+        Loading { parked, stored, future, is_retry }: Loading,
+        opened: Result<(Log, Report), log::Error>,
+    ) {
+        let (partition, directory) = (place.partition, stored.directory);
+        let name = replica_dirs::name(&place.topic, partition.partition);
+        // A final row holds only as long as the log has not been opened.
+        let must_checkpoint = (stored.freshness == Freshness::Unopened) == opened.is_ok() && stored.is_final();
+        match opened {
+            Ok((mut log, report)) => {
+                log.set_config(self.configs.get(context, partition.topic, &place.topic));
+                let about = LogFields::partition(place.topic.clone(), partition.partition);
+                for note in report.notes {
+                    context.log_about(about.clone(), Level::Warn, format!("{name}: {note}"));
+                }
+                if is_retry {
+                    context.log_about(about, Level::Info, format!("{name} is online again"));
+                }
+                let replica = self.open_replica(context, log, stored.high_watermark);
+                self.table.insert(partition, place.topic, directory, State::Online(replica));
+                future.into_iter().for_each(|future| self.resume_move(context, future));
+                self.take_offline_with_directory(context, partition);
+            }
+            Err(error) => {
+                let (reason, is_full) = (error.to_string(), matches!(error, log::Error::Full(_)));
+                if !(is_retry && is_full) {
+                    log_offline(
+                        context,
+                        &place,
+                        Some(&reason),
+                        if is_full { " until disk space is freed" } else { "" },
+                    );
+                }
+                let freshness = if stored.is_final() { Freshness::Unopened } else { Freshness::Running };
+                let offline = Offline {
+                    replica: Box::new(Replica::offline(reason.clone(), context.node.id)),
+                    cause: if is_full { Cause::Transient } else { Cause::Unrecovered },
+                    stored: Some(CheckpointRow { freshness, ..stored }),
+                    future,
+                };
+                self.table.insert(partition, place.topic, directory, State::Offline(Box::new(offline)));
+                if error.is_of_disk() {
+                    self.disk_failed(context, directory, &reason);
+                }
+            }
+        }
+        if must_checkpoint {
+            self.checkpoint_soon(context);
+        }
+        self.take_role(context, partition);
+        self.perform_parked(context, partition, parked);
+    }
+
+    /// Loads the replicas again whose cause may have passed.
+    pub(super) fn reopen_partitions(&mut self, context: &mut Context) {
+        let may_retry = |partition: &TopicPartition| {
+            let is_online =
+                self.table.get(*partition).is_some_and(|entry| self.directories.is_online(entry.directory()));
+            is_online && self.table.cause(*partition) == Some(Cause::Transient)
+        };
+        for partition in self.table.offline().iter().copied().filter(may_retry).collect::<Vec<_>>() {
+            let Some((_, _, State::Offline(mut offline))) = self.table.remove(partition) else { continue };
+            offline.replica.take_fired(&mut self.work.fired);
+            let stored = offline.stored.expect("a replica that was loaded has a row");
+            self.load(context, Loading { parked: Vec::new(), stored, future: offline.future, is_retry: true });
+        }
+    }
+
+    /// Follows the operator's decision about a missing replica in the metadata.
+    pub(super) fn review_missing(&mut self, context: &Context, partition: TopicPartition) {
+        let Some(Cause::Missing(missing)) = self.table.cause(partition) else { return };
+        let assigned = assigned(context, partition);
+        let next = match missing {
+            Missing::Unreported if assigned == metadata::MISSING => Missing::Reported,
+            Missing::Reported if self.directories.by_id(assigned).is_some() => Missing::GivenUp,
+            Missing::Unreported | Missing::Reported | Missing::GivenUp => return,
+        };
+        self.table.transition(partition, |mut state| {
+            if let State::Offline(offline) = &mut state {
+                offline.cause = Cause::Missing(next);
+                offline.stored.take_if(|_| next == Missing::GivenUp);
+            }
+            (state, ())
+        });
+        self.events.extend((next == Missing::GivenUp).then_some(Event::AwaitsCheckpoint { partition, move_id: None }));
+    }
+
+    /// Starts a replica again that the operator has given up.
+    pub(super) fn restart_given_up(&mut self, context: &mut Context, partition: TopicPartition) {
+        if self.table.cause(partition) == Some(Cause::Missing(Missing::GivenUp))
+            && let Some((topic, _, State::Offline(offline))) = self.table.remove(partition)
+        {
+            let text = format!("{} was given up by an unclean election, and starts again", context.title(partition));
+            context.log_about(context.about(partition), Level::Warn, text);
+            self.open_absent(context, Placed { partition, topic }, offline.future);
+        }
+    }
+
+    /// Changes the state of a replica whose log has failed, and logs why.
+    pub(crate) fn note_offline(&mut self, context: &mut Context, partition: TopicPartition) {
+        let Some(entry) = self.table.get(partition) else { return };
+        let replica = match entry.state() {
+            State::Online(replica) => replica,
+            // A swap checks when it has ended.
+            State::Moving(replica, moving) if !moving.is_swapping() => replica,
+            _ => return,
+        };
+        let Some(reason) = replica.offline_reason() else { return };
+        let (place, directory) = (Placed { partition, topic: entry.topic().clone() }, entry.directory());
+        let disk_failure = replica.has_disk_failed().then(|| reason.to_owned());
+        log_offline(context, &place, Some(reason), "");
+        self.take_offline(context, partition, Cause::Failed);
+        disk_failure.into_iter().for_each(|reason| self.disk_failed(context, directory, &reason));
+    }
+
+    /// For a replica that has lost its log. It keeps its last offsets, and the copy of its move.
+    pub(super) fn take_offline(&mut self, context: &Context, partition: TopicPartition, cause: Cause) {
+        let Some((topic, directory)) = self.table.get(partition).map(|it| (it.topic().clone(), it.directory())) else {
+            return;
+        };
+        self.table.transition(partition, |state| {
+            let (future, replica) = match state {
+                State::Online(replica) => (None, replica),
+                State::Moving(replica, moving) => (Some(moving.suspend(&replica)), replica),
+                other => return (other, ()),
+            };
+            let stored = current_row(&replica, directory, &topic, partition);
+            // The summary of a completed move describes its source.
+            let stored =
+                stored.map(|row| CheckpointRow { summary: row.summary.filter(|_| cause != Cause::Transient), ..row });
+            (State::Offline(Box::new(Offline { replica, cause, stored, future })), ())
+        });
+        self.assignments.consider(context, (&self.directories, &self.table), partition);
+    }
+
+    /// Takes a directory offline. In the metadata directory only the affected partition goes offline, and the broker
+    /// exits if the metadata log cannot be written.
+    pub(crate) fn disk_failed(&mut self, context: &mut Context, directory: usize, reason: &str) {
+        if directory == METADATA_DIR || !self.directories.is_online(directory) {
+            return;
+        }
+        context.broadcast(|| Message::DirectoryFailed { directory, reason: reason.to_owned() });
+        let path = &self.directories[directory].path;
+        context.log(Level::Error, format!("log directory {path} failed and its replicas are offline: {reason}"));
+        self.directory_failed(context, directory);
+    }
+
+    /// Takes the directory's replicas offline until a restart finds it healthy, and cancels the moves to it.
+    pub(crate) fn directory_failed(&mut self, context: &mut Context, directory: usize) {
+        if !self.directories.fail(directory) {
+            return;
+        }
+        let inside = self.table.entries().filter(|(_, entry)| entry.directory() == directory);
+        for partition in inside.map(|(partition, _)| partition).collect::<Vec<_>>() {
+            self.take_offline_with_directory(context, partition);
+        }
+        self.cancel_moves_to(context, directory);
+        self.events.push(Event::DirectoryFailed(directory));
+    }
+
+    /// Does nothing if the replica's directory is online.
+    pub(super) fn take_offline_with_directory(&mut self, context: &Context, partition: TopicPartition) {
+        let directory = self.table.get(partition).map(|entry| entry.directory());
+        let Some(directory) = directory.filter(|directory| !self.directories.is_online(*directory)) else { return };
+        let Some(replica) = self.table.replica(partition) else { return };
+        replica.go_offline(format!("log directory {} is offline", self.directories[directory].path));
+        if !self.is_held(partition) {
+            self.take_offline(context, partition, Cause::Directory);
+        }
+        self.events.push(Event::Follows { partition, leader: None });
+        self.touch(partition);
+    }
+
+    /// Stops hosting a partition: fails its waiters with `code` and deletes its files.
+    pub(super) fn drop_partition(&mut self, context: &mut Context, partition: TopicPartition, code: ErrorCode) {
+        let Some((topic, directory, state)) = self.table.remove(partition) else { return };
+        let (replica, parked, future) = match state {
+            State::Waiting { .. } | State::Deleting => unreachable!("only a hosted partition is dropped"),
+            State::Loading(loading) => (None, loading.parked, loading.future),
+            State::Online(replica) => (Some(replica), Vec::new(), None),
+            State::Offline(offline) => (Some(offline.replica), Vec::new(), offline.future),
+            State::Moving(replica, mut moving) => match moving.parked().map(std::mem::take) {
+                // A running swap removes its directories when it completes.
+                Some(parked) => (Some(replica), parked, None),
+                None => {
+                    let future = moving.suspend(&replica);
+                    (Some(replica), Vec::new(), Some(future))
+                }
+            },
+        };
+        if let Some(mut replica) = replica {
+            replica.resign(code);
+            replica.take_fired(&mut self.work.fired);
+        }
+        context.done.extend(parked.into_iter().map(|(_, to)| (to, Outcome::refused(code, ""))));
+        if let Some(Future { dir_name, stored }) = future {
+            remove_replica_dir(context, &self.directories, (stored.directory, &dir_name), partition);
+        }
+        self.events.push(Event::Follows { partition, leader: None });
+        self.events.extend(names::is_internal(&topic).then_some(Event::Coordinates { partition, leads: false }));
+        self.table.insert(partition, topic, directory, State::Deleting);
+        self.backpressure.note_role_change();
+        self.forget_remote(partition);
+        self.degraded.refresh(context, partition, None);
+        self.placement.forget(partition);
+        self.touch(partition);
+        self.finish_deletion(context, partition);
+    }
+
+    /// Removes the directory of a dropped partition once no job refers to its files. The partition may have returned meanwhile.
+    pub(crate) fn finish_deletion(&mut self, context: &mut Context, partition: TopicPartition) {
+        if self.table.get(partition).is_some_and(|entry| matches!(entry.state(), State::Deleting))
+            && !context.has_running_job(partition)
+            && let Some((topic, directory, _)) = self.table.remove(partition)
+        {
+            let name = replica_dirs::name(&topic, partition.partition);
+            remove_replica_dir(context, &self.directories, (directory, &name), partition);
+            self.reconcile(context, partition);
+        }
+    }
+}
+
+fn log_offline(context: &mut Context, Placed { partition, topic }: &Placed, reason: Option<&str>, until: &str) {
+    let text = format!("{topic}-{} is offline{until}: {}", partition.partition, reason.unwrap_or_default());
+    context.log_about(LogFields::partition(topic.clone(), partition.partition), Level::Error, text);
+}

@@ -1,0 +1,133 @@
+//! The phases of a shard's replicas as a whole: from the first image until all logs are recovered, and the clean shutdown.
+
+use crate::context::Context;
+use crate::interface::{Level, Message};
+use crate::log_dir::{CheckpointRow, Freshness};
+use crate::replicas::deletion::{finish_earlier_deletions, remove_replica_dir};
+use crate::replicas::metadata_updates::{Placed, placed};
+use crate::replicas::state::{Cause, State};
+use crate::replicas::{Replicas, futures};
+use types::{Offset, ShardId, TopicPartition};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Phase {
+    /// No partition is known, so a checkpoint would erase the last run's.
+    AwaitingImage,
+    /// The partitions of the first image are getting their states.
+    Opening,
+    Loading,
+    /// Each log is online or has failed to open.
+    Loaded,
+    /// No log of the last run is left to recover.
+    Recovered,
+    /// Shard 0 knows that the next start need not assume a power loss for this shard's replicas.
+    Reported,
+}
+
+/// A clean shutdown that waits for these logs to be synced up to these offsets.
+pub(super) struct Closing(Vec<(TopicPartition, Offset)>);
+
+impl Replicas {
+    /// Opens everything that the image has for this shard. Called once, with the first image.
+    pub(crate) fn open_partitions(&mut self, context: &mut Context) {
+        self.phase = Phase::Opening;
+        if !context.is_control_shard() {
+            self.configure_remote(context);
+            self.throttles.configure(context);
+            self.strays.find(context, &self.directories);
+            finish_earlier_deletions(context, &self.directories);
+            let mut futures = futures::find(context, &self.directories, &mut self.strays);
+            let image = context.image.clone();
+            for place in image.topics().flat_map(|topic| placed(context, topic)).collect::<Vec<Placed>>() {
+                let future = futures.remove(&place.partition);
+                self.open_partition(context, place, future);
+            }
+            // The others are no longer hosted here. They stay if an offline log directory may hold the original.
+            for (partition, future) in futures.into_iter().filter(|_| self.directories.first_offline().is_none()) {
+                remove_replica_dir(context, &self.directories, (future.stored.directory, &future.dir_name), partition);
+            }
+        }
+        self.phase = Phase::Loading;
+        self.advance_phase(context);
+    }
+
+    pub(super) fn advance_phase(&mut self, context: &mut Context) {
+        if self.phase == Phase::Loading && self.table.loading_count() == 0 {
+            self.phase = Phase::Loaded;
+        }
+        // A replica without a cause is being loaded again.
+        let is_unrecovered = |partition: &TopicPartition| {
+            matches!(self.table.cause(*partition), None | Some(Cause::Unrecovered | Cause::Transient))
+        };
+        if self.phase == Phase::Loaded && !self.table.offline().iter().any(is_unrecovered) {
+            self.phase = Phase::Recovered;
+        }
+        if self.phase == Phase::Recovered && !self.may_yet_catch_up(context) {
+            self.phase = Phase::Reported;
+            context.send_to_shard(ShardId(0), Message::Recovered);
+        }
+    }
+
+    pub(super) fn log_progress(&self, context: &mut Context) {
+        let (me, left) = (context.me, self.table.loading_count());
+        if left == 0 {
+            context.log(Level::Info, format!("shard {me}: loaded {} partitions", self.table.hosted_count()));
+        } else if left.is_multiple_of(100) {
+            context.log(Level::Info, format!("shard {me}: {left} partitions left to load"));
+        }
+    }
+
+    /// Begins a clean shutdown by syncing every log.
+    pub(crate) fn close(&mut self, context: &mut Context) {
+        self.apply_removals(context);
+        let logs = self.table.replicas().filter_map(|(partition, replica)| Some((partition, replica.log()?)));
+        let unsynced = logs.filter(|(_, log)| log.synced_offset() < log.end_offset());
+        let unsynced: Vec<_> = unsynced.map(|(partition, log)| (partition, log.end_offset())).collect();
+        unsynced.iter().for_each(|(partition, _)| self.sync_now(context, *partition));
+        self.closing = Some(Closing(unsynced));
+    }
+
+    /// Once the logs are synced, closes them. Returns their rows, and whether all are recovered. No input may follow that.
+    pub(crate) fn finish_closing(&mut self, context: &mut Context) -> Option<(Vec<CheckpointRow>, bool)> {
+        let Closing(mut unsynced) = self.closing.take()?;
+        while let Some((partition, end)) = unsynced.last().copied() {
+            let log = self.table.peek(partition).and_then(|replica| replica.log()).filter(|_| !self.is_held(partition));
+            if log.is_some_and(|log| log.synced_offset() < end.min(log.end_offset())) {
+                // An earlier sync may have been running, or this one could not open its files.
+                self.sync_now(context, partition);
+                self.closing = Some(Closing(unsynced));
+                return None;
+            }
+            unsynced.pop();
+        }
+        self.apply_removals(context);
+        self.stop_logs(context);
+        let mut rows = self.checkpoint_rows();
+        for row in rows.iter_mut().filter(|row| self.is_closed(context, row)) {
+            row.freshness = Freshness::Closed;
+        }
+        // A log in the last step of a move is closed in one place and opened in another.
+        let is_swapping = self.table.all_moving().into_iter().any(|partition| self.is_held(partition));
+        Some((rows, self.phase >= Phase::Recovered && !is_swapping))
+    }
+
+    /// Whether the row describes a log that is synced and that nothing will change.
+    fn is_closed(&self, context: &Context, row: &CheckpointRow) -> bool {
+        let Some(State::Online(replica)) = self.table.get(row.partition).map(|entry| entry.state()) else {
+            return false;
+        };
+        let is_synced = replica.log().is_some_and(|log| log.synced_offset() >= log.end_offset());
+        is_synced && !context.has_running_job(row.partition)
+    }
+
+    /// Persists the state that lets the next start skip recovery.
+    fn stop_logs(&mut self, context: &mut Context) {
+        for partition in self.table.replicas().map(|(partition, _)| partition).collect::<Vec<_>>() {
+            self.table.replica(partition).into_iter().for_each(replica::Replica::stop);
+            if let Some(Err(error)) = self.table.moving(partition).map(|(_, moving)| moving.stop()) {
+                context
+                    .log(Level::Warn, format!("failed to close a future replica, so it will be copied again: {error}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Chooses the log directory of a replica, and recognizes one that must not start again empty.
+
+use crate::context::Context;
+use crate::log_dir::{CheckpointRow, METADATA_DIR, replica_dirs};
+use crate::replicas::directories::Directories;
+use crate::replicas::table::Table;
+use log::{Disk, Trust};
+use std::collections::BTreeMap;
+use types::{Offset, Text, TopicId, TopicPartition, Uuid};
+
+/// The requested log directories of partitions that are in the image but not hosted here yet.
+#[derive(Default)]
+pub(super) struct Placement(BTreeMap<TopicPartition, usize>);
+
+impl Placement {
+    pub fn prefer(&mut self, partition: TopicPartition, directory: usize) {
+        self.0.insert(partition, directory);
+    }
+
+    pub fn forget(&mut self, partition: TopicPartition) {
+        self.0.remove(&partition);
+    }
+
+    pub fn forget_topic(&mut self, topic: TopicId) {
+        self.0.retain(|partition, _| partition.topic != topic);
+    }
+
+    /// The log directory for a replica that was not found in any. The error is an offline directory that may hold it, which is
+    /// any if the metadata may not tell (`is_in_doubt`).
+    pub fn choose(
+        &self,
+        context: &Context,
+        (directories, table): (&Directories, &Table),
+        partition: TopicPartition,
+        is_in_doubt: bool,
+    ) -> Result<usize, usize> {
+        if let Some(preferred) = self.0.get(&partition).filter(|directory| directories.is_online(**directory)) {
+            return Ok(*preferred);
+        }
+        let (assigned, offline) = (assigned(context, partition), directories.first_offline());
+        let lost = match directories.by_id(assigned) {
+            _ if is_in_doubt && offline.is_some() => offline,
+            Some(directory) if directories.is_online(directory) => return Ok(directory),
+            Some(directory) => Some(directory),
+            None if assigned.is_zero() => None,
+            None => offline,
+        };
+        lost.map_or_else(|| Ok(emptiest(context, directories, table)), Err)
+    }
+}
+
+/// The directory with the fewest replicas of this shard. Each shard breaks ties differently.
+fn emptiest(context: &Context, directories: &Directories, table: &Table) -> usize {
+    let count = directories.iter().len();
+    let load = |directory: &usize| {
+        (table.count_in(*directory), (directory + count - usize::from(context.me.0) % count) % count)
+    };
+    directories
+        .online()
+        .filter(|directory| directories[*directory].takes_replicas)
+        .min_by_key(load)
+        .unwrap_or(METADATA_DIR)
+}
+
+/// The directory that the metadata assigns this node's replica to. Zero if unassigned.
+pub(super) fn assigned(context: &Context, partition: TopicPartition) -> Uuid {
+    let directory = context.image.partition(partition).and_then(|state| {
+        let at = state.replicas.iter().position(|id| *id == context.node.id)?;
+        state.directories.get(at).copied()
+    });
+    directory.filter(|directory| !context.image.is_unassigned(*directory)).unwrap_or(Uuid::ZERO)
+}
+
+/// Whether no other broker has a copy. A replica that a reassignment is adding has none yet.
+pub(super) fn is_only_replica(context: &Context, partition: TopicPartition) -> bool {
+    context.image.partition(partition).is_some_and(|state| {
+        let has_copy = |id: &&_| !state.adding_replicas.contains(id) || state.isr.contains(id);
+        state.replicas.iter().filter(has_copy).all(|id| *id == context.node.id)
+    })
+}
+
+/// Why an absent replica may have had records, and the row that shows it, if any. Replicas get their directory with their first
+/// record, so absence alone shows neither that it is lost nor that it is empty.
+pub(super) fn evidence_of_loss(
+    context: &Context,
+    directories: &Directories,
+    topic: &Text,
+    partition: TopicPartition,
+) -> Option<(String, Option<CheckpointRow>)> {
+    let assigned = assigned(context, partition);
+    let rows: Vec<_> =
+        directories.online().filter_map(|at| directories[at].last_run.row(at, topic, partition)).collect();
+    // A power loss explains the loss of a log of which nothing was synced.
+    let end = |row: &CheckpointRow| match directories[row.directory].last_run.trust {
+        Trust::PowerLost => row.recovery_point,
+        Trust::Stopped | Trust::Killed => row.recovery_point.max(row.high_watermark),
+    };
+    if let Some(row) = rows.iter().filter(|row| end(row) > Offset::ZERO).max_by_key(|row| end(row)) {
+        let path = directories.disk(row.directory).describe(&replica_dirs::name(topic, partition.partition));
+        return Some((format!("{path} is missing, but held the records below offset {}", end(row)), Some(row.clone())));
+    }
+    let replaced = directories.iter().find(|directory| directory.is_replacement);
+    let is_elsewhere = if assigned.is_zero() { replaced.is_some() } else { directories.by_id(assigned).is_none() };
+    let reason = match replaced {
+        Some(directory) => format!("it may have been in log directory {}, which is empty now", directory.path),
+        None => "it is in none of this node's log directories".to_owned(),
+    };
+    (is_elsewhere && rows.is_empty()).then_some((reason, None))
+}

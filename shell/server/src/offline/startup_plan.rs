@@ -1,0 +1,45 @@
+//! Describes what a start would do with the log directories, without starting or contacting other nodes.
+
+use crate::config::Config;
+use crate::runtime::clock::Clock;
+use crate::storage::disk::{LocalDisk, Unclaimed};
+use broker::log::{DynDisk, MemoryDisk};
+use broker::types::NodeId;
+use std::hash::{BuildHasher, RandomState};
+use std::path::Path;
+
+/// One line per directory, step and warning, or why the node would refuse to start. The ids of new directories are examples.
+pub fn describe_startup(config: &Config) -> Result<Vec<String>, String> {
+    let start = broker::Start {
+        disks: config.data_dirs.iter().map(|path| open(path)).collect::<Result<_, _>>()?,
+        settings: config.settings.clone(),
+        shards: 1,
+        has_control_shard: false,
+        seed: RandomState::new().hash_one(()),
+        now: Clock::start().now(),
+        listeners: Vec::new(),
+        peer: None,
+        voters: config.voters.iter().map(|(id, at)| (NodeId(*id), at.host.as_str().into(), at.port)).collect(),
+        join: config.join.iter().map(|at| (at.host.as_str().into(), at.port)).collect(),
+        join_cluster_id: None,
+        loggers: Default::default(),
+        metadata_apart: config.metadata_apart,
+        is_controller_alone: config.is_controller_alone,
+        in_zookeeper: config.zookeeper.is_some().then_some(broker::zookeeper_log::NODE_BYTES_MAX),
+        security: Default::default(),
+    };
+    broker::describe_startup(start).map_err(|error| error.0)
+}
+
+fn open(path: &Path) -> Result<Result<DynDisk, broker::Missing>, String> {
+    let shown = path.display().to_string();
+    if !path.exists() {
+        // Locking would create it. A start would find it empty.
+        return Ok(Ok(DynDisk::new(&MemoryDisk::new(0).named(shown.leak()))));
+    }
+    match LocalDisk::claim(path) {
+        Ok(disk) => Ok(Ok(DynDisk::new(&disk))),
+        Err(Unclaimed::Taken(reason)) => Err(format!("{reason}; stop it first")),
+        Err(Unclaimed::Unusable(reason)) => Ok(Err(broker::Missing { path: shown.into(), reason })),
+    }
+}
