@@ -10,6 +10,7 @@ mod coordinator_records;
 mod damage;
 mod legacy_messages;
 mod local_copy;
+mod log_directory;
 mod placeholders;
 mod properties;
 mod sasl;
@@ -51,6 +52,7 @@ impl Tally {
             coordinator_records::run(&mut Rng::new(case));
             stores::run(case);
             local_copy::run(case);
+            log_directory::run(&mut Rng::new(case));
             bucket_objects::run(case);
             placeholders::run(&mut Rng::new(case));
             properties::run(&mut Rng::new(case));

@@ -96,7 +96,7 @@ impl Scan {
         };
         // Kafka removes the clean shutdown marker when it starts, so Vltava's own proves that it has not.
         let may_be_kafka = !scan.overview.shutdown.is_vltava();
-        if may_be_kafka || recovery != Some(Recovery::Done(scan.boot_id)) {
+        if may_be_kafka || scan.overview.properties.is_none() || recovery != Some(Recovery::Done(scan.boot_id)) {
             scan.replicas.iter_mut().for_each(|dir| dir.inspect(disk, may_be_kafka));
         }
         Ok(scan)

@@ -120,7 +120,7 @@ impl<'a> Startup<'a> {
 
 /// Only a directory without logs is formatted. New ids would separate any other from its cluster.
 fn unformatted(scan: &Scan) -> Result<Found, Refusal> {
-    match scan.replicas.iter().find(|dir| dir.topic_id.is_some()) {
+    match scan.replicas.iter().find(|dir| dir.topic_id.is_some() || dir.topic == metadata::names::CLUSTER_METADATA) {
         None => {
             Ok(Found { state: State::default(), format: Format::Markers, has_kafka_run: false, warnings: Vec::new() })
         }

@@ -561,6 +561,10 @@ fn an_incomplete_copy_replaces_a_missing_replica_only_as_a_last_resort() {
         brokers.disks[0][here].rename("t-0", "damaged").unwrap();
         brokers.restart(1, &[0, 1]);
         brokers.sleep_ms(20_000);
+        if replicas == 1 {
+            assert_eq!(fetch(&mut brokers, 1, "t", 0), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+            crate::missing_replicas::elect_unclean(&mut brokers);
+        }
         assert_eq!(strays(&brokers, 1 - here), usize::from(replicas > 1));
         assert_eq!(partitions(&mut brokers, 1, "t")[0].isr_nodes.len(), replicas);
         assert!(!fetch(&mut brokers, 1, "t", 0).unwrap().is_empty());

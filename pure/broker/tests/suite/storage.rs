@@ -2,6 +2,7 @@
 
 use crate::brokers::Brokers;
 use crate::directories::{checkpoint, create, delete_records, fetch, fetch_from, partitions, produce};
+use crate::directory_state::LEVELS;
 use log::{Disk, DiskFile, MemoryDisk, Open};
 use record::{Batches, Builder, EndTransaction, Template};
 use types::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Text, Timestamp};
@@ -14,7 +15,11 @@ const FIRST: &str = "t-0/00000000000000000000";
 
 /// A stopped broker whose topic `t` holds `a`, `b` and `c`.
 fn stopped() -> (Brokers, MemoryDisk) {
-    let mut brokers = Brokers::start(1, 1, 2, &[]);
+    stopped_at("4")
+}
+
+fn stopped_at(level: &str) -> (Brokers, MemoryDisk) {
+    let mut brokers = Brokers::start(1, 1, 2, &[("vltava.version.max", level)]);
     create(&mut brokers, "t", 1, 1);
     for value in ["a", "b", "c"] {
         assert_eq!(produce(&mut brokers, 1, "t", 0, value), ErrorCode::NONE);
@@ -52,6 +57,23 @@ fn stop_as_kafka(disk: &MemoryDisk) {
     write(disk, ".kafka_cleanshutdown", br#"{"version":0,"brokerEpoch":1}"#);
 }
 
+/// Both formats of the directory's state, each with both values of a case.
+fn cases() -> impl Iterator<Item = (&'static str, bool)> {
+    LEVELS.into_iter().flat_map(|level| [(level, true), (level, false)])
+}
+
+/// What the directory's state says about its recovery, in either format.
+fn recovery(disk: &MemoryDisk) -> &'static str {
+    let state = String::from_utf8(disk.read_small(".vltava_state", 10_000).unwrap_or_default()).expect("text");
+    if disk.exists(".vltava_takeover") || state.contains("recovery takeover") {
+        "takeover"
+    } else if disk.exists(".vltava_boot") || !state.is_empty() && !state.contains("recovery pending") {
+        "done"
+    } else {
+        "pending"
+    }
+}
+
 fn delete_topic(brokers: &mut Brokers, topic: &str) {
     let request = DeleteTopicsRequest { topic_names: vec![Text::from(topic)], timeout_ms: 1000, ..Default::default() };
     assert_eq!(brokers.ask(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
@@ -59,22 +81,23 @@ fn delete_topic(brokers: &mut Brokers, topic: &str) {
 
 #[test]
 fn a_log_that_kafka_compacted_survives_restarts_and_reboots() {
-    for is_clean in [true, false] {
-        let (mut brokers, disk) = stopped();
+    for (level, is_clean) in cases() {
+        let (mut brokers, disk) = stopped_at(level);
         write(&disk, "t-0/00000000000000000010.log", &[]);
         write(&disk, "t-0/00000000000000000020.log", &batch(Template::default(), 20));
         mark_created_by_kafka(&disk);
-        remove(&disk, &[".vltava_boot", ".vltava_topics", ".kafka_cleanshutdown"]);
+        remove(&disk, &[".vltava_boot", ".vltava_topics", ".vltava_state", ".kafka_cleanshutdown"]);
         if is_clean {
             stop_as_kafka(&disk);
         }
         for _ in 0..3 {
             restart(&mut brokers, 1);
             assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 3), Ok(vec!["z".to_owned()]), "clean: {is_clean}");
-            assert!(disk.exists(".vltava_boot") && !disk.exists(".vltava_takeover"));
+            assert_eq!(recovery(&disk), "done");
             brokers.stop(1);
-            write(&disk, ".vltava_boot", b"another boot");
-            remove(&disk, &["recovery-point-offset-checkpoint"]);
+            brokers.kill(1);
+            disk.lose_power();
+            remove(&disk, &["recovery-point-offset-checkpoint", ".vltava_state"]);
         }
     }
 }
@@ -84,8 +107,8 @@ fn segment(topic: &str, base: i64, suffix: &str) -> String {
 }
 
 /// An offline partition keeps the takeover from ending, while `t` is served.
-fn unfinished_takeover(is_clean: bool) -> (Brokers, MemoryDisk) {
-    let (mut brokers, disk) = stopped();
+fn unfinished_takeover(level: &str, is_clean: bool) -> (Brokers, MemoryDisk) {
+    let (mut brokers, disk) = stopped_at(level);
     restart(&mut brokers, 1);
     create(&mut brokers, "bad", 1, 1);
     assert_eq!(produce(&mut brokers, 1, "bad", 0, "a"), ErrorCode::NONE);
@@ -108,37 +131,42 @@ fn unfinished_takeover(is_clean: bool) -> (Brokers, MemoryDisk) {
 
 #[test]
 fn a_topic_recreated_during_an_unfinished_takeover_does_not_get_the_old_checkpoints() {
-    let (mut brokers, disk) = unfinished_takeover(false);
-    brokers.hold_checkpoints();
-    write(&disk, "log-start-offset-checkpoint", b"0\n1\nt 0 2\n");
-    delete_topic(&mut brokers, "t");
-    create(&mut brokers, "t", 1, 1);
-    assert_eq!(produce(&mut brokers, 1, "t", 0, "new"), ErrorCode::NONE);
-    brokers.kill(1);
-    restart(&mut brokers, 1);
-    assert_eq!(fetch(&mut brokers, 1, "t", 0), Ok(vec!["new".to_owned()]));
+    for level in LEVELS {
+        let (mut brokers, disk) = unfinished_takeover(level, false);
+        delete_records(&mut brokers, "t", 2);
+        brokers.hold_checkpoints();
+        assert_eq!(disk.read_small("log-start-offset-checkpoint", 100).unwrap(), b"0\n1\nt 0 2\n");
+        delete_topic(&mut brokers, "t");
+        create(&mut brokers, "t", 1, 1);
+        assert_eq!(produce(&mut brokers, 1, "t", 0, "new"), ErrorCode::NONE);
+        brokers.kill(1);
+        restart(&mut brokers, 1);
+        assert_eq!(fetch(&mut brokers, 1, "t", 0), Ok(vec!["new".to_owned()]));
+    }
 }
 
 #[test]
 fn kafka_may_run_and_compact_again_during_an_unfinished_takeover() {
-    let (mut brokers, disk) = unfinished_takeover(false);
-    brokers.stop(1);
-    write(&disk, &segment("t", 30, "log"), &batch(Template::default(), 30));
-    for suffix in ["index", "timeindex"] {
-        write(&disk, &segment("bad", 0, suffix), &vec![0; 120_000]);
+    for level in LEVELS {
+        let (mut brokers, disk) = unfinished_takeover(level, false);
+        brokers.stop(1);
+        write(&disk, &segment("t", 30, "log"), &batch(Template::default(), 30));
+        for suffix in ["index", "timeindex"] {
+            write(&disk, &segment("bad", 0, suffix), &vec![0; 120_000]);
+        }
+        restart(&mut brokers, 1);
+        assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 30), Ok(vec!["z".to_owned()]));
     }
-    restart(&mut brokers, 1);
-    assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 30), Ok(vec!["z".to_owned()]));
 }
 
 #[test]
 fn a_tail_that_is_lost_during_an_unfinished_takeover_is_not_taken_for_compaction() {
-    for is_clean in [true, false] {
-        let (mut brokers, disk) = unfinished_takeover(is_clean);
+    for (level, is_clean) in cases() {
+        let (mut brokers, disk) = unfinished_takeover(level, is_clean);
         create(&mut brokers, "new", 1, 1);
         assert_eq!(produce(&mut brokers, 1, "new", 0, "a"), ErrorCode::NONE);
         brokers.stop(1);
-        assert!(disk.exists(".vltava_takeover"));
+        assert_eq!(recovery(&disk), "takeover");
 
         // A power loss kept a new segment, but not the end of the one before it.
         for topic in ["t", "new"] {
@@ -154,10 +182,12 @@ fn a_tail_that_is_lost_during_an_unfinished_takeover_is_not_taken_for_compaction
 
 #[test]
 fn records_that_kafka_deleted_before_it_was_killed_stay_deleted() {
-    for is_padded in [true, false] {
-        let (mut brokers, disk) = stopped();
+    for (level, is_padded) in cases() {
+        let (mut brokers, disk) = stopped_at(level);
         // Kafka created the topic, so Vltava's list does not have it.
-        write(&disk, ".vltava_topics", b"");
+        if level == "3" {
+            write(&disk, ".vltava_topics", b"");
+        }
         mark_created_by_kafka(&disk);
         write(&disk, "log-start-offset-checkpoint", b"0\n1\nt 0 2\n");
         remove(&disk, &[".kafka_cleanshutdown"]);
@@ -176,26 +206,31 @@ fn records_that_kafka_deleted_before_it_was_killed_stay_deleted() {
 
 #[test]
 fn a_topic_recreated_after_a_takeover_does_not_inherit_kafkas_checkpoints() {
-    let (mut brokers, disk) = stopped();
-    write(&disk, "log-start-offset-checkpoint", b"0\n1\nt 0 2\n");
-    stop_as_kafka(&disk);
-    restart(&mut brokers, 1);
-    delete_topic(&mut brokers, "t");
-    create(&mut brokers, "t", 1, 1);
-    assert_eq!(produce(&mut brokers, 1, "t", 0, "new"), ErrorCode::NONE);
-    restart(&mut brokers, 1);
-    assert_eq!(fetch(&mut brokers, 1, "t", 0), Ok(vec!["new".to_owned()]));
+    for level in LEVELS {
+        let (mut brokers, disk) = stopped_at(level);
+        write(&disk, "log-start-offset-checkpoint", b"0\n1\nt 0 2\n");
+        stop_as_kafka(&disk);
+        restart(&mut brokers, 1);
+        delete_topic(&mut brokers, "t");
+        create(&mut brokers, "t", 1, 1);
+        assert_eq!(produce(&mut brokers, 1, "t", 0, "new"), ErrorCode::NONE);
+        restart(&mut brokers, 1);
+        assert_eq!(fetch(&mut brokers, 1, "t", 0), Ok(vec!["new".to_owned()]));
+    }
 }
 
 #[test]
 fn a_log_without_a_topic_id_survives_the_reboot_after_a_takeover() {
-    let (mut brokers, disk) = stopped();
-    remove(&disk, &["t-0/partition.metadata"]);
-    stop_as_kafka(&disk);
-    restart(&mut brokers, 1);
-    write(&disk, ".vltava_boot", b"another boot");
-    restart(&mut brokers, 1);
-    assert_eq!(fetch(&mut brokers, 1, "t", 0).map(|values| values.len()), Ok(3));
+    for level in LEVELS {
+        let (mut brokers, disk) = stopped_at(level);
+        remove(&disk, &["t-0/partition.metadata"]);
+        stop_as_kafka(&disk);
+        restart(&mut brokers, 1);
+        brokers.kill(1);
+        disk.lose_power();
+        restart(&mut brokers, 1);
+        assert_eq!(fetch(&mut brokers, 1, "t", 0).map(|values| values.len()), Ok(3));
+    }
 }
 
 #[test]

@@ -37,8 +37,20 @@ fn log_dirs(layout: &Layout) -> impl Iterator<Item = PathBuf> {
 /// Changes the kernel boot id that Vltava recorded, so that it recovers as after a reboot.
 pub fn simulate_reboot(layout: &Layout) -> Result<()> {
     let dirs = log_dirs(layout).chain(layout.nodes().filter_map(|node| layout.metadata_dir(node)));
-    let mut markers = dirs.map(|dir| dir.join(".vltava_boot")).filter(|marker| marker.exists());
-    markers.try_for_each(|marker| write(&marker, Uuid([0x5a; 16]).to_string()))
+    let other_boot = Uuid([0x5a; 16]).to_string();
+    for dir in dirs {
+        let (marker, state) = (dir.join(".vltava_boot"), dir.join(".vltava_state"));
+        if marker.exists() {
+            write(&marker, other_boot.clone())?;
+        } else if let Ok(text) = fs::read_to_string(&state) {
+            let is_boot = |line: &str| line.strip_prefix("recovery ").and_then(Uuid::parse).is_some();
+            let change =
+                |line: &str| if is_boot(line) { format!("recovery {other_boot}\n") } else { format!("{line}\n") };
+            let body: String = text.lines().filter(|line| !line.starts_with("crc32c ")).map(change).collect();
+            write(&state, format!("{body}crc32c {:08x}\n", record::crc32c(body.as_bytes())))?;
+        }
+    }
+    Ok(())
 }
 
 /// Waits until Kafka has checkpointed its log start offsets. A kill before that would undo DeleteRecords.

@@ -1,0 +1,119 @@
+//! The state of a log directory: its durability, its two formats and the migration between them.
+
+use crate::brokers::Brokers;
+use crate::directories::{create, delete_records, fetch_from, produce};
+use log::{Disk, MemoryDisk};
+use types::{ErrorCode, Text};
+use wire::UpdateFeaturesRequest;
+use wire::update_features_request::FeatureUpdateKey;
+
+const STATE: &str = ".vltava_state";
+const START_OFFSETS: &str = "log-start-offset-checkpoint";
+/// The levels with marker files and with the state file.
+pub const LEVELS: [&str; 2] = ["3", "4"];
+
+/// A broker whose topic `t` holds the offsets 10 and 11 of twelve.
+fn running(level: &str) -> (Brokers, MemoryDisk) {
+    let mut brokers = Brokers::start_with(1, 1, 2, &[], &[(1, "vltava.version.max", level)]);
+    create(&mut brokers, "t", 1, 1);
+    (0..12).for_each(|_| assert_eq!(produce(&mut brokers, 1, "t", 0, "a"), ErrorCode::NONE));
+    delete_records(&mut brokers, "t", 10);
+    let disk = brokers.disks[0][0].clone();
+    (brokers, disk)
+}
+
+#[track_caller]
+fn assert_restarts_unchanged(brokers: &mut Brokers) {
+    brokers.restart(1, &[0]);
+    brokers.sleep_ms(2000);
+    assert_eq!(fetch_from(brokers, 1, "t", 0, 9), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
+    assert_eq!(fetch_from(brokers, 1, "t", 0, 10).map(|values| values.len()), Ok(2));
+}
+
+fn private_files(disk: &MemoryDisk) -> Vec<String> {
+    let is_state = |name: &String| name.starts_with(".vltava_") && name != ".vltava_reserve";
+    disk.list("").unwrap().into_iter().filter(is_state).collect()
+}
+
+#[test]
+fn a_power_loss_after_a_clean_shutdown_loses_nothing() {
+    for level in LEVELS {
+        let (mut brokers, disk) = running(level);
+        for _ in 0..5 {
+            brokers.stop(1);
+            brokers.kill(1);
+            disk.lose_power();
+            assert!(disk.exists(".kafka_cleanshutdown"));
+            assert_restarts_unchanged(&mut brokers);
+        }
+    }
+}
+
+#[test]
+fn finalizing_replaces_the_markers_with_the_state_file() {
+    let (mut brokers, disk) = running("3");
+    brokers.stop(1);
+    brokers.own.clear();
+    assert_restarts_unchanged(&mut brokers);
+    assert_eq!(private_files(&disk), [".vltava_boot", ".vltava_topics"]);
+
+    let update = FeatureUpdateKey { feature: Text::from("vltava.version"), max_version_level: 4, ..Default::default() };
+    let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
+    assert_eq!(brokers.ask(1, 2, &request).error_code, ErrorCode::NONE);
+    brokers.sleep_ms(100);
+    assert_eq!(private_files(&disk), [STATE]);
+    assert_restarts_unchanged(&mut brokers);
+}
+
+#[test]
+fn a_damaged_start_offset_checkpoint_is_repaired_from_the_state_file_or_stops_the_node() {
+    for damaged in ["", "0\n", "0\n1\nt 0 1"] {
+        for level in LEVELS {
+            let (mut brokers, disk) = running(level);
+            brokers.stop(1);
+            disk.write_small(START_OFFSETS, damaged.as_bytes(), true).unwrap();
+            if level == "3" {
+                assert!(brokers.boot_error(1).contains(START_OFFSETS), "{damaged:?}");
+            } else {
+                assert_restarts_unchanged(&mut brokers);
+                assert_eq!(disk.read_small(START_OFFSETS, 100).unwrap(), b"0\n1\nt 0 10\n");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_remedies_that_startup_errors_name_work() {
+    type Damage = fn(&MemoryDisk);
+    let cases: [(Damage, &str, Damage); 3] = [
+        (|disk| disk.rot(STATE, 40, 1), "delete it to rebuild it", |disk| disk.remove(STATE).unwrap()),
+        (
+            |disk| disk.rot(START_OFFSETS, 9, 1),
+            "otherwise delete the first",
+            |disk| disk.remove(START_OFFSETS).unwrap(),
+        ),
+        (
+            |disk| [STATE, START_OFFSETS].into_iter().for_each(|name| disk.remove(name).unwrap()),
+            "Restore the file",
+            |disk| disk.write_small(START_OFFSETS, b"0\n1\nt 0 10\n", true).unwrap(),
+        ),
+    ];
+    for (damage, advice, remedy) in cases {
+        let (mut brokers, disk) = running("4");
+        brokers.stop(1);
+        damage(&disk);
+        let before = disk.files();
+        let error = brokers.boot_error(1);
+        assert!(error.contains(advice) && disk.files() == before, "{error}");
+        remedy(&disk);
+        assert_restarts_unchanged(&mut brokers);
+    }
+}
+
+#[test]
+fn a_directory_with_logs_is_not_formatted_again() {
+    let (mut brokers, disk) = running("4");
+    brokers.stop(1);
+    disk.remove("meta.properties").unwrap();
+    assert!(brokers.boot_error(1).contains("meta.properties is missing"));
+}
