@@ -18,6 +18,7 @@ pub const DRILLS: &[Drill] = &[
         run: replace,
     },
     Drill { name: "second-disk", covers: &[(PAGE, "Replace an additional disk")], is_quick: false, run: second_disk },
+    Drill { name: "unmounted-disk", covers: &[(PAGE, "Recover a missing replica")], is_quick: true, run: unmounted },
     Drill { name: "damaged-replica", covers: &[REPAIR], is_quick: false, run: damaged },
     Drill { name: "empty-leader-disk", covers: &[REPAIR, RECOVER], is_quick: true, run: empty_disk },
     Drill { name: "empty-leader-directory", covers: &[REPAIR, RECOVER], is_quick: false, run: missing_directory },
@@ -92,6 +93,40 @@ fn second_disk(cluster: &mut Cluster) -> Outcome {
         cluster.verify()?;
     }
     Ok(())
+}
+
+/// The only replica of `ponds` is on node 3's second disk, which is not mounted at two starts.
+fn unmounted(cluster: &mut Cluster) -> Outcome {
+    start_with_two_disks(cluster)?;
+    cluster.admin("vltava cluster features --downgrade eligible.leader.replicas.version=0")?;
+    cluster.run("vltava kafka-topics --create --topic ponds --replica-assignment 3 --config min.insync.replicas=1")?;
+    cluster.wait_healthy()?;
+    cluster.admin("seq 40 | vltava produce ponds")?;
+    cluster.admin("vltava broker move-replicas 3 ponds --to \"$PWD/disk2/3\"")?;
+    cluster.wait_path("disk2/3/ponds-0")?;
+    cluster.accept_changes(&["ponds"])?;
+    for is_given_up in [false, true] {
+        cluster.stop(&[3])?;
+        cluster.run("mv disk2 unmounted && mkdir -p disk2/3")?;
+        let plan = cluster.step("--dry-run")?;
+        ensure(plan.contains("is empty now"), plan)?;
+        cluster.run("test ! -e disk2/3/meta.properties")?;
+        cluster.start(3)?;
+        cluster.wait_unhealthy(3, "offline replicas: ponds-0")?;
+        cluster.progress()?;
+        if is_given_up {
+            cluster.wait_output(&cluster.documented("--unclean")?, "ponds-0")?;
+        } else {
+            cluster.stop(&[3])?;
+            cluster.run("rm -r disk2 && mv unmounted disk2")?;
+            cluster.start(3)?;
+        }
+        cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
+        cluster.wait_healthy()?;
+        let records = cluster.admin("vltava consume ponds --from-beginning --exit-at-end")?;
+        ensure(records.lines().count() == if is_given_up { 0 } else { 40 }, records)?;
+    }
+    cluster.accept_changes(&["ponds"])
 }
 
 fn damaged(cluster: &mut Cluster) -> Outcome {

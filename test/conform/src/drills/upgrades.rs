@@ -10,6 +10,7 @@ const UPGRADE: &[(&str, &str)] = &[(PAGE, "Rolling upgrade"), (PAGE, "Finalize")
 pub const DRILLS: &[Drill] = &[
     Drill { name: "upgrade-6bb0077", covers: UPGRADE, is_quick: false, run: from_level_1 },
     Drill { name: "upgrade-9a06232", covers: UPGRADE, is_quick: false, run: |cluster| upgrade(cluster, "9a06232") },
+    Drill { name: "upgrade-f2c0cdb", covers: UPGRADE, is_quick: false, run: |cluster| upgrade(cluster, "f2c0cdb") },
     Drill { name: "internal-topics", covers: &[(PAGE, "Repair an internal topic")], is_quick: false, run: repair },
 ];
 
@@ -68,9 +69,14 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
 
     (1..=3).try_for_each(|id| switch(cluster, id, &new))?;
     cluster.wait_output(&status, "\nready")?;
+    cluster.run("! ls data/*/.vltava_state")?;
     cluster.run(&finalize)?;
     cluster.run(&finalize)?;
     cluster.wait_output(&status, "\nfinalized")?;
+
+    cluster.wait("the state files", |cluster| {
+        cluster.run("ls data/{1,2,3}/.vltava_state && ! ls data/*/.vltava_topics")
+    })?;
 
     // Mistake: a rollback after finalizing.
     cluster.stop(&[3])?;
