@@ -26,9 +26,9 @@ pub fn validate_topic(name: &str) -> Result<(), Refused> {
     } else if name == "." || name == ".." {
         format!("'{name}' is not allowed")
     } else if name.len() > TOPIC_NAME_BYTES_MAX {
-        format!("the length of '{name}' is longer than the max allowed length {TOPIC_NAME_BYTES_MAX}")
+        format!("'{name}' has more than {TOPIC_NAME_BYTES_MAX} characters")
     } else if !name.bytes().all(|symbol| symbol.is_ascii_alphanumeric() || b"._-".contains(&symbol)) {
-        format!("'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'")
+        format!("'{name}' may contain only ASCII letters, digits, '.', '_' and '-'")
     } else {
         return Ok(());
     };

@@ -52,10 +52,7 @@ impl<'a> Placer<'a> {
         }
         if wanted > unfenced + self.fenced.len() {
             let registered = self.image.brokers().count();
-            return refuse(format!(
-                "The target replication factor of {replication_factor} cannot be reached because only {registered} \
-                 broker(s) are registered."
-            ));
+            return refuse(format!("The replication factor exceeds the {registered} registered broker(s)."));
         }
         let start = start(&self.leaderships, rng);
         let leaders = start..start + usize::try_from(count).unwrap_or(0);

@@ -99,8 +99,7 @@ pub(crate) fn validate_topic(settings: &Settings, config: &TopicConfig) -> Resul
     if !is_configured(settings) {
         return refuse!(
             INVALID_CONFIG,
-            "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage. \
-             Set {URL} on every node."
+            "Remote storage is not configured, so the topic cannot be tiered. Set {URL} on every node."
         );
     }
     if config.cleanup_policy.compact {

@@ -112,7 +112,7 @@ pub(crate) fn start_create(shard: &mut Shard, request: Request, body: CreateAcls
 fn acl(creation: AclCreation) -> Result<Acl, Refused> {
     let refused = |message: String| Err(Refused::new(ErrorCode::INVALID_REQUEST, message));
     if creation.resource_type == ResourceType::Cluster.code() && creation.resource_name != *CLUSTER {
-        return refused(format!("The only valid name for the CLUSTER resource is {CLUSTER}"));
+        return refused(format!("A CLUSTER resource must be named {CLUSTER}."));
     }
     if !creation.principal.contains(':') {
         return refused(format!("invalid principal {:?}: expected TYPE:NAME, such as User:alice", creation.principal));

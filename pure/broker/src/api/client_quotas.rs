@@ -63,17 +63,16 @@ fn filter(components: &[ComponentData]) -> Result<Filter, FilterError> {
             return invalid("Invalid empty entity type.".to_owned());
         }
         if filter.contains_key(kind) {
-            return invalid(format!("Entity type {kind} cannot appear more than once in the filter."));
+            return invalid(format!("The filter repeats the entity type {kind}."));
         }
         if ![USER, CLIENT_ID, IP].contains(&kind.as_str()) {
             return Err((ErrorCode::UNSUPPORTED_VERSION, format!("Unsupported entity type {kind}")));
         }
-        let unexpected_match =
-            |what| invalid(format!("Request specified MATCH_TYPE_{what}, but also specified a match string."));
+        let unexpected_match = |what| invalid(format!("MATCH_TYPE_{what} takes no name to match."));
         let wanted = match (*match_type, name) {
             (EXACT, Some(name)) => Some(Some(name.clone())),
             (EXACT, None) => {
-                return invalid("Request specified MATCH_TYPE_EXACT, but set match string to null.".to_owned());
+                return invalid("MATCH_TYPE_EXACT needs a name to match.".to_owned());
             }
             (DEFAULT, None) => Some(None),
             (DEFAULT, Some(_)) => return unexpected_match("DEFAULT"),
@@ -84,8 +83,7 @@ fn filter(components: &[ComponentData]) -> Result<Filter, FilterError> {
         filter.insert(kind.clone(), wanted);
     }
     if filter.contains_key(IP) && filter.len() > 1 {
-        let why = "Invalid entity filter component combination. IP filter component should not be used with user or \
-                   clientId filter component.";
+        let why = "A filter on ip cannot also filter on user or client-id.";
         return invalid(why.to_owned());
     }
     Ok(filter)

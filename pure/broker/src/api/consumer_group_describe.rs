@@ -55,7 +55,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ConsumerGroupDesc
 }
 
 fn authorize_topics(shard: &Shard, caller: &Caller, group: Described) -> Result<Described, Failure> {
-    let message = "The group has described topic(s) that the client is not authorized to describe.";
+    let message = "Describing this group requires Describe on every topic that is assigned in it.";
     for topic in group.members.iter().flat_map(|member| member.assignment.iter().chain(&member.target)) {
         let allowed = caller.may(shard, Operation::Describe, ResourceType::Topic, &topic.name);
         allowed.map_err(|code| Failure::new(code, message))?;

@@ -34,7 +34,7 @@ pub(super) fn alter(
             return refused(ErrorCode::INVALID_REQUEST, message);
         }
         Err(_) => {
-            return refused(ErrorCode::INVALID_REQUEST, format!("Node id must be an integer, but it is: {broker}"));
+            return refused(ErrorCode::INVALID_REQUEST, format!("Expected a numeric node id, found '{broker}'."));
         }
     }
     let mut changes = Vec::new();
@@ -50,8 +50,7 @@ pub(super) fn alter(
             Operation::Set(level) => match LogLevel::named(level) {
                 None => {
                     let message = format!(
-                        "Cannot set the log level of {name} to {level} as it is not a supported log level. Valid log \
-                         levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN"
+                        "Unknown level {level} for logger {name}: use TRACE, DEBUG, INFO, WARN, ERROR or FATAL"
                     );
                     return refused(ErrorCode::INVALID_CONFIG, message);
                 }

@@ -41,13 +41,8 @@ pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: Describe
         let refused = |code, message: &str| (code, Some(Text::from(format!("{message}: {user}"))), Vec::new());
         let (error_code, error_message, credential_infos) = match (times, infos.is_empty()) {
             (1, false) => (ErrorCode::NONE, None, infos),
-            (1, true) => {
-                refused(ErrorCode::RESOURCE_NOT_FOUND, "Attempt to describe a user credential that does not exist")
-            }
-            _ => refused(
-                ErrorCode::DUPLICATE_RESOURCE,
-                "Cannot describe SCRAM credentials for the same user twice in a single request",
-            ),
+            (1, true) => refused(ErrorCode::RESOURCE_NOT_FOUND, "The user has no SCRAM credentials."),
+            _ => refused(ErrorCode::DUPLICATE_RESOURCE, "The request names the user more than once."),
         };
         DescribeUserScramCredentialsResult { user, error_code, error_message, credential_infos, ..Default::default() }
     };

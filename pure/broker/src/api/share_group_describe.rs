@@ -42,7 +42,7 @@ fn failed((error_code, error_message): (ErrorCode, Option<Text>)) -> DescribedGr
 
 fn visible(shard: &Shard, caller: &Caller, group: DescribedGroup) -> DescribedGroup {
     let mut topics = group.members.iter().flat_map(|member| &member.assignment.topic_partitions);
-    let message = "The group has described topic(s) that the client is not authorized to describe.";
+    let message = "Describing this group requires Describe on every topic that is assigned in it.";
     match topics.try_for_each(|topic| caller.may(shard, Operation::Describe, ResourceType::Topic, &topic.topic_name)) {
         Ok(()) => group,
         Err(code) => failed((code, Some(Text::from_static(message)))),

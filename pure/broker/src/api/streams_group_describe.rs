@@ -58,7 +58,7 @@ fn visible_group(shard: &Shard, caller: &Caller, outcome: Outcome) -> Result<Box
         other => return Err(other.into_failure().0.into()),
     };
     let may_describe = |topic| caller.may(shard, Operation::Describe, ResourceType::Topic, topic);
-    let message = "The described group uses topics that the client is not authorized to describe.";
+    let message = "Describing this group requires Describe on every topic in its topology.";
     group.topology.iter().flat_map(topics_of).try_for_each(may_describe).map_err(|code| Failure::new(code, message))?;
     Ok(group)
 }

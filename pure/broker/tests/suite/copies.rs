@@ -112,7 +112,7 @@ fn min_isr_cannot_be_set_for_a_single_broker() {
     create(&mut brokers, &[2, 3]);
     let (code, message) = set_minimum(&mut brokers, BROKER, "2", "1");
     assert_eq!(code, ErrorCode::INVALID_CONFIG);
-    assert_eq!(message.as_deref(), Some("Broker-level min.insync.replicas cannot be altered while ELR is enabled."));
+    assert_eq!(message.as_deref(), Some("With ELR enabled, min.insync.replicas cannot be changed per broker."));
     brokers.kill(3);
     brokers.sleep_ms(1000);
     assert_eq!(produce(&mut brokers, 2), ErrorCode::NOT_ENOUGH_REPLICAS);

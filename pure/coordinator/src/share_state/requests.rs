@@ -21,7 +21,7 @@ impl Coordinator {
     pub(super) fn execute(&self, now: Timestamp, request: Request) -> Decided {
         let key = &request.command.key;
         if key.partition.partition.0 < 0 {
-            return Err(invalid("The partition id cannot be a negative number."));
+            return Err(invalid("The partition index is negative."));
         }
         let entry = self.entries.get(key);
         check_epochs(entry, &request.command.op)?;
@@ -116,8 +116,8 @@ fn check_epochs(entry: Option<&Entry>, op: &Op) -> Result<(), Failure> {
         false => Ok(()),
     };
     match (op, entry) {
-        (Op::Read { .. }, None) => Err(invalid("Read operation on uninitialized share partition not allowed.")),
-        (Op::Write(_), None) => Err(invalid("Write operation on uninitialized share partition not allowed.")),
+        (Op::Read { .. }, None) => Err(invalid("Cannot read share state before it is initialized.")),
+        (Op::Write(_), None) => Err(invalid("Cannot write share state before it is initialized.")),
         (Op::Read { leader_epoch }, Some(entry)) => check_leader(entry, *leader_epoch),
         (Op::Write(delta), Some(entry)) => {
             check_leader(entry, delta.leader_epoch)?;

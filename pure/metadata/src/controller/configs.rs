@@ -93,7 +93,7 @@ fn check_name(image: &Image, resource: &Resource) -> Result<(), Refused> {
         ResourceKind::Topic => names::validate_topic(name),
         ResourceKind::Broker if name.is_empty() => Ok(()),
         ResourceKind::Broker => match name.parse::<i32>() {
-            Err(_) => refuse!(INVALID_REQUEST, "Unable to parse broker name as a base 10 number."),
+            Err(_) => refuse!(INVALID_REQUEST, "The name of a broker resource must be a node id."),
             Ok(id) if id < 0 => refuse!(INVALID_REQUEST, "Invalid negative broker ID."),
             // A Kafka broker accepts only its own id, and returns `INVALID_REQUEST` for any other.
             Ok(id) if image.broker(NodeId(id)).is_none() && image.controller(NodeId(id)).is_none() => {

@@ -9,10 +9,7 @@ use types::NodeId;
 
 pub(super) fn register(image: &Image, registration: &RegisterControllerRecord) -> Result<Vec<Record>, Refused> {
     if !image.supports_controller_registration() {
-        return refuse!(
-            UNSUPPORTED_VERSION,
-            "The current MetadataVersion is too old to support controller registrations."
-        );
+        return refuse!(UNSUPPORTED_VERSION, "Controller registration requires metadata.version 3.7-IV0 or higher.");
     }
     let id = registration.controller_id;
     if id < 0 {

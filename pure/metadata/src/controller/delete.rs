@@ -69,7 +69,7 @@ fn decide<'a>(
 fn find<'a>(image: &'a Image, requested: &TopicName) -> Result<&'a Arc<Topic>, Refused> {
     match &requested.name {
         Some(_) if !requested.id.is_zero() => {
-            refuse!(INVALID_REQUEST, "You may not specify both topic name and topic id.")
+            refuse!(INVALID_REQUEST, "Identify the topic by name or by id, not both.")
         }
         Some(name) => image.topic_by_name(name).ok_or_else(|| {
             let message = format!("The topic '{name}' does not exist.");

@@ -79,7 +79,7 @@ pub(super) fn update(image: &Image, settings: &Settings, updates: &[FeatureUpdat
         if image.metadata_version() < since {
             return refuse!(
                 INVALID_UPDATE_VERSION,
-                "{ELIGIBLE_REPLICAS} could not be set to {level} because it depends on {METADATA_VERSION} level {}",
+                "{ELIGIBLE_REPLICAS}={level} requires {METADATA_VERSION} level {} or higher.",
                 since.0
             );
         }
@@ -94,13 +94,13 @@ pub(super) fn update(image: &Image, settings: &Settings, updates: &[FeatureUpdat
 /// Whether the update changes anything.
 fn check(image: &Image, update: &FeatureUpdate) -> Result<bool, Refused> {
     let (name, level) = (&update.name, update.level);
-    let all = "The update failed for all features since the following feature had an error:";
+    let all = "No feature was updated.";
     let refuse = |reason: String| {
         refuse!(INVALID_UPDATE_VERSION, "{all} Invalid update version {level} for feature {name}. {reason}")
     };
     let current = image.feature(name).unwrap_or(0);
     if level < 0 {
-        return refuse("A feature version cannot be less than 0.".to_owned());
+        return refuse("The level is negative.".to_owned());
     }
     let Some((_, low, high)) = SUPPORTED_FEATURES.iter().find(|(known, _, _)| *name == *known) else {
         return refuse("Local controller does not support this feature.".to_owned());
@@ -117,8 +117,7 @@ fn check(image: &Image, update: &FeatureUpdate) -> Result<bool, Refused> {
     }
     let upgrades = update.upgrade_type == UpgradeType::Upgrade;
     if level < current && upgrades {
-        let reason = "Can't downgrade the version of this feature without setting the upgrade type to either safe or \
-            unsafe downgrade.";
+        let reason = "Lowering the level requires a safe or unsafe downgrade, not an upgrade.";
         return refuse(reason.to_owned());
     }
     if level > current && !upgrades {
@@ -130,8 +129,7 @@ fn check(image: &Image, update: &FeatureUpdate) -> Result<bool, Refused> {
         // An older level may be unable to represent the existing metadata.
         return refuse!(
             INVALID_UPDATE_VERSION,
-            "{all} Unsupported {name} downgrade from {current} to {level}. Refusing to perform the requested downgrade \
-             because it might delete metadata information."
+            "{all} Unsupported {name} downgrade from {current} to {level}. It could lose metadata."
         );
     }
     Ok(level != current)

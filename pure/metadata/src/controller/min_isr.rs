@@ -52,10 +52,10 @@ pub(super) fn check<'a>(
         return Ok(());
     }
     if !resource.name.is_empty() {
-        return refuse!(INVALID_CONFIG, "Broker-level {MINIMUM} cannot be altered while ELR is enabled.");
+        return refuse!(INVALID_CONFIG, "With ELR enabled, {MINIMUM} cannot be changed per broker.");
     }
     if !next.contains_key(MINIMUM) {
-        return refuse!(INVALID_CONFIG, "Cluster-level {MINIMUM} cannot be removed while ELR is enabled.");
+        return refuse!(INVALID_CONFIG, "With ELR enabled, {MINIMUM} needs a cluster-wide value.");
     }
     Ok(())
 }

@@ -47,8 +47,7 @@ fn grow(
         return refuse!(INVALID_PARTITIONS, "Topic already has {current} partition(s).");
     }
     if count < current {
-        let message =
-            format!("The topic {name} currently has {current} partition(s); {count} would not be an increase.");
+        let message = format!("Topic {name} has {current} partition(s); the new count {count} must be higher.");
         return Err(Refused::new(ErrorCode::INVALID_PARTITIONS, message));
     }
     let added = count - current;
@@ -56,10 +55,7 @@ fn grow(
     let replicas = topic.partitions.first().map_or(1, |first| first.replicas.len());
     let partitions: Vec<Partition> = match &request.assignments {
         Some(chosen) if i32::try_from(chosen.len()) != Ok(added) => {
-            let message = format!(
-                "Attempted to add {added} additional partition(s), but only {} assignment(s) were specified.",
-                chosen.len()
-            );
+            let message = format!("The request adds {added} partition(s), but assigns replicas for {}.", chosen.len());
             return Err(Refused::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
         }
         Some(chosen) => (current..)

@@ -63,16 +63,11 @@ fn validate(change: &QuotaChange) -> Result<(), Refused> {
     match address {
         None if change.entity.is_empty() => return refuse!(INVALID_REQUEST, "Invalid empty client quota entity"),
         Some(_) if change.entity.len() > 1 => {
-            // Kafka's message lacks the space too.
-            return refuse!(
-                INVALID_REQUEST,
-                "Invalid quota entity combination, IP entity should\
-                 not be combined with User or ClientId"
-            );
+            return refuse!(INVALID_REQUEST, "A quota for an ip cannot also name a user or client-id.");
         }
         // Each Kafka broker resolves host names itself; Vltava accepts only IP addresses.
         Some((_, Some(ip))) if ip.parse::<IpAddr>().is_err() => {
-            return refuse!(INVALID_REQUEST, "{ip} is not a valid IP or resolvable host.");
+            return refuse!(INVALID_REQUEST, "'{ip}' is not an IP address.");
         }
         Some(_) | None => {}
     }
@@ -207,8 +202,8 @@ mod tests {
             INVALID_REQUEST: Invalid empty client quota entity
             INVALID_REQUEST: Unhandled client quota entity type: group
             INVALID_REQUEST: Empty user not supported
-            INVALID_REQUEST: Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId
-            INVALID_REQUEST: there is not a valid IP or resolvable host.
+            INVALID_REQUEST: A quota for an ip cannot also name a user or client-id.
+            INVALID_REQUEST: 'there' is not an IP address.
             INVALID_REQUEST: Invalid configuration key producer_byte_rate
             INVALID_REQUEST: Invalid configuration key connection_creation_rate
             INVALID_REQUEST: Invalid configuration key nonsense

@@ -86,7 +86,7 @@ fn cancel(change: &mut Change<'_>, request: &Reassignment, may_be_unclean: bool)
     let holders = if before.isr.is_empty() { &before.eligible_leader_replicas } else { &before.isr };
     if !holders.iter().any(stays) && !may_be_unclean {
         let message = format!(
-            "Unable to revert partition assignment for {}-{} because it would require an unclean leader election.",
+            "Cannot cancel the reassignment of {}-{}: none of its original replicas is in sync.",
             request.topic, request.partition
         );
         return Err(Refused::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));

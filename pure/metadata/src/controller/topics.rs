@@ -225,7 +225,7 @@ impl Batch<'_> {
             -1 => i16::try_from(self.settings.i64("default.replication.factor")).unwrap_or(i16::MAX),
             given if given > 0 => given,
             _ => {
-                let message = "Replication factor must be larger than 0, or -1 to use the default value.";
+                let message = "The replication factor must be positive, or -1 for the default.";
                 return Err(Refused::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));
             }
         };
@@ -233,7 +233,7 @@ impl Batch<'_> {
             -1 => i32::try_from(self.settings.i64("num.partitions")).expect("an INT configuration"),
             given if given > 0 => given,
             _ => {
-                return refuse!(INVALID_PARTITIONS, "Number of partitions was set to an invalid non-positive value.");
+                return refuse!(INVALID_PARTITIONS, "The partition count must be positive, or -1 for the default.");
             }
         };
         self.budget.take(count, count)?;
@@ -247,7 +247,7 @@ impl Batch<'_> {
             [(topic.replication_factor == -1, "replication factor"), (topic.partitions == -1, "numPartitions")]
         {
             if !is_default {
-                let message = format!("A manual partition assignment was specified, but {name} was not set to -1.");
+                let message = format!("With a replica assignment, {name} must be -1.");
                 return Err(Refused::new(ErrorCode::INVALID_REQUEST, message));
             }
         }
@@ -257,14 +257,14 @@ impl Batch<'_> {
             let replicas_expected = *replicas_of_first.get_or_insert(replicas.len());
             let partition = assign(self.image, *index, replicas, replicas_expected)?;
             if assigned.insert(*index, partition).is_some() {
-                let message = format!("Found multiple manual partition assignments for partition {index}");
+                let message = format!("The assignment repeats partition {index}");
                 return Err(Refused::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
             }
         }
         let count = i32::try_from(assigned.len()).unwrap_or(i32::MAX);
         self.budget.take(count, count)?;
         if !assigned.keys().map(|index| index.0).eq(0..count) {
-            return refuse!(INVALID_REPLICA_ASSIGNMENT, "partitions should be a consecutive 0-based integer sequence");
+            return refuse!(INVALID_REPLICA_ASSIGNMENT, "Partitions must be numbered from 0, without gaps.");
         }
         Ok(assigned.into_values().collect())
     }
@@ -307,15 +307,11 @@ pub(super) fn assign(
     if replicas.len() != replicas_expected {
         let count = replicas.len();
         return wrong(format!(
-            "The manual partition assignment includes a partition with {count} replica(s), but this is not consistent \
-             with previous partitions, which have {replicas_expected} replica(s)."
+            "The assignment gives a partition {count} replica(s), but the others have {replicas_expected}."
         ));
     }
     new_partition(image, replicas.to_vec()).ok_or_else(|| {
-        let message = format!(
-            "All brokers specified in the manual partition assignment for partition {index} are fenced or in \
-             controlled shutdown."
-        );
+        let message = format!("Every broker assigned to partition {index} is fenced or shutting down.");
         Refused::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message)
     })
 }
@@ -324,17 +320,15 @@ pub(super) fn assign(
 pub(super) fn check_replicas(image: &Image, replicas: &[NodeId]) -> Result<(), Refused> {
     let wrong = |message: String| Err(Refused::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     if replicas.is_empty() {
-        return wrong("The manual partition assignment includes an empty replica list.".to_owned());
+        return wrong("The assignment gives a partition no replicas.".to_owned());
     }
     let mut seen = BTreeSet::new();
     for replica in replicas {
         if !seen.insert(*replica) {
-            return wrong(format!("The manual partition assignment includes the broker {replica} more than once."));
+            return wrong(format!("The assignment lists broker {replica} twice for one partition."));
         }
         if image.broker(*replica).is_none() {
-            return wrong(format!(
-                "The manual partition assignment includes broker {replica}, but no such broker is registered."
-            ));
+            return wrong(format!("The assignment names broker {replica}, which is not registered."));
         }
     }
     Ok(())

@@ -46,7 +46,7 @@ pub(super) fn alter(image: &Image, changes: &[PasswordChange]) -> (Vec<Record>, 
         }
         let altered = match named[user] {
             1 => validate(image, change),
-            _ => refuse!(DUPLICATE_RESOURCE, "A user credential cannot be altered twice in the same request"),
+            _ => refuse!(DUPLICATE_RESOURCE, "The request changes the user more than once."),
         };
         if altered.is_ok() {
             records.push(match change {
@@ -79,7 +79,7 @@ fn validate(image: &Image, change: &PasswordChange) -> Result<(), Refused> {
             refuse!(UNACCEPTABLE_CREDENTIAL, "Too many iterations")
         }
         PasswordChange::Remove { .. } if image.users().credential(user, mechanism).is_none() => {
-            refuse!(RESOURCE_NOT_FOUND, "Attempt to delete a user credential that does not exist")
+            refuse!(RESOURCE_NOT_FOUND, "The user has no credential for this mechanism.")
         }
         PasswordChange::Set(_) | PasswordChange::Remove { .. } => Ok(()),
     }

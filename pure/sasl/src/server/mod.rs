@@ -83,9 +83,8 @@ pub enum ServerStep {
     Refused(Refusal),
 }
 
-/// Kafka's error for a client that tries to act as another user.
-const AUTHORIZATION_ID_MISMATCH: &str =
-    "Authentication failed: Client requested an authorization id that is different from username";
+/// The error for a client that tries to act as another user.
+const AUTHORIZATION_ID_MISMATCH: &str = "Authentication failed: the authorization id must equal the username";
 
 /// An authentication in progress.
 #[derive(Debug)]

@@ -22,11 +22,11 @@ fn refused(told: &str, why: String) -> ServerStep {
     ServerStep::Refused(Refusal { told: told.to_owned(), why })
 }
 
-/// Parses the username and password. Errors use Kafka's wording.
+/// Parses the username and password. An error is sent to the client.
 fn read(text: &str) -> Result<(&str, &str), String> {
     let parts: Vec<&str> = text.split('\0').collect();
     let [authorization, user, password] = parts[..] else {
-        return Err(format!("Invalid SASL/PLAIN response: expected 3 tokens, got {}", parts.len()));
+        return Err(format!("Authentication failed: a PLAIN message has 3 fields, not {}", parts.len()));
     };
     if user.is_empty() {
         return Err("Authentication failed: username not specified".to_owned());

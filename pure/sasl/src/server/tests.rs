@@ -216,8 +216,8 @@ fn malformed_messages_are_rejected() {
         ServerStep::Refused(refusal) => refusal.told,
         other => panic!("{message:?}: {other:?}"),
     };
-    assert_eq!(plain("alice\0pencil"), "Invalid SASL/PLAIN response: expected 3 tokens, got 2");
+    assert_eq!(plain("alice\0pencil"), "Authentication failed: a PLAIN message has 3 fields, not 2");
     assert_eq!(plain("\0\0pencil"), "Authentication failed: username not specified");
     assert_eq!(plain("\0alice\0"), "Authentication failed: password not specified");
-    assert!(plain("bob\0alice\0pencil").contains("different from username"));
+    assert!(plain("bob\0alice\0pencil").contains("must equal the username"));
 }

@@ -142,6 +142,7 @@ impl Produce {
                 value
             },
             || {
+                // The format of kafka-producer-perf-test's summary, which scripts parse.
                 format!(
                     "{} records sent, {rate}, {average:.2} ms avg latency, {max:.2} ms max latency, {p50:.1} ms 50th, \
                      {p95:.1} ms 95th, {p99:.1} ms 99th, {p999:.1} ms 99.9th.\n",

@@ -74,9 +74,7 @@ fn chosen(given: &Arguments) -> Result<Vec<Chosen>, CliError> {
 fn principals(given: &Arguments, option: &str) -> Result<Vec<Text>, CliError> {
     let one = |name: &str| match name.contains(':') {
         true => Ok(Text::from(name.trim())),
-        false => {
-            Err(CliError::usage(format!("expected a string in format principalType:principalName but got {name}")))
-        }
+        false => Err(CliError::usage(format!("invalid principal `{name}`: expected TYPE:NAME, such as User:alice"))),
     };
     given.all(option).map(one).collect()
 }
@@ -103,10 +101,7 @@ fn selected_entries(given: &Arguments) -> Result<Vec<(Chosen, BTreeSet<Entry>)>,
     use AclOperation::{All, Create, Describe, IdempotentWrite, Read, Write};
     let chosen = chosen(given)?;
     if chosen.is_empty() {
-        return Err(CliError::usage(
-            "You must provide at least one resource: --topic <topic> or --cluster or --group <group> or --delegation-token \
-             <Delegation Token ID>",
-        ));
+        return Err(CliError::usage("name a resource, such as --topic, --group or --cluster"));
     }
     let (producer, consumer) = (given.has("producer"), given.has("consumer"));
     if consumer && !producer && (given.has("cluster") || given.has("transactional-id")) {
@@ -206,9 +201,7 @@ async fn add(given: &Arguments, session: &Session) -> Result<(), CliError> {
     let mut rules = Vec::new();
     for (chosen, entries) in selected_entries(given)? {
         if entries.is_empty() {
-            return Err(CliError::usage(
-                "You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.",
-            ));
+            return Err(CliError::usage("--add needs --allow-principal or --deny-principal"));
         }
         let pattern = if chosen.0 == AclResource::Cluster { AclPattern::Literal } else { requested };
         let existing = session.request("listing ACLs", session.client.acls(filter(chosen.clone()))).await?;
@@ -256,6 +249,7 @@ async fn remove(given: &Arguments, session: &Session) -> Result<(), CliError> {
         for filter in &filters {
             found.extend(session.request("listing ACLs", session.client.acls(filter.clone())).await?);
         }
+        // Kafka's exact text: scripts parse this output.
         print("Are you sure you want to remove ACLs from resource", found)?;
         write_out("(y/n)\n")?;
         let mut answer = String::new();

@@ -31,9 +31,7 @@ pub fn about(entities: &[Entity<'_>]) -> Option<About> {
 
 fn entity(about: &About) -> Result<BTreeMap<Text, Option<Text>>, CliError> {
     let part = |(kind, name): (&usize, &Option<Option<Text>>)| {
-        let name = name
-            .clone()
-            .ok_or_else(|| CliError::usage("kafka-configs: An entity name must be specified for every entity type"))?;
+        let name = name.clone().ok_or_else(|| CliError::usage("kafka-configs: each entity type needs a name"))?;
         Ok((Text::from_static(KINDS[*kind].1), name))
     };
     about.iter().map(part).collect()
@@ -93,18 +91,13 @@ pub async fn alter(given: &Arguments, about: &About, session: &Session) -> Resul
         )));
     }
     if !passwords.is_empty() && !quotas.is_empty() {
-        return Err(CliError::usage(
-            "Cannot alter both quota and SCRAM credential configs simultaneously for 'users' using --bootstrap-server.",
-        ));
+        return Err(CliError::usage("change a user's quotas and SCRAM credentials in separate commands"));
     }
     match entity.get("user").filter(|_| !passwords.is_empty()) {
         None => alter_quotas(&entity, quotas, session).await?,
         Some(Some(user)) => alter_passwords(user, &passwords, session).await?,
         Some(None) => {
-            return Err(CliError::usage(
-                "The use of --entity-default or --user-defaults is not allowed with User SCRAM Credentials using \
-                 --bootstrap-server.",
-            ));
+            return Err(CliError::usage("SCRAM credentials need a user name, not --entity-default or --user-defaults"));
         }
     }
     Ok(())
@@ -151,9 +144,7 @@ async fn alter_passwords(user: &Text, changes: &[(Text, ConfigChange)], session:
             ))
         })?;
         if rounds < ITERATIONS {
-            return Err(CliError::usage(format!(
-                "Iterations {rounds} is less than the minimum {ITERATIONS} required for {mechanism}"
-            )));
+            return Err(CliError::usage(format!("{mechanism} needs at least {ITERATIONS} iterations, not {rounds}")));
         }
         session.request(doing, session.client.set_password(user.clone(), mechanism, password, Some(rounds))).await?;
     }

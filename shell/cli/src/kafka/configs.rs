@@ -82,6 +82,7 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
             return Err(given.usage(format!("--entity-type must be one of {known}")));
         }
     }
+    // Kafka's exact text: scripts parse this output.
     say(match name.unwrap_or_default() {
         "" => format!("Completed updating default config for {many} in the cluster."),
         name => format!("Completed updating config for {} {name}.", many.trim_end_matches('s')),
@@ -138,6 +139,7 @@ async fn describe(
         names.retain(|known| name.is_none_or(|name| name == known));
     }
     if let Some(name) = name.filter(|_| names.is_empty()) {
+        // Kafka's exact text: scripts parse this output.
         return say(format!("The {one} '{name}' doesn't exist and doesn't have dynamic config."));
     }
     for name in names {

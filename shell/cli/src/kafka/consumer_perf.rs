@@ -110,6 +110,7 @@ async fn consume(given: &Arguments, session: &Session) -> Result<ConsumerMetrics
         }
     }
     if now.records < wanted {
+        // Kafka's exact text: scripts parse this output.
         say(format!(
             "WARNING: Exiting before consuming the expected number of records: timeout ({timeout_ms} ms) exceeded. You can \
              use the --timeout option to increase the timeout."

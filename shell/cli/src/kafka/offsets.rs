@@ -56,7 +56,7 @@ async fn get_offsets(given: &Arguments, session: &Session) -> Result<(), CliErro
         }
     }
     if led.is_empty() && results.is_empty() {
-        return Err(CliError::missing("Could not match any topic-partitions with the specified filters"));
+        return Err(CliError::missing("no partition matches the filters"));
     }
     results.extend(session.request("listing offsets", session.client.offsets_at_timestamp(led, timestamp)).await?);
     results.sort_by_cached_key(|(topic_partition, _)| name(topic_partition));

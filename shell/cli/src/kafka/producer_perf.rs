@@ -92,6 +92,7 @@ impl Test {
         }
         if self.warmup_records > 0 {
             let count = self.warmup_records;
+            // Kafka's exact text: scripts parse this output.
             say(format!(
                 "Warmup first {count} records. Steady state results will print after the complete test summary."
             ))?;
@@ -185,6 +186,7 @@ impl Stats {
     fn summary(&self, phase: &str) -> String {
         let [p50, p95, p99, p999] = [0.5, 0.95, 0.99, 0.999].map(|share| self.latencies.at(share));
         let (count, rates) = (self.latencies.count, self.rates([6, 2]));
+        // Kafka's exact text: scripts parse this output.
         format!("{count}{phase} {rates}, {p50:.0} ms 50th, {p95:.0} ms 95th, {p99:.0} ms 99th, {p999:.0} ms 99.9th.")
     }
 }

@@ -116,6 +116,7 @@ async fn create(given: &Arguments, session: &Session) -> Result<(), CliError> {
         assignment: replica_assignment(given)?,
     };
     if name.contains(['.', '_']) {
+        // Kafka's exact text: scripts parse this output.
         say(
             "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') could collide. \
              To avoid issues it is best to use either, but not both.",

@@ -69,10 +69,7 @@ async fn describe(given: &Arguments, session: &Session) -> Result<(), CliError> 
     let id = given.need("transactional-id")?;
     let known = match session.client.transaction(id).await {
         Err(error) if error.code() == Some(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) => {
-            return Err(CliError::missing(format!(
-                "Failed to describe transaction state of transactional-id `{id}`: DescribeTransactions request for \
-                 transactionalId `{id}` failed because the ID could not be found."
-            )));
+            return Err(CliError::missing(format!("transactional id `{id}` does not exist")));
         }
         done => done.map_err(session.context(format!("describing transactional id `{id}`")))?,
     };

@@ -67,7 +67,7 @@ fn its_level_is_changed_while_the_broker_runs() {
             kafka.request.logger  WARN   broker's logger
             root                  DEBUG  broker's logger
             $ config alter --broker-logger 1 root=LOUD
-            vltava: altering broker-logger `1`: Cannot set the log level of root to LOUD as it is not a supported log level. Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN (INVALID_CONFIG)
+            vltava: altering broker-logger `1`: Unknown level LOUD for logger root: use TRACE, DEBUG, INFO, WARN, ERROR or FATAL (INVALID_CONFIG)
             exit 1
             $ config alter --broker-logger 1 rooot=DEBUG
             vltava: altering broker-logger `1`: Logger rooot does not exist! There are root and kafka.request.logger (INVALID_CONFIG)

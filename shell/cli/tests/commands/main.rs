@@ -71,7 +71,7 @@ fn topics() {
             $ topic create rivers --json --if-not-exists
             {"created":false,"partitions":2,"replication_factor":1,"topic":"rivers"}
             $ topic create lakes --replication-factor 3
-            vltava: creating topic `lakes`: Unable to replicate the partition 3 time(s): The target replication factor of 3 cannot be reached because only 1 broker(s) are registered. (INVALID_REPLICATION_FACTOR)
+            vltava: creating topic `lakes`: Unable to replicate the partition 3 time(s): The replication factor exceeds the 1 registered broker(s). (INVALID_REPLICATION_FACTOR)
             exit 1
             $ topic create lakes --config retention.ms=long
             vltava: creating topic `lakes`: Invalid value long for configuration retention.ms: Not a number of type LONG (INVALID_CONFIG)
@@ -136,7 +136,7 @@ fn topics() {
                     1       1  1         1        0    0   0 B
                     2       1  1         1        0    0   0 B
             $ topic alter rivers --partitions 1
-            vltava: altering topic `rivers`: The topic rivers currently has 3 partition(s); 1 would not be an increase. (INVALID_PARTITIONS)
+            vltava: altering topic `rivers`: Topic rivers has 3 partition(s); the new count 1 must be higher. (INVALID_PARTITIONS)
             exit 1
             $ topic alter rivers --config max.message.bytes=-5
             vltava: altering topic `rivers`: Invalid value -5 for configuration max.message.bytes: Value must be at least 0 (INVALID_CONFIG)

@@ -110,7 +110,7 @@ fn an_open_transaction_is_listed_and_aborted() {
             $ kafka-transactions list --duration-filter 3600000
             TransactionalId	Coordinator	ProducerId	TransactionState
             $ kafka-transactions describe --transactional-id nope
-            vltava: Failed to describe transaction state of transactional-id `nope`: DescribeTransactions request for transactionalId `nope` failed because the ID could not be found.
+            vltava: transactional id `nope` does not exist
             exit 4
             $ kafka-transactions describe-producers --topic payments --partition 0
             ProducerId	ProducerEpoch	LatestCoordinatorEpoch	LastSequence	LastTimestamp	CurrentTransactionStartOffset

@@ -10,7 +10,8 @@ pub(crate) use describe::start as start_describe;
 
 use types::{ErrorCode, Text};
 
-/// Kafka's messages for the errors of single topics and partitions, which its tools print.
+/// The protocol's standard descriptions of these error codes, verbatim: Kafka's tools print them to standard output,
+/// which scripts parse.
 fn error_message(code: ErrorCode) -> Option<Text> {
     match code {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {

@@ -28,7 +28,7 @@ pub(super) fn heartbeat(body: StreamsGroupHeartbeatRequest) -> Result<Heartbeat,
         (Some(active), Some(standby), Some(warmup)) => {
             Some(Assignment { active: task_ids(active), standby: task_ids(standby), warmup: task_ids(warmup) })
         }
-        _ => return invalid("If one task-type is non-null, all must be non-null."),
+        _ => return invalid("Active, standby and warm-up tasks must be sent together."),
     };
     Ok(Heartbeat {
         group: body.group_id.detached(),

@@ -7,7 +7,7 @@ use metadata::Refused;
 use std::ops::Range as Span;
 use types::{ErrorCode, Instant, Offset, Text};
 
-const NOT_ACQUIRED: &str = "The batch cannot be acknowledged. The batch is not in the acquired state.";
+const NOT_ACQUIRED: &str = "Only acquired records can be acknowledged. Their lock may have expired.";
 
 impl SharePartition {
     /// Returns whether state has changed that must be stored before the acknowledgements are confirmed.
@@ -41,11 +41,11 @@ impl SharePartition {
         // For Kafka the whole batch is in flight, which decides between its two error codes.
         let end = self.ranges.end().max(self.batch_end);
         if end == self.ranges.start() {
-            return Err(invalid_state("Batch record not found. The request batch offsets are not found in the cache."));
+            return Err(invalid_state("The share partition has no records in flight."));
         }
         if offsets.end > end {
             let which = if offsets.start >= end { "first" } else { "last" };
-            let message = format!("Batch record not found. The {which} offset in request is past acquired records.");
+            let message = format!("The {which} acknowledged offset is beyond the records in flight.");
             return Err(Refused::new(ErrorCode::INVALID_REQUEST, message));
         }
         if offsets.end > self.ranges.end() {
@@ -54,14 +54,14 @@ impl SharePartition {
         for (_, range) in self.ranges.iter_from(offsets.start).take_while(|(first, _)| *first < offsets.end) {
             match &range.state {
                 State::Acquired { member: owner, .. } if owner == member => {}
-                State::Acquired { .. } => return Err(invalid_state("Member is not the owner of batch record")),
+                State::Acquired { .. } => return Err(invalid_state("Another member has acquired the records.")),
                 State::Available { .. } | State::Acknowledged | State::Archiving(_) | State::Archived => {
                     return Err(invalid_state(NOT_ACQUIRED));
                 }
             }
         }
         if kind == AcknowledgeType::Renew && !self.config.renew_enabled {
-            return Err(invalid_state("Renewing acquisition locks is not enabled for the group."));
+            return Err(invalid_state("The group's configuration disables lock renewal."));
         }
         Ok(())
     }

@@ -154,7 +154,7 @@ impl Heartbeat {
             ),
             (
                 joins && self.topics.is_none() && self.pattern.is_none(),
-                "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
+                "A join needs SubscribedTopicNames or SubscribedTopicRegex.",
             ),
             (self.epoch == STATIC_LEAVE_EPOCH && self.instance.is_none(), "InstanceId can't be null."),
             (self.epoch < STATIC_LEAVE_EPOCH, "MemberEpoch is invalid."),

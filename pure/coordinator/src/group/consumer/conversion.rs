@@ -22,7 +22,7 @@ pub(super) fn upgrade<R>(
     join: impl FnOnce(&mut Group, &mut Step) -> Result<R, Failure>,
 ) -> Result<R, Failure> {
     let mut group = to_consumer(classic, step, config).map_err(|reason| {
-        let message = format!("Cannot upgrade classic group {} to consumer group because {reason}.", classic.id);
+        let message = format!("Classic group {} cannot switch to the consumer protocol: {reason}.", classic.id);
         Failure::new(ErrorCode::GROUP_ID_NOT_FOUND, message)
     })?;
     let (before, id) = (step.out.records.len(), &classic.id.clone());
@@ -50,9 +50,9 @@ fn to_consumer(classic: &classic::Group, step: &mut Step, config: &Config) -> Re
     if !config.can_upgrade {
         return Err("online upgrade is disabled");
     } else if !classic.uses_consumer_protocol() {
-        return Err("the group does not use the consumer embedded protocol");
+        return Err("its protocol type is not `consumer`");
     } else if classic.members().len() > config.max_size {
-        return Err("the group size exceeds the consumer group maximum size");
+        return Err("it has more members than group.consumer.max.size allows");
     }
     let epoch = classic.generation.0;
     let mut group = Group { epoch, assignment_epoch: epoch, assigned_at: Timestamp(0), ..Group::new(&classic.id) };
@@ -98,8 +98,7 @@ fn convert_member(
     const MALFORMED: &str = "the embedded consumer protocol is malformed";
     let assignment = subscription::read_assignment(&member.assignment).map_err(|_| MALFORMED)?;
     if assignment.has_user_data {
-        return Err("an unsupported custom assignor is in use. Please refer to the documentation or switch to a \
-                    default assignor before re-attempting the upgrade");
+        return Err("it uses a custom assignor; change the members to a built-in one first");
     }
     // During a rebalance, the group may have no protocol yet or one that a new member lacks.
     let metadata = protocol.and_then(|name| member.metadata(name)).or(member.protocols.first().map(|(_, it)| it));

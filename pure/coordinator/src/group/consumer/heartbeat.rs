@@ -110,8 +110,7 @@ fn check_epoch(current: &Current, request: &Heartbeat, fast_rebalance: bool) -> 
     }
     let relation = if received > known { "greater" } else { "smaller" };
     let message = format!(
-        "The consumer group member has a {relation} member epoch ({received}) than the one known by the group \
-         coordinator ({known}). The member must abandon all its partitions and rejoin."
+        "Member epoch {received} is {relation} than the current epoch {known}. Release all partitions and rejoin."
     );
     Err(Failure::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
 }

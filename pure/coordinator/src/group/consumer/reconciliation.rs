@@ -31,8 +31,7 @@ impl Reconciliation<'_> {
             MemberState::UnreleasedPartitions => false,
             MemberState::Unknown if self.owned.is_some_and(<[_]>::is_empty) => false,
             MemberState::Unknown => {
-                let message = "The consumer group member is in a unknown state. The member must abandon all its \
-                               partitions and rejoin.";
+                let message = "The member's stored state is not recognized. Release all partitions and rejoin.";
                 return Err(Failure::new(ErrorCode::FENCED_MEMBER_EPOCH, message));
             }
         };

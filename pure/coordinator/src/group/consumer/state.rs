@@ -74,7 +74,7 @@ impl Group {
             return Err(Failure::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Instance id {instance} is unknown.")));
         };
         if owner != id {
-            let message = format!("Static member {id} with instance id {instance} was fenced by member {owner}.");
+            let message = format!("Member {owner} has replaced member {id} as instance {instance}.");
             return Err(Failure::new(ErrorCode::FENCED_INSTANCE_ID, message));
         }
         self.member(id)

@@ -55,10 +55,8 @@ impl Update {
             Some((instance, old_id)) => {
                 let old = group.member(old_id)?;
                 if !is_classic && old.metadata.classic.is_none() && old.current.epoch != STATIC_LEAVE_EPOCH {
-                    let message = format!(
-                        "Static member {id} with instance id {instance} cannot join the group because the instance id \
-                         is owned by {old_id} member."
-                    );
+                    let message =
+                        format!("Member {id} cannot join: member {old_id} still holds the instance id {instance}.");
                     return Err(Failure::new(ErrorCode::UNRELEASED_INSTANCE_ID, message));
                 }
                 replace(group, step, old_id, &id)?
@@ -227,7 +225,7 @@ impl Group {
         if self.members.len() < max_size || self.members.contains_key(member) || is_known_instance {
             return Ok(());
         }
-        let message = format!("The consumer group has reached its maximum capacity of {max_size} members.");
+        let message = format!("The group is full: group.consumer.max.size is {max_size}.");
         Err(Failure::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
     }
 

@@ -135,7 +135,7 @@ impl Group {
 
     fn admit(&self, step: &Step, config: &Config, request: &Heartbeat) -> Result<(), Failure> {
         if self.members.len() >= config.max_size && !self.members.contains_key(&request.member) {
-            let message = format!("The share group has reached its maximum capacity of {} members.", config.max_size);
+            let message = format!("The group is full: group.share.max.size is {}.", config.max_size);
             return Err(Failure::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
         }
         if request.member_epoch == JOIN_EPOCH {
@@ -148,12 +148,10 @@ impl Group {
         }
         let (relation, detail) = match epoch > *known {
             true => ("greater", String::new()),
-            false => ("smaller", format!(", and it does not match the previous member epoch ({previous_epoch})")),
+            false => ("smaller", format!(", and is not the previous epoch {previous_epoch}")),
         };
-        let message = format!(
-            "The share group member has a {relation} member epoch ({epoch}) than the one known by the group \
-             coordinator ({known}){detail}. The member must abandon all its partitions and rejoin."
-        );
+        let message =
+            format!("Member epoch {epoch} is {relation} than the current epoch {known}{detail}. Rejoin the group.");
         Err(Failure::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
     }
 

@@ -108,7 +108,7 @@ impl Group {
             return Err(unknown_member(&self.id, &request.member));
         }
         if !is_known && self.stored.members.len() >= max_size {
-            let message = format!("The streams group has reached its maximum capacity of {max_size} members.");
+            let message = format!("The group is full: group.streams.max.size is {max_size}.");
             return Err(Failure::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
         }
         let new = CurrentAssignment::default();
@@ -243,7 +243,7 @@ impl Group {
         let (own, latest) = (member.metadata.topology_epoch, topology.epoch());
         let stale = (own < latest).then(|| Status {
             code: StatusCode::StaleTopology,
-            detail: format!("The member's topology epoch {own} is behind the group's topology epoch {latest}."),
+            detail: format!("The member runs topology epoch {own}, but the group is at {latest}."),
         });
         let delayed = delay.map(|delay| Status {
             code: StatusCode::AssignmentDelayed,
@@ -255,10 +255,7 @@ impl Group {
         };
         let shutdown = self.shutdown_requester.as_ref().map(|requester| Status {
             code: StatusCode::ShutdownApplication,
-            detail: format!(
-                "Streams group member {requester} encountered a fatal error and requested a shutdown for the entire \
-                 application."
-            ),
+            detail: format!("Member {requester} failed and requested that the application shut down."),
         });
         [stale, delayed, not_ready, shutdown].into_iter().flatten().collect()
     }

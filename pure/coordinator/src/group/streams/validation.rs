@@ -31,7 +31,7 @@ impl Heartbeat {
         require(self.owned.as_ref().is_none_or(|owned| owned.warmup.is_empty()), "WarmupTasks are not supported yet.")?;
         require(
             subtopologies.all(|subtopology| subtopology.source_topic_regex.is_empty()),
-            "Regular expressions for source topics are not supported yet.",
+            "Source topics must be named: patterns are not supported.",
         )?;
         require(!self.member.trim().is_empty(), "MemberId can't be empty.")?;
         require(!self.group.trim().is_empty(), "GroupId can't be empty.")?;
@@ -40,10 +40,8 @@ impl Heartbeat {
         match self.member_epoch {
             JOIN_EPOCH => self.validate_join(),
             STATIC_LEAVE_EPOCH => Err(invalid("InstanceId can't be null.")),
-            epoch @ ..STATIC_LEAVE_EPOCH => {
-                Err(invalid(format!("MemberEpoch is {epoch}, but must be greater than or equal to -2.")))
-            }
-            _ => require(self.topology.is_none(), "Topology can only be provided when (re-)joining."),
+            epoch @ ..STATIC_LEAVE_EPOCH => Err(invalid(format!("MemberEpoch {epoch} is below the minimum of -2."))),
+            _ => require(self.topology.is_none(), "Only a join may include a topology."),
         }
     }
 
@@ -52,7 +50,7 @@ impl Heartbeat {
         let owned = self.owned.as_ref();
         require(owned.is_some_and(|it| it.active.is_empty()), "ActiveTasks must be empty when (re-)joining.")?;
         require(owned.is_some_and(|it| it.standby.is_empty()), "StandbyTasks must be empty when (re-)joining.")?;
-        let topology = self.topology.as_ref().ok_or_else(|| invalid("Topology must be non-null when (re-)joining."))?;
+        let topology = self.topology.as_ref().ok_or_else(|| invalid("A join must include a topology."))?;
         topology::validate(topology).map_err(invalid_topology)
     }
 
@@ -87,8 +85,7 @@ pub(super) fn member_epoch(current: &CurrentAssignment, received: i32, owned: Op
     if received != JOIN_EPOCH && received != current.epoch && !(is_previous && owns_subset()) {
         let (relation, known) = (if received > current.epoch { "greater" } else { "smaller" }, current.epoch);
         return fenced(format!(
-            "The streams group member has a {relation} member epoch ({received}) than the one known by the group \
-             coordinator ({known}). The member must abandon all its partitions and rejoin."
+            "Member epoch {received} is {relation} than the current epoch {known}. Release all tasks and rejoin."
         ));
     }
     if current.state == MemberState::Unknown && owned.is_none_or(|owned| !owned.is_empty()) {
@@ -104,9 +101,7 @@ pub(super) fn owned_tasks(owned: &Assignment, subtopologies: &BTreeMap<Text, Tas
             return Err(invalid(format!("Subtopology {:.200} does not exist in the topology.", id.as_str())));
         };
         if let Some(partition) = ids.partitions.iter().find(|partition| !(0..*count).contains(partition)) {
-            return Err(invalid(format!(
-                "Task {partition} for subtopology {id} is invalid. Number of tasks for this subtopology: {count}"
-            )));
+            return Err(invalid(format!("Subtopology {id} has {count} tasks, so task {partition} does not exist.")));
         }
     }
     Ok(())

@@ -116,7 +116,7 @@ fn invalid_values_are_rejected_with_kafkas_messages() {
         &["leader.replication.throttled.replicas=foo", "remote.storage.enable=true"],
         expect![[r#"
             INVALID_CONFIG: Invalid value [foo] for configuration leader.replication.throttled.replicas: leader.replication.throttled.replicas must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],...
-            INVALID_CONFIG: Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage. Set vltava.remote.storage.url on every node."#]],
+            INVALID_CONFIG: Remote storage is not configured, so the topic cannot be tiered. Set vltava.remote.storage.url on every node."#]],
     );
     check(
         &["min.compaction.lag.ms=9223372036854775807", "max.compaction.lag.ms=0", "min.cleanable.dirty.ratio=NaN"],

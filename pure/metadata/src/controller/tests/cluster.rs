@@ -277,7 +277,7 @@ fn a_broker_starts_fenced_and_is_unfenced_by_a_heartbeat() {
         expect![[r#"
             behind fenced
             fenced
-            INVALID_REPLICA_ASSIGNMENT: All brokers specified in the manual partition assignment for partition 0 are fenced or in controlled shutdown.
+            INVALID_REPLICA_ASSIGNMENT: Every broker assigned to partition 0 is fenced or shutting down.
             1@0 [1] isr [1]"#]],
     );
 }
@@ -573,9 +573,9 @@ fn replicas_move_once_the_new_ones_are_in_sync() {
         "create t 1,2; reassign t-0; reassign t-0 1,1; reassign t-0 1,9; reassign u-0 1; reassign t-0 3,4; reassign t-0 3,5; show t;
          isr t-0 1,2,3,5; show t",
         expect![[r#"
-            t-0 INVALID_REPLICA_ASSIGNMENT: The manual partition assignment includes an empty replica list.
-            t-0 INVALID_REPLICA_ASSIGNMENT: The manual partition assignment includes the broker 1 more than once.
-            t-0 INVALID_REPLICA_ASSIGNMENT: The manual partition assignment includes broker 9, but no such broker is registered.
+            t-0 INVALID_REPLICA_ASSIGNMENT: The assignment gives a partition no replicas.
+            t-0 INVALID_REPLICA_ASSIGNMENT: The assignment lists broker 1 twice for one partition.
+            t-0 INVALID_REPLICA_ASSIGNMENT: The assignment names broker 9, which is not registered.
             u-0 UNKNOWN_TOPIC_OR_PARTITION: No such topic as u
             t-0 ok
             t-0 ok
@@ -671,11 +671,11 @@ fn min_isr_is_cluster_wide_with_elr() {
         cluster.alter(all, set(&name, "3")),
     ];
     expect![[r#"
-        INVALID_CONFIG: Broker-level min.insync.replicas cannot be altered while ELR is enabled.
-        INVALID_CONFIG: Broker-level min.insync.replicas cannot be altered while ELR is enabled.
+        INVALID_CONFIG: With ELR enabled, min.insync.replicas cannot be changed per broker.
+        INVALID_CONFIG: With ELR enabled, min.insync.replicas cannot be changed per broker.
         ok
-        INVALID_CONFIG: Cluster-level min.insync.replicas cannot be removed while ELR is enabled.
-        INVALID_CONFIG: Cluster-level min.insync.replicas cannot be removed while ELR is enabled.
+        INVALID_CONFIG: With ELR enabled, min.insync.replicas needs a cluster-wide value.
+        INVALID_CONFIG: With ELR enabled, min.insync.replicas needs a cluster-wide value.
         ok"#]]
     .assert_eq(&outcomes.join("\n"));
 }
@@ -717,17 +717,17 @@ fn feature_updates_are_limited_to_supported_levels() {
          feature kraft.version 0 3; feature metadata.version 29 2; feature nope 1 1; feature kraft.version 1 1; feature metadata.version 30 2",
         expect![[r#"
             none@1 [1,2] isr [] elr [1] last [1]
-            INVALID_UPDATE_VERSION: The update failed for all features since the following feature had an error: Invalid update version 0 for feature eligible.leader.replicas.version. Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.
+            INVALID_UPDATE_VERSION: No feature was updated. Invalid update version 0 for feature eligible.leader.replicas.version. Lowering the level requires a safe or unsafe downgrade, not an upgrade.
             ok
             none@1 [1,2] isr [1]
             1@2 [1,2] isr [1]
             none@3 [1,2] isr [1]
             ok
             none@3 [1,2] isr [] elr [1]
-            INVALID_UPDATE_VERSION: The update failed for all features since the following feature had an error: Invalid update version 2 for feature eligible.leader.replicas.version. Local controller only supports versions 0-1
-            INVALID_UPDATE_VERSION: The update failed for all features since the following feature had an error: Unsupported kraft.version downgrade from 1 to 0. Refusing to perform the requested downgrade because it might delete metadata information.
-            INVALID_UPDATE_VERSION: The update failed for all features since the following feature had an error: Unsupported metadata.version downgrade from 30 to 29. Refusing to perform the requested downgrade because it might delete metadata information.
-            INVALID_UPDATE_VERSION: The update failed for all features since the following feature had an error: Invalid update version 1 for feature nope. Local controller does not support this feature.
+            INVALID_UPDATE_VERSION: No feature was updated. Invalid update version 2 for feature eligible.leader.replicas.version. Local controller only supports versions 0-1
+            INVALID_UPDATE_VERSION: No feature was updated. Unsupported kraft.version downgrade from 1 to 0. It could lose metadata.
+            INVALID_UPDATE_VERSION: No feature was updated. Unsupported metadata.version downgrade from 30 to 29. It could lose metadata.
+            INVALID_UPDATE_VERSION: No feature was updated. Invalid update version 1 for feature nope. Local controller does not support this feature.
             ok
             ok"#]],
     );
@@ -755,7 +755,7 @@ fn a_broker_is_unregistered() {
             2@1 [1,2] isr [2]
             BROKER_ID_NOT_REGISTERED: Broker ID 1 is not currently registered
             BROKER_ID_NOT_REGISTERED: Broker 1 is not registered.
-            INVALID_REPLICA_ASSIGNMENT: The manual partition assignment includes broker 1, but no such broker is registered."#]],
+            INVALID_REPLICA_ASSIGNMENT: The assignment names broker 1, which is not registered."#]],
     );
 }
 

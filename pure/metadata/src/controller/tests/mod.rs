@@ -161,15 +161,15 @@ fn topics_are_created_or_rejected_with_kafkas_messages() {
         expect![[r#"
         : INVALID_TOPIC_EXCEPTION: Topic name is invalid: the empty string is not allowed
         ..: INVALID_TOPIC_EXCEPTION: Topic name is invalid: '..' is not allowed
-        a b: INVALID_TOPIC_EXCEPTION: Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'
+        a b: INVALID_TOPIC_EXCEPTION: Topic name is invalid: 'a b' may contain only ASCII letters, digits, '.', '_' and '-'
         __cluster_metadata: INVALID_REQUEST: Creation of internal topic __cluster_metadata is prohibited."#]],
     );
     check(
         vec![topic("r", 1, 2), topic("s", 1, 0), topic("t", 0, 1), topic("u", 200_000, 1)],
         expect![[r#"
-        r: INVALID_REPLICATION_FACTOR: Unable to replicate the partition 2 time(s): The target replication factor of 2 cannot be reached because only 1 broker(s) are registered.
-        s: INVALID_REPLICATION_FACTOR: Replication factor must be larger than 0, or -1 to use the default value.
-        t: INVALID_PARTITIONS: Number of partitions was set to an invalid non-positive value.
+        r: INVALID_REPLICATION_FACTOR: Unable to replicate the partition 2 time(s): The replication factor exceeds the 1 registered broker(s).
+        s: INVALID_REPLICATION_FACTOR: The replication factor must be positive, or -1 for the default.
+        t: INVALID_PARTITIONS: The partition count must be positive, or -1 for the default.
         u: INVALID_PARTITIONS: A topic may have at most 100000 partitions, but 200000 were requested."#]],
     );
     let config =
@@ -216,13 +216,13 @@ fn manual_assignments_are_checked() {
         ],
         expect![[r#"
             good: 2 partitions, 2 replicas
-            empty: INVALID_REPLICA_ASSIGNMENT: The manual partition assignment includes an empty replica list.
-            twice: INVALID_REPLICA_ASSIGNMENT: The manual partition assignment includes the broker 1 more than once.
-            unknown: INVALID_REPLICA_ASSIGNMENT: The manual partition assignment includes broker 7, but no such broker is registered.
-            uneven: INVALID_REPLICA_ASSIGNMENT: The manual partition assignment includes a partition with 2 replica(s), but this is not consistent with previous partitions, which have 1 replica(s).
-            gap: INVALID_REPLICA_ASSIGNMENT: partitions should be a consecutive 0-based integer sequence
-            again: INVALID_REPLICA_ASSIGNMENT: Found multiple manual partition assignments for partition 0
-            both: INVALID_REQUEST: A manual partition assignment was specified, but numPartitions was not set to -1."#]],
+            empty: INVALID_REPLICA_ASSIGNMENT: The assignment gives a partition no replicas.
+            twice: INVALID_REPLICA_ASSIGNMENT: The assignment lists broker 1 twice for one partition.
+            unknown: INVALID_REPLICA_ASSIGNMENT: The assignment names broker 7, which is not registered.
+            uneven: INVALID_REPLICA_ASSIGNMENT: The assignment gives a partition 2 replica(s), but the others have 1.
+            gap: INVALID_REPLICA_ASSIGNMENT: Partitions must be numbered from 0, without gaps.
+            again: INVALID_REPLICA_ASSIGNMENT: The assignment repeats partition 0
+            both: INVALID_REQUEST: With a replica assignment, numPartitions must be -1."#]],
     );
     expect!["3@0 [3,1] isr [3,1]; 2@0 [2,3] isr [2,3]"].assert_eq(&cluster.layout("good"));
 }
@@ -281,7 +281,7 @@ fn topics_are_deleted_by_name_or_id() {
         INVALID_REQUEST: The request contains the topic more than once.
         UNKNOWN_TOPIC_OR_PARTITION: The topic 'd' does not exist.
         UNKNOWN_TOPIC_ID: There is no topic with the id BwcHBwcHBwcHBwcHBwcHBw.
-        INVALID_REQUEST: You may not specify both topic name and topic id."#]]
+        INVALID_REQUEST: Identify the topic by name or by id, not both."#]]
     .assert_eq(&results.iter().map(line).collect::<Vec<_>>().join("\n"));
     assert_eq!(cluster.committed.topics().map(|topic| topic.name.to_string()).collect::<Vec<_>>(), ["c"]);
     let left = cluster.committed.configured().filter(|(resource, _)| resource.kind == ResourceKind::Topic);
@@ -316,9 +316,9 @@ fn partitions_only_grow() {
     ];
     expect![[r#"
         INVALID_PARTITIONS: Topic already has 2 partition(s).
-        INVALID_PARTITIONS: The topic t currently has 2 partition(s); 1 would not be an increase.
+        INVALID_PARTITIONS: Topic t has 2 partition(s); the new count 1 must be higher.
         UNKNOWN_TOPIC_OR_PARTITION: The topic 'nope' does not exist.
-        INVALID_REPLICA_ASSIGNMENT: Attempted to add 2 additional partition(s), but only 1 assignment(s) were specified.
+        INVALID_REPLICA_ASSIGNMENT: The request adds 2 partition(s), but assigns replicas for 1.
         ok
         ok"#]]
     .assert_eq(&results.join("\n"));
@@ -353,7 +353,7 @@ fn configurations_change_one_resource_at_a_time() {
         ok
         ok
         INVALID_REQUEST: No broker with id 9 found.
-        INVALID_REQUEST: Unable to parse broker name as a base 10 number.
+        INVALID_REQUEST: The name of a broker resource must be a node id.
         INVALID_REQUEST: Cannot update these configs dynamically: [num.partitions]
         INVALID_REQUEST: Log levels must be altered on the broker itself, not through the controller.
         ok

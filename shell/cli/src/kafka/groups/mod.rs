@@ -191,6 +191,7 @@ async fn delete_offsets(session: &Session, name: &str, partitions: Vec<TopicPart
     let failed = results.iter().filter(|(_, result)| result.is_err()).count();
     match failed {
         0 => say(format!("Request succeeded for deleting offsets from group {name}."))?,
+        // Kafka's exact text: scripts parse this output.
         _ => write_out("\nError: Encountered some partition-level error, see the follow-up details.\n")?,
     }
     let mut rows = Vec::new();

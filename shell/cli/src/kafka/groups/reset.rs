@@ -39,7 +39,7 @@ pub(super) async fn run(
         .transpose();
     let mut file = file.map_err(|why| invalid("from-file", why))?.unwrap_or_default();
     if !given.has("execute") && !given.has("dry-run") {
-        notice!("WARN: No action will be performed as the --execute option is missing.");
+        notice!("warning: this is a dry run; add --execute to reset the offsets");
     }
     let (mut rows, mut problems) = (Vec::new(), Vec::new());
     for group in groups {

@@ -193,6 +193,7 @@ async fn delete(given: &Arguments, session: &Session, names: &BTreeSet<String>) 
     let groups = STREAMS.report_deletions(&results);
     if topics.is_ok() && !orphaned.is_empty() {
         let names = joined(orphaned.iter().map(|(name, _)| format!("'{name}'")), ", ");
+        // Kafka's exact text: scripts parse this output.
         say(format!("Deletion of associated internal topics of the streams groups ({names}) was successful."))?;
     }
     reset::combined(groups.err().into_iter().chain(topics.err()).collect())

@@ -50,6 +50,7 @@ impl Directories {
         let lines = targets.iter().map(|(replica, target)| {
             let (node, name) = (replica.0, name(&replica.1));
             let partition = format!("Partition {name} on broker {node}");
+            // Kafka's exact text: scripts parse this output.
             match (self.current.get(replica), self.future.get(replica)) {
                 (None, _) => format!(
                     "Partition {name} is not found in any live log dir on broker {node}. There is likely an offline log \
@@ -81,6 +82,7 @@ pub async fn start_moves(session: &Session, mut pending: Placement, timeout: Dur
                     Err(why) => return Err(CliError::failed(format!("Failed to alter dir for {name}-{node}: {why}"))),
                     Ok(()) => {
                         let path = pending.remove(&(node, partition)).unwrap_or_default();
+                        // Kafka's exact text: scripts parse this output.
                         say(format!(
                             "Successfully started moving log directory to {path} for replica {name} with broker {node} "
                         ))?;

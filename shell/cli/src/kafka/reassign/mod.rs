@@ -122,6 +122,7 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
     if given.has("cancel") {
         cancel(session, &snapshot.moving, &plan).await?;
         if undo.is_empty() {
+            // Kafka's exact text: scripts parse this output.
             say("None of the specified partition moves are active.")?;
         }
         directories::start_moves(session, undo, timeout).await?;
@@ -161,10 +162,7 @@ async fn execute(
         return Err(given.usage("--reassignment-json-file lists no partitions"));
     }
     if !snapshot.moving.is_empty() && !given.has("additional") {
-        return Err(CliError::failed(
-            "Cannot execute because there is an existing partition assignment.  Use --additional to override this and \
-             create a new partition assignment in addition to the existing one.",
-        ));
+        return Err(CliError::failed("a reassignment is in progress; use --additional to start this one as well"));
     }
     let live = snapshot.live_brokers();
     if let Some(node) = plan.replicas.values().flatten().find(|node| !live.contains(node)) {
@@ -216,6 +214,7 @@ async fn cancel_on_controller(given: &Arguments, session: &Session, ongoing: &On
         return Err(given.usage("only brokers can cancel moves between log directories: use --bootstrap-server"));
     }
     cancel(session, ongoing, &plan).await?;
+    // Kafka's exact text: scripts parse this output.
     say("None of the specified partition moves are active.")
 }
 
@@ -223,6 +222,7 @@ async fn cancel(session: &Session, ongoing: &Ongoing, plan: &Plan) -> Result<(),
     let active = plan.replicas.keys().filter(|partition| ongoing.contains_key(partition));
     let targets: BTreeMap<_, _> = active.map(|partition| (partition.clone(), None)).collect();
     if targets.is_empty() {
+        // Kafka's exact text: scripts parse this output.
         return say("None of the specified partition reassignments are active.");
     }
     let (plural, names) = (plural(targets.len()), joined(targets.keys().map(name), ","));
@@ -239,6 +239,7 @@ fn verify(snapshot: &ClusterSnapshot, plan: &Plan) -> Result<(), CliError> {
     for (topic_partition, nodes) in &plan.replicas {
         let (name, now, target) =
             (name(topic_partition), current.get(topic_partition).map_or("", String::as_str), ids(nodes));
+        // Kafka's exact text: scripts parse this output.
         say(if snapshot.moving.contains_key(topic_partition) {
             format!("Reassignment of partition {name} is still in progress.")
         } else if now == target {

@@ -42,6 +42,7 @@ fn limit(given: &Arguments, option: &str) -> Result<Option<String>, CliError> {
 pub async fn set(given: &Arguments, session: &Session, copies: Copies, plan: &Plan) -> Result<(), CliError> {
     let (between, within) = (limit(given, "throttle")?, limit(given, "replica-alter-log-dirs-throttle")?);
     if between.is_some() || within.is_some() {
+        // Kafka's exact text: scripts parse this output.
         say(
             "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.",
         )?;
@@ -62,12 +63,14 @@ pub async fn set(given: &Arguments, session: &Session, copies: Copies, plan: &Pl
         for known in live.iter().filter(|known| involved.contains(&known.node)) {
             alter(session, broker(known.node), &RATES, Some(&limit)).await?;
         }
+        // Kafka's exact text: scripts parse this output.
         say(format!("The inter-broker throttle limit was set to {limit} B/s"))?;
     }
     if let Some(limit) = within {
         for node in plan.directories.keys().map(|(node, _)| *node).collect::<BTreeSet<_>>() {
             alter(session, broker(node), &[LOG_DIR_RATE], Some(&limit)).await?;
         }
+        // Kafka's exact text: scripts parse this output.
         say(format!("The replica-alter-dir throttle limit was set to {limit} B/s"))?;
     }
     Ok(())

@@ -69,7 +69,7 @@ fn topics_and_settings() {
             exit 2
             $ kafka-console-producer --topic rivers --property parse.key=true --property key.separator==
             $ kafka-get-offsets --topic nowhere
-            vltava: Could not match any topic-partitions with the specified filters
+            vltava: no partition matches the filters
             exit 4
             $ kafka-configs --describe --entity-type topics --entity-name rivers
             Dynamic configs for topic rivers are:
@@ -312,7 +312,7 @@ fn cluster_tools_and_perf_tests() {
         Feature: transaction.version                       SupportedMinVersion: 0                SupportedMaxVersion: 2                FinalizedVersionLevel: 2                Epoch: OFFSET
         Feature: vltava.version                            SupportedMinVersion: 0                SupportedMaxVersion: 3                FinalizedVersionLevel: 3                Epoch: OFFSET
         $ kafka-features upgrade --feature nope=1
-        Could not upgrade nope to 1. The update failed for all features since the following feature had an error: Invalid update version 1 for feature nope. Local controller does not support this feature. (ID)
+        Could not upgrade nope to 1. No feature was updated. Invalid update version 1 for feature nope. Local controller does not support this feature. (ID)
         vltava: 1 out of 1 operation(s) failed.
         exit 1
         $ kafka-features downgrade --feature transaction.version=1

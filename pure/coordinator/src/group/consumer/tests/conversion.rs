@@ -115,8 +115,8 @@ fn the_policy_restricts_conversion() {
         CLASSIC,
         "set upgrade=false; a join t; set upgrade=true max_size=1; a join t; list; c poll",
         expect![[r#"
-        a join t: GROUP_ID_NOT_FOUND Cannot upgrade classic group g to consumer group because online upgrade is disabled.
-        a join t: GROUP_MAX_SIZE_REACHED The consumer group has reached its maximum capacity of 1 members.
+        a join t: GROUP_ID_NOT_FOUND Classic group g cannot switch to the consumer protocol: online upgrade is disabled.
+        a join t: GROUP_MAX_SIZE_REACHED The group is full: group.consumer.max.size is 1.
         list: g classic Stable
         c poll: heartbeat ok [t0 t1 t2 t3]
     "#]],

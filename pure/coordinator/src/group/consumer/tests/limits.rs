@@ -14,7 +14,7 @@ fn a_full_group_admits_only_its_members() {
         "set max_size=1; a join t; b join t; c classic t; a join t",
         expect![[r#"
         a join t: epoch 2 interval 1250 [t0 t1 t2 t3]
-        b join t: GROUP_MAX_SIZE_REACHED The consumer group has reached its maximum capacity of 1 members.
+        b join t: GROUP_MAX_SIZE_REACHED The group is full: group.consumer.max.size is 1.
         c classic t: join GROUP_MAX_SIZE_REACHED []
         a join t: epoch 2 interval 1250 [t0 t1 t2 t3]
     "#]],

@@ -88,8 +88,8 @@ fn a_lost_response_is_tolerated_and_other_epochs_are_fenced() {
             a lost: epoch 4 interval 5000 [t0 t1 t2 t3]
             a beat: epoch 4 interval 5000
             a subscribe t: epoch 4 interval 5000 [t0 t1 t2 t3]
-            a beat epoch=9: FENCED_MEMBER_EPOCH The consumer group member has a greater member epoch (9) than the one known by the group coordinator (4). The member must abandon all its partitions and rejoin.
-            a beat epoch=2: FENCED_MEMBER_EPOCH The consumer group member has a smaller member epoch (2) than the one known by the group coordinator (4). The member must abandon all its partitions and rejoin.
+            a beat epoch=9: FENCED_MEMBER_EPOCH Member epoch 9 is greater than the current epoch 4. Release all partitions and rejoin.
+            a beat epoch=2: FENCED_MEMBER_EPOCH Member epoch 2 is smaller than the current epoch 4. Release all partitions and rejoin.
             a join t: epoch 4 interval 5000 [t0 t1 t2 t3]
             b beat epoch=3: UNKNOWN_MEMBER_ID Member b is not a member of group g.
         "#]],
@@ -238,15 +238,15 @@ fn a_static_member_keeps_its_partitions_across_a_restart() {
         b away; wait 45000; describe; c join t instance=j; remove j; remove j; describe",
         expect![[r#"
             a join t instance=i: epoch 2 interval 5000 [t0 t1 t2 t3]
-            b join t instance=i: UNRELEASED_INSTANCE_ID Static member b with instance id i cannot join the group because the instance id is owned by a member.
+            b join t instance=i: UNRELEASED_INSTANCE_ID Member b cannot join: member a still holds the instance id i.
             a away: epoch -2 interval 0
             describe: Reconciling 2/2 uniform, a@-2 [t0 t1 t2 t3] -> [t0 t1 t2 t3]
             records: 5 3 7 6 8 8
             b join t instance=i: epoch 2 interval 5000 [t0 t1 t2 t3]
             records: -8 -7 -5 5 7 8 5 8
             b commit 0: ok
-            a beat epoch=2: FENCED_INSTANCE_ID Static member a with instance id i was fenced by member b.
-            a leave: FENCED_INSTANCE_ID Static member a with instance id i was fenced by member b.
+            a beat epoch=2: FENCED_INSTANCE_ID Member b has replaced member a as instance i.
+            a leave: FENCED_INSTANCE_ID Member b has replaced member a as instance i.
             b away: epoch -2 interval 0
             describe: Empty 3/2 uniform
             c join t instance=j: epoch 4 interval 5000 [t0 t1 t2 t3]
@@ -408,7 +408,7 @@ fn a_static_member_of_a_full_group_can_restart() {
         "set fast=false max_size=1; a join t instance=i; a away",
         "c join t instance=j; b join t instance=i",
         expect![[r#"
-            c join t instance=j: GROUP_MAX_SIZE_REACHED The consumer group has reached its maximum capacity of 1 members.
+            c join t instance=j: GROUP_MAX_SIZE_REACHED The group is full: group.consumer.max.size is 1.
             b join t instance=i: epoch 2 interval 5000 [t0 t1 t2 t3]
         "#]],
     );

@@ -240,12 +240,12 @@ fn wrong_epochs_are_fenced_and_the_member_can_rejoin() {
         "beat a; beat a epoch=3; beat a; topic in 5; beat a lost; beat a quiet; beat a; beat a epoch=1",
         expect![[r#"
         beat a: epoch=2 [0_0 0_1 0_2 0_3]
-        beat a epoch=3: FENCED_MEMBER_EPOCH The streams group member has a greater member epoch (3) than the one known by the group coordinator (2). The member must abandon all its partitions and rejoin.
+        beat a epoch=3: FENCED_MEMBER_EPOCH Member epoch 3 is greater than the current epoch 2. Release all tasks and rejoin.
         beat a: epoch=2 [0_0 0_1 0_2 0_3]
         beat a lost: epoch=3 [0_0 0_1 0_2 0_3 0_4]
-        beat a quiet: FENCED_MEMBER_EPOCH The streams group member has a smaller member epoch (2) than the one known by the group coordinator (3). The member must abandon all its partitions and rejoin.
+        beat a quiet: FENCED_MEMBER_EPOCH Member epoch 2 is smaller than the current epoch 3. Release all tasks and rejoin.
         beat a: epoch=3 [0_0 0_1 0_2 0_3 0_4]
-        beat a epoch=1: FENCED_MEMBER_EPOCH The streams group member has a smaller member epoch (1) than the one known by the group coordinator (3). The member must abandon all its partitions and rejoin.
+        beat a epoch=1: FENCED_MEMBER_EPOCH Member epoch 1 is smaller than the current epoch 3. Release all tasks and rejoin.
     "#]],
     );
 }
@@ -272,7 +272,7 @@ fn a_full_group_admits_only_its_members() {
         "set size 1; beat a lost; beat b; beat a",
         expect![[r#"
         beat a lost: epoch=2 [0_0 0_1 0_2 0_3]
-        beat b: GROUP_MAX_SIZE_REACHED The streams group has reached its maximum capacity of 1 members.
+        beat b: GROUP_MAX_SIZE_REACHED The group is full: group.streams.max.size is 1.
         beat a: epoch=2 [0_0 0_1 0_2 0_3]
     "#]],
     );
@@ -292,7 +292,7 @@ fn the_topology_cannot_change() {
     check(
         "topology in <r; beat a; describe",
         expect![[r#"
-        beat a: STREAMS_INVALID_TOPOLOGY Failed to compute number of partitions for all repartition topics, because a repartition source topic is never used as a sink topic.
+        beat a: STREAMS_INVALID_TOPOLOGY Cannot derive the partition counts of repartition topics: no subtopology writes to one of them.
         describe: GROUP_ID_NOT_FOUND Group g not found.
     "#]],
     );
@@ -454,14 +454,14 @@ fn invalid_heartbeats_are_rejected() {
         INVALID_REQUEST ActiveTasks must be empty when (re-)joining.
         INVALID_REQUEST StandbyTasks must be empty when (re-)joining.
         INVALID_REQUEST WarmupTasks are not supported yet.
-        INVALID_REQUEST Topology must be non-null when (re-)joining.
-        INVALID_REQUEST Regular expressions for source topics are not supported yet.
+        INVALID_REQUEST A join must include a topology.
+        INVALID_REQUEST Source topics must be named: patterns are not supported.
         INVALID_REQUEST InstanceId can't be null.
-        INVALID_REQUEST MemberEpoch is -3, but must be greater than or equal to -2.
-        INVALID_REQUEST Topology can only be provided when (re-)joining.
+        INVALID_REQUEST MemberEpoch -3 is below the minimum of -2.
+        INVALID_REQUEST Only a join may include a topology.
         INVALID_REQUEST The member's client id, process id, rack, endpoint and tags have 32783 bytes, but the limit is 32768.
         INVALID_REQUEST Subtopology 1 does not exist in the topology.
-        INVALID_REQUEST Task 4 for subtopology 0 is invalid. Number of tasks for this subtopology: 4
+        INVALID_REQUEST Subtopology 0 has 4 tasks, so task 4 does not exist.
         INVALID_REQUEST The member reports 20001 tasks, but the limit is 20000.
     "#]].assert_eq(&transcript);
     assert_eq!(app.fixture.log, log);

@@ -72,7 +72,7 @@ fn resolve(subtopologies: &[Subtopology], existing: Existing) -> Result<Configur
             None => to_create.push(internal_topic(topic, expected)),
             Some(found) if found != expected => {
                 return Err(Problem::IncorrectlyPartitioned(format!(
-                    "Existing topic {name} has different number of partitions: expected {expected}, found {found}"
+                    "Topic {name} exists with {found} partitions, but the topology needs {expected}"
                 )));
             }
             Some(_) => drop(internal_partitions.insert(name.clone(), expected)),

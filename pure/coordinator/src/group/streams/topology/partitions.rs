@@ -26,7 +26,7 @@ impl<'a> PartitionCounts<'a> {
         counts.propagate(&subtopologies)?;
         let names: BTreeSet<&Text> = repartition_topics().map(|topic| &topic.name).collect();
         if !names.iter().all(|name| counts.derived.contains_key(name)) {
-            return Err(underivable(", because a repartition source topic is never used as a sink topic."));
+            return Err(underivable("no subtopology writes to one of them."));
         }
         let fixed = Fixed { counts: fixed.keys().filter_map(|name| counts.of(name)).collect(), topics: fixed };
         for subtopology in &subtopologies {
@@ -78,7 +78,7 @@ impl<'a> PartitionCounts<'a> {
         }
         let mut sinks = waiting.iter().flat_map(|index| &subtopologies[*index].repartition_sink_topics);
         if !sinks.all(|sink| self.derived.contains_key(sink)) {
-            return Err(underivable(". There may be loops in the topology that cannot be resolved."));
+            return Err(underivable("the topology may have a cycle."));
         }
         Ok(())
     }
@@ -110,8 +110,7 @@ impl<'a> PartitionCounts<'a> {
         for (topic, partitions) in internal {
             if partitions != count && fixed.topics.contains_key(topic) {
                 return Err(Problem::IncorrectlyPartitioned(format!(
-                    "Number of partitions [{partitions}] of repartition topic [{topic}] doesn't match number of \
-                     partitions [{count}] of the source topic."
+                    "Repartition topic {topic} has {partitions} partitions, but its source topic has {count}."
                 )));
             }
             self.derived.insert(topic, count);
@@ -131,14 +130,12 @@ fn only(counts: &BTreeSet<i32>, topics: &BTreeMap<&Text, i32>) -> Result<i32, Pr
     counts.first().copied().filter(|_| counts.len() == 1).ok_or_else(|| {
         let listed: Vec<String> = topics.iter().map(|(topic, count)| format!("{topic}={count}")).collect();
         let listed = listed.join(", ");
-        Problem::IncorrectlyPartitioned(format!(
-            "Following topics do not have the same number of partitions: [{{{listed}}}]"
-        ))
+        Problem::IncorrectlyPartitioned(format!("Copartitioned topics differ in partition count: {listed}"))
     })
 }
 
 fn underivable(cause: &str) -> Problem {
-    Problem::Invalid(format!("Failed to compute number of partitions for all repartition topics{cause}"))
+    Problem::Invalid(format!("Cannot derive the partition counts of repartition topics: {cause}"))
 }
 
 fn topics_in<'a>(subtopology: &'a Subtopology, group: &CopartitionGroup) -> BTreeSet<&'a Text> {

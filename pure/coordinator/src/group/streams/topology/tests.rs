@@ -91,23 +91,17 @@ fn copartitioned_topics_agree() {
     check(
         "a! b!",
         "a=2 b=5",
-        expect![
-            "IncorrectlyPartitionedTopics: Following topics do not have the same number of partitions: [{a=2, b=5}]"
-        ],
+        expect!["IncorrectlyPartitionedTopics: Copartitioned topics differ in partition count: a=2, b=5"],
     );
     check(
         "a >r | b! <r=3!",
         "a=2 b=5",
-        expect![
-            "IncorrectlyPartitionedTopics: Number of partitions [3] of repartition topic [r] doesn't match number of partitions [5] of the source topic."
-        ],
+        expect!["IncorrectlyPartitionedTopics: Repartition topic r has 3 partitions, but its source topic has 5."],
     );
     check(
         "a >r >s | <r=3! <s=4!",
         "a=2",
-        expect![
-            "IncorrectlyPartitionedTopics: Following topics do not have the same number of partitions: [{r=3, s=4}]"
-        ],
+        expect!["IncorrectlyPartitionedTopics: Copartitioned topics differ in partition count: r=3, s=4"],
     );
 }
 
@@ -121,16 +115,12 @@ fn missing_and_mismatched_topics_are_reported() {
     check(
         "a +c",
         "a=4 c=2",
-        expect![
-            "IncorrectlyPartitionedTopics: Existing topic c has different number of partitions: expected 4, found 2"
-        ],
+        expect!["IncorrectlyPartitionedTopics: Topic c exists with 2 partitions, but the topology needs 4"],
     );
     check(
         "a >r | <r",
         "a=4 r=2",
-        expect![
-            "IncorrectlyPartitionedTopics: Existing topic r has different number of partitions: expected 4, found 2"
-        ],
+        expect!["IncorrectlyPartitionedTopics: Topic r exists with 2 partitions, but the topology needs 4"],
     );
 }
 
@@ -139,21 +129,19 @@ fn invalid_topologies_are_rejected() {
     check(
         "<r >s | <s >r",
         "",
-        expect![
-            "invalid: Failed to compute number of partitions for all repartition topics. There may be loops in the topology that cannot be resolved."
-        ],
+        expect!["invalid: Cannot derive the partition counts of repartition topics: the topology may have a cycle."],
     );
     check(
         "a <r",
         "a=1",
         expect![
-            "invalid: Failed to compute number of partitions for all repartition topics, because a repartition source topic is never used as a sink topic."
+            "invalid: Cannot derive the partition counts of repartition topics: no subtopology writes to one of them."
         ],
     );
     check(
         "a +c=2",
         "a=1",
-        expect!["invalid: Changelog topic c must have an undefined partition count, but it is set to 2."],
+        expect!["invalid: Changelog topic c specifies 2 partitions, but the coordinator derives that count."],
     );
     check("+c", "", expect!["invalid: No source topics found for subtopology 0"]);
     check("a +c +c", "a=1", expect!["invalid: Subtopology 0 defines topic c more than once."]);

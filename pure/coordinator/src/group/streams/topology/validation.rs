@@ -35,7 +35,7 @@ fn validate_subtopology(subtopology: &Subtopology) -> Result<(), String> {
     if let Some(topic) = subtopology.state_changelog_topics.iter().find(|topic| topic.partitions != 0) {
         let (name, partitions) = (&topic.name, topic.partitions);
         return Err(format!(
-            "Changelog topic {name} must have an undefined partition count, but it is set to {partitions}."
+            "Changelog topic {name} specifies {partitions} partitions, but the coordinator derives that count."
         ));
     }
     if inputs(subtopology).next().is_none() {
