@@ -22,13 +22,19 @@ impl Codec {
 
     /// Whether the codec is enabled in this build. gzip, lz4 and zstd are Cargo features.
     #[must_use]
-    pub const fn is_built(self) -> bool {
+    pub const fn is_enabled(self) -> bool {
         match self {
             Codec::None | Codec::Snappy => true,
             Codec::Gzip => cfg!(feature = "gzip"),
             Codec::Lz4 => cfg!(feature = "lz4"),
             Codec::Zstd => cfg!(feature = "zstd"),
         }
+    }
+
+    #[deprecated(note = "renamed to `is_enabled`")]
+    #[must_use]
+    pub const fn is_built(self) -> bool {
+        self.is_enabled()
     }
 }
 

@@ -67,7 +67,7 @@ pub(crate) struct Decompressor<'a> {
 impl<'a> Decompressor<'a> {
     /// Starts decompressing a batch's records. `limit_bytes` bounds a block that its codec must decompress at once.
     pub fn new(codec: Codec, body: &'a [u8], limit_bytes: usize) -> Result<Decompressor<'a>, Invalid> {
-        if !codec.is_built() {
+        if !codec.is_enabled() {
             return Err(Invalid::MissingCodec { codec });
         }
         let bad = Invalid::BadCompression { codec };

@@ -1,4 +1,4 @@
-//! Uninhabited stand-ins for codecs that are disabled at compile time. Callers check `Codec::is_built` first.
+//! Uninhabited stand-ins for codecs that are disabled at compile time. Callers check `Codec::is_enabled` first.
 
 use crate::decompress::{Chunk, Scratch};
 use std::convert::Infallible;

@@ -168,19 +168,24 @@ impl Header {
     /// Parses the header from the first 61 bytes; the records need not follow. Validates the length and offsets, so
     /// that [`Header::last_offset`] cannot overflow.
     pub fn parse(bytes: &[u8]) -> Result<Header, Invalid> {
-        let header = Header::glance(bytes)?;
+        let header = Header::parse_lenient(bytes)?;
         header.check_offsets()?;
         Ok(header)
     }
 
     /// Like `parse`, without validating the offsets.
-    pub fn glance(bytes: &[u8]) -> Result<Header, Invalid> {
+    pub fn parse_lenient(bytes: &[u8]) -> Result<Header, Invalid> {
         let Some(head) = bytes.first_chunk::<HEADER_BYTES>() else {
             return Err(short_header(bytes));
         };
         let header = Header::view(head);
         check_format(header.batch_length, header.magic)?;
         Ok(header)
+    }
+
+    #[deprecated(note = "renamed to `parse_lenient`")]
+    pub fn glance(bytes: &[u8]) -> Result<Header, Invalid> {
+        Self::parse_lenient(bytes)
     }
 
     fn view(head: &[u8; HEADER_BYTES]) -> Header {

@@ -24,7 +24,7 @@ pub const TOPICS_PER_REQUEST_MAX: usize = 10_000;
 /// The maximum number of ACLs that one request adds or removes, because they form one batch of the metadata log.
 pub const ACLS_PER_REQUEST_MAX: usize = 10_000;
 /// The maximum number of authorization results that a shard caches.
-pub const VERDICTS_MAX: usize = 100_000;
+pub const CACHED_AUTHORIZATIONS_MAX: usize = 100_000;
 /// The maximum size of the names in each of a shard's caches of authorization results and quotas.
 pub const CACHED_NAME_BYTES_MAX: usize = 8 << 20;
 /// The budget for the arrays, strings and tagged fields of one request. Records stay in the frame and do not count.
@@ -41,10 +41,10 @@ pub const JOIN_GROUP_BYTES_MAX: usize = 4 << 20;
 pub const REPEATED_RESOURCES_MAX: usize = 32;
 /// The maximum number of broker and group configs in one DescribeConfigs response.
 pub const DESCRIBED_CONFIGS_MAX: usize = 100_000;
-/// A request for more partitions or groups than this counts towards `LARGE_CALL_WORKS_PER_SHARD_MAX`.
-pub const LARGE_CALL_WORKS: usize = 10_000;
+/// A request for more partitions or groups than this counts towards `LARGE_REQUEST_OPS_PER_SHARD_MAX`.
+pub const LARGE_REQUEST_OPS: usize = 10_000;
 /// The maximum number of partitions and groups of large requests that a shard serves at once.
-pub const LARGE_CALL_WORKS_PER_SHARD_MAX: usize = 150_000;
+pub const LARGE_REQUEST_OPS_PER_SHARD_MAX: usize = 150_000;
 /// The memory limit for the fetch sessions of a shard's consumers, and separately for those of its followers.
 pub const FETCH_SESSION_BYTES_MAX: usize = 48 << 20;
 /// The maximum length of a group id, member id, client id or protocol name in a group. Records store them with a 16-bit
@@ -64,3 +64,10 @@ pub const RATE_SAMPLES_MAX: i64 = 10_000;
 pub const METADATA_OBSERVERS_MAX: usize = 10_000;
 /// The maximum number of metadata log fetches that wait for new data.
 pub const METADATA_FETCHES_PARKED_MAX: usize = 20_000;
+
+#[deprecated(note = "renamed to `LARGE_REQUEST_OPS`")]
+pub const LARGE_CALL_WORKS: usize = LARGE_REQUEST_OPS;
+#[deprecated(note = "renamed to `LARGE_REQUEST_OPS_PER_SHARD_MAX`")]
+pub const LARGE_CALL_WORKS_PER_SHARD_MAX: usize = LARGE_REQUEST_OPS_PER_SHARD_MAX;
+#[deprecated(note = "renamed to `CACHED_AUTHORIZATIONS_MAX`")]
+pub const VERDICTS_MAX: usize = CACHED_AUTHORIZATIONS_MAX;

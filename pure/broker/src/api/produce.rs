@@ -152,7 +152,7 @@ fn produce_op(
 /// The checks that need no partition state: a producer sends exactly one batch.
 fn inspect(version: i16, records: &[u8]) -> Result<(), Rejected> {
     // Invalid offsets are left to the partition, whose error includes its log start offset.
-    let header = Header::glance(records)?;
+    let header = Header::parse_lenient(records)?;
     // Clients of version 6 and older cannot read zstd (KIP-110).
     if version < 7 && header.size_bytes() <= records.len() && header.attributes.codec() == Ok(Codec::Zstd) {
         let message = "zstd compression requires Produce version 7 or newer";

@@ -2,7 +2,7 @@
 
 use std::hash::Hash;
 use types::HashMap;
-use types::limits::{CACHED_NAME_BYTES_MAX, VERDICTS_MAX};
+use types::limits::{CACHED_AUTHORIZATIONS_MAX, CACHED_NAME_BYTES_MAX};
 
 #[derive(Debug)]
 pub(crate) struct Cache<K, V> {
@@ -23,7 +23,7 @@ impl<K: Eq + Hash, V: Copy> Cache<K, V> {
 
     /// `name_bytes` is the heap memory that the key keeps alive.
     pub fn insert(&mut self, key: K, value: V, name_bytes: usize) {
-        if self.entries.len() >= VERDICTS_MAX || self.name_bytes + name_bytes > CACHED_NAME_BYTES_MAX {
+        if self.entries.len() >= CACHED_AUTHORIZATIONS_MAX || self.name_bytes + name_bytes > CACHED_NAME_BYTES_MAX {
             self.clear();
         }
         self.name_bytes += name_bytes;

@@ -7,7 +7,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::operation::{CallId, Outcome, ReplyTo, ShardOp};
 use crate::interface::{Frame, Message};
 use crate::requests::SlotId;
-use types::limits::{LARGE_CALL_WORKS, LARGE_CALL_WORKS_PER_SHARD_MAX};
+use types::limits::{LARGE_REQUEST_OPS, LARGE_REQUEST_OPS_PER_SHARD_MAX};
 use types::{HashMap, Instant, ShardId};
 
 /// The next step of a request.
@@ -77,7 +77,7 @@ pub(crate) struct Calls<S> {
 }
 
 fn if_large(shard_ops: usize) -> usize {
-    if shard_ops > LARGE_CALL_WORKS { shard_ops } else { 0 }
+    if shard_ops > LARGE_REQUEST_OPS { shard_ops } else { 0 }
 }
 
 impl<S> Default for Calls<S> {
@@ -93,7 +93,7 @@ impl<S> Calls<S> {
 
     /// Whether a call with so many operations may start. A single large call always may.
     pub fn has_room_for(&self, shard_ops: usize) -> bool {
-        if_large(shard_ops) == 0 || self.large_ops == 0 || self.large_ops + shard_ops <= LARGE_CALL_WORKS_PER_SHARD_MAX
+        if_large(shard_ops) == 0 || self.large_ops == 0 || self.large_ops + shard_ops <= LARGE_REQUEST_OPS_PER_SHARD_MAX
     }
 
     pub fn wait(&mut self, context: &mut Context, id: CallId, pending: Pending<S>) {

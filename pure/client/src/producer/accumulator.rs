@@ -37,7 +37,7 @@ impl<T: Default> Producer<T> {
             return Err(EnqueueError::Refused(SendError::Transaction(error)));
         }
         let codec = self.options.codec.0;
-        if !codec.is_built() {
+        if !codec.is_enabled() {
             let message = Some(format!("{codec} compression is not in this build: enable the `{codec}` feature"));
             let code = ErrorCode::UNSUPPORTED_COMPRESSION_TYPE;
             return Err(EnqueueError::Refused(SendError::Refused { code, message }));

@@ -227,7 +227,7 @@ impl Kind for ProducerOptions {
 /// Rejects conflicts between explicit producer options, and adjusts defaults that conflict with them.
 fn reconcile(producer: &mut ProducerOptions, given: &BTreeSet<&'static str>) -> Result<(), String> {
     let codec = producer.codec.0;
-    if !codec.is_built() {
+    if !codec.is_enabled() {
         return Err(format!(
             "compression.type={codec} is not in this build: enable the `{codec}` feature of vltava-client"
         ));

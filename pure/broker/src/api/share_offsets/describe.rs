@@ -14,7 +14,7 @@ use coordinator::group::share::{Command, Partitions, Reply, by_topic};
 use coordinator::share_state::{self as state, Key, UNINITIALIZED_OFFSET, UNKNOWN_COUNT};
 use replica::{Isolation, OffsetSpec};
 use std::collections::BTreeMap;
-use types::limits::{GROUP_TEXT_BYTES_MAX, LARGE_CALL_WORKS_PER_SHARD_MAX};
+use types::limits::{GROUP_TEXT_BYTES_MAX, LARGE_REQUEST_OPS_PER_SHARD_MAX};
 use types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, Text, TopicPartition, Uuid};
 use wire::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic as RequestTopic;
 use wire::describe_share_group_offsets_response::{
@@ -102,9 +102,9 @@ fn entries(groups: &mut [Group]) -> impl Iterator<Item = (&Text, TopicPartition,
 }
 
 fn read_summaries(shard: &Shard, request: Request, mut groups: Vec<Group>) -> Step {
-    if entries(&mut groups).count() > LARGE_CALL_WORKS_PER_SHARD_MAX {
+    if entries(&mut groups).count() > LARGE_REQUEST_OPS_PER_SHARD_MAX {
         return Step::Close(format!(
-            "a {:?} request covers more than {LARGE_CALL_WORKS_PER_SHARD_MAX} partitions",
+            "a {:?} request covers more than {LARGE_REQUEST_OPS_PER_SHARD_MAX} partitions",
             request.key
         ));
     }
