@@ -1,6 +1,6 @@
 //! The client and server sides of the SASL mechanisms, and the rules that map names to principals.
 //!
-//! Independent of Kafka requests, sockets and credential storage: the server side looks users up in a `Directory`.
+//! Independent of Kafka requests, sockets and credential storage: the server side looks users up in a `CredentialStore`.
 
 mod client;
 mod digest;
@@ -15,9 +15,20 @@ pub use digest::{Credential, Digest, is_same};
 pub use kerberos_rules::KerberosRules;
 pub use nonces::Nonces;
 pub use server::{
-    Authenticated, Directory, Login, Refusal, ServerStep, TokenUser, TokenValidator, ValidatedToken, user_of_scram,
+    Authenticated, AuthenticationFailure, CredentialStore, ServerExchange, ServerStep, TokenUser, TokenValidator,
+    ValidatedToken, user_of_scram,
 };
-pub use ssl_principal_rules::Names;
+pub use ssl_principal_rules::SslPrincipalRules;
+
+// The released name of the trait. A re-export cannot be deprecated.
+pub use CredentialStore as Directory;
+
+#[deprecated(note = "renamed to `ServerExchange`")]
+pub type Login = ServerExchange;
+#[deprecated(note = "renamed to `AuthenticationFailure`")]
+pub type Refusal = AuthenticationFailure;
+#[deprecated(note = "renamed to `SslPrincipalRules`")]
+pub type Names = SslPrincipalRules;
 
 /// `sasl.mechanism`
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,7 +5,7 @@ use regex_lite::Regex;
 
 /// The mapping rules in order. The first match applies.
 #[derive(Debug)]
-pub struct Names(Vec<Rule>);
+pub struct SslPrincipalRules(Vec<Rule>);
 
 #[derive(Debug)]
 enum Rule {
@@ -53,9 +53,9 @@ pub(crate) enum UnknownGroup {
     Error,
 }
 
-impl Names {
+impl SslPrincipalRules {
     /// Parses a comma-separated list of `RULE:pattern/replacement/[LU]` and `DEFAULT`.
-    pub fn parse(text: &str) -> Result<Names, String> {
+    pub fn parse(text: &str) -> Result<SslPrincipalRules, String> {
         let (mut rules, mut rest) = (Vec::new(), text.trim());
         while !rest.is_empty() {
             let (rule, after) = match rest.strip_prefix("RULE:") {
@@ -77,7 +77,7 @@ impl Names {
                 None => return Err(format!("unexpected {after} after a rule: {SYNTAX}")),
             };
         }
-        Ok(Names(rules))
+        Ok(SslPrincipalRules(rules))
     }
 
     /// The user name for a distinguished name; none if no rule matches.

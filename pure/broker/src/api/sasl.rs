@@ -9,7 +9,7 @@ use crate::interface::{ConnId, Frame};
 use crate::requests::calls::{Call, Until};
 use crate::requests::sasl_authentication::{KnownUsers, SaslSession, Stage};
 use bytes::{BufMut, Bytes, BytesMut};
-use sasl::{Authenticated, Login, Refusal, SaslMechanism, ServerStep};
+use sasl::{Authenticated, AuthenticationFailure, SaslMechanism, ServerExchange, ServerStep};
 use types::{ErrorCode, Text};
 use wire::{
     ApiKey, ApiVersionsResponse, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
@@ -55,7 +55,7 @@ pub(crate) fn start_handshake(shard: &mut Shard, request: Request, body: SaslHan
             format!("the client requested mechanism {requested:?}, but sasl.enabled.mechanisms has {names}"),
         );
     };
-    session.stage = Stage::Authenticating { login: Login::begin(mechanism), is_raw: request.version == 0 };
+    session.stage = Stage::Authenticating { login: ServerExchange::begin(mechanism), is_raw: request.version == 0 };
     request.reply(&SaslHandshakeResponse { mechanisms, ..Default::default() })
 }
 
@@ -78,7 +78,7 @@ pub(crate) fn start_authenticate(shard: &mut Shard, request: Request, body: Sasl
             session_lifetime_ms,
             ..Default::default()
         }),
-        Err(Refusal { told, why }) => {
+        Err(AuthenticationFailure { told, why }) => {
             let error_code = ErrorCode::SASL_AUTHENTICATION_FAILED;
             shard.context.metrics.error(request.key, error_code);
             let error_message = Some(Text::from(told));
@@ -114,7 +114,7 @@ pub(crate) fn on_raw_sasl(shard: &mut Shard, connection: ConnId, message: Bytes)
             Step::Reply(Frame::of(frame.freeze()))
         }
         // Raw SASL has no way to return an error message.
-        Err(Refusal { why, .. }) => refuse(shard, Step::Silent, why),
+        Err(AuthenticationFailure { why, .. }) => refuse(shard, Step::Silent, why),
     }
 }
 
@@ -129,7 +129,7 @@ fn must_wait(shard: &Shard, message: &[u8]) -> bool {
 }
 
 /// Evaluates a SASL message, and audits the result if it ends the authentication.
-fn authenticate(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Response, Refusal> {
+fn authenticate(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Response, AuthenticationFailure> {
     let mechanism = shard.sasl_sessions.session(connection).and_then(|session| match &session.stage {
         Stage::Authenticating { login, .. } => Some(login.mechanism().name()),
         _ => None,
@@ -151,8 +151,8 @@ fn authenticate(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result
     result
 }
 
-fn evaluate(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Response, Refusal> {
-    let refused = |why: &str| Refusal { told: why.to_owned(), why: why.to_owned() };
+fn evaluate(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Response, AuthenticationFailure> {
+    let refused = |why: &str| AuthenticationFailure { told: why.to_owned(), why: why.to_owned() };
     let session =
         shard.sasl_sessions.session(connection).ok_or_else(|| refused("no SASL authentication is in progress"))?;
     let security = session.security.clone();
@@ -164,7 +164,7 @@ fn evaluate(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Res
     }
     let mut nonces = std::mem::take(&mut shard.context.nonces);
     let users = KnownUsers { context: &shard.context, security: &security, sasl_sessions: &shard.sasl_sessions };
-    let step = login.hear(message, &users, &mut nonces);
+    let step = login.evaluate(message, &users, &mut nonces);
     shard.context.nonces = nonces;
     let now = shard.context.now;
     let session =
@@ -190,13 +190,13 @@ fn evaluate(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Res
 }
 
 /// Re-authentication must not change the principal.
-fn check_unchanged(session: &SaslSession, principal: &Text) -> Result<(), Refusal> {
+fn check_unchanged(session: &SaslSession, principal: &Text) -> Result<(), AuthenticationFailure> {
     match session.known.as_ref().filter(|known| known.principal != *principal) {
         None => Ok(()),
         Some(known) => {
             let why =
                 format!("Cannot change principals during re-authentication from {} to {principal}", known.principal);
-            Err(Refusal { told: why.clone(), why })
+            Err(AuthenticationFailure { told: why.clone(), why })
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::interface::ConnId;
 use crate::interface::security::ListenerSecurity;
 use base64ct::{Base64, Encoding};
 use sasl::gssapi::Acceptor;
-use sasl::{Credential, Digest, Directory, Login, SaslMechanism, TokenUser, TokenValidator};
+use sasl::{Credential, CredentialStore, Digest, SaslMechanism, ServerExchange, TokenUser, TokenValidator};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub(crate) struct Identity {
 pub(crate) enum Stage {
     AwaitingHandshake,
     Authenticating {
-        login: Login,
+        login: ServerExchange,
         /// The tokens are not wrapped in requests (SaslHandshake version 0).
         is_raw: bool,
     },
@@ -210,7 +210,7 @@ pub(crate) fn token_secret(key: &str, id: &str) -> Vec<u8> {
     Digest::Sha512.mac(key.as_bytes(), id.as_bytes())
 }
 
-impl Directory for KnownUsers<'_> {
+impl CredentialStore for KnownUsers<'_> {
     fn knows_password(&self, user: &str, password: &str) -> bool {
         self.security.passwords.get(user).is_some_and(|known| sasl::is_same(known.as_bytes(), password.as_bytes()))
     }

@@ -17,7 +17,7 @@ pub use scram::user_of_scram;
 use std::fmt;
 
 /// Looks up credentials during an authentication.
-pub trait Directory {
+pub trait CredentialStore {
     /// Verifies a PLAIN password.
     fn knows_password(&self, user: &str, password: &str) -> bool;
     /// The user's SCRAM credential, if it exists.
@@ -66,10 +66,10 @@ pub struct Authenticated {
 
 /// An authentication failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
-    /// For the client.
+pub struct AuthenticationFailure {
+    /// The error message for the client.
     pub told: String,
-    /// For the operator.
+    /// The cause, for the broker's log.
     pub why: String,
 }
 
@@ -79,8 +79,9 @@ pub enum ServerStep {
     /// The message is being validated on another thread: pass it in again later.
     Pending,
     More(Vec<u8>),
+    /// Authentication succeeded: the final message for the client, and its identity.
     Welcome(Vec<u8>, Authenticated),
-    Refused(Refusal),
+    Refused(AuthenticationFailure),
 }
 
 /// The error for a client that tries to act as another user.
@@ -88,7 +89,7 @@ const AUTHORIZATION_ID_MISMATCH: &str = "Authentication failed: the authorizatio
 
 /// An authentication in progress.
 #[derive(Debug)]
-pub struct Login {
+pub struct ServerExchange {
     mechanism: SaslMechanism,
     stage: Stage,
 }
@@ -99,14 +100,14 @@ enum Stage {
     Scram(Box<Scram>),
     Gssapi(gssapi::Server),
     /// Authentication fails once the client has acknowledged the token error.
-    TokenRefused(Refusal),
+    TokenRefused(AuthenticationFailure),
     Over,
 }
 
-impl Login {
+impl ServerExchange {
     #[must_use]
-    pub fn begin(mechanism: SaslMechanism) -> Login {
-        Login { mechanism, stage: Stage::Begun }
+    pub fn begin(mechanism: SaslMechanism) -> ServerExchange {
+        ServerExchange { mechanism, stage: Stage::Begun }
     }
 
     #[must_use]
@@ -115,9 +116,9 @@ impl Login {
     }
 
     /// Handles the client's next message.
-    pub fn hear(&mut self, message: &[u8], directory: &dyn Directory, nonces: &mut Nonces) -> ServerStep {
+    pub fn evaluate(&mut self, message: &[u8], store: &dyn CredentialStore, nonces: &mut Nonces) -> ServerStep {
         let result = match std::mem::replace(&mut self.stage, Stage::Over) {
-            Stage::Begun => self.first_message(message, directory, nonces),
+            Stage::Begun => self.first_message(message, store, nonces),
             Stage::Scram(scram) => scram.finish(message),
             Stage::Gssapi(server) => self.gssapi(server, message),
             Stage::TokenRefused(refusal) => return ServerStep::Refused(refusal),
@@ -126,29 +127,34 @@ impl Login {
         result.unwrap_or_else(|why| ServerStep::Refused(self.refusal(why)))
     }
 
+    #[deprecated(note = "renamed to `evaluate`")]
+    pub fn hear(&mut self, message: &[u8], store: &dyn CredentialStore, nonces: &mut Nonces) -> ServerStep {
+        self.evaluate(message, store, nonces)
+    }
+
     fn first_message(
         &mut self,
         message: &[u8],
-        directory: &dyn Directory,
+        store: &dyn CredentialStore,
         nonces: &mut Nonces,
     ) -> Result<ServerStep, String> {
         let Some(digest) = self.mechanism.digest() else {
             return Ok(match self.mechanism {
-                SaslMechanism::OAuthBearer => self.bearer(message, directory)?,
+                SaslMechanism::OAuthBearer => self.bearer(message, store)?,
                 SaslMechanism::Gssapi => {
-                    let acceptor = directory.acceptor().ok_or("this listener has no keytab")?;
+                    let acceptor = store.acceptor().ok_or("this listener has no keytab")?;
                     self.gssapi(gssapi::Server::Ticket(acceptor.begin()), message)?
                 }
-                _ => plain::hear(message, directory),
+                _ => plain::evaluate(message, store),
             });
         };
         if let Some(user) = scram::mismatched_authorization_id(message) {
-            return Ok(ServerStep::Refused(Refusal {
+            return Ok(ServerStep::Refused(AuthenticationFailure {
                 told: AUTHORIZATION_ID_MISMATCH.to_owned(),
                 why: format!("user {user:?} requested a different authorization id"),
             }));
         }
-        let (scram, first) = Scram::begin(digest, message, directory, &nonces.text())?;
+        let (scram, first) = Scram::begin(digest, message, store, &nonces.text())?;
         self.stage = Stage::Scram(Box::new(scram));
         Ok(ServerStep::More(first))
     }
@@ -169,8 +175,8 @@ impl Login {
         Ok(step)
     }
 
-    fn bearer(&mut self, message: &[u8], directory: &dyn Directory) -> Result<ServerStep, String> {
-        let validator = directory.judge().ok_or("this listener has no OAUTHBEARER token validator")?;
+    fn bearer(&mut self, message: &[u8], store: &dyn CredentialStore) -> Result<ServerStep, String> {
+        let validator = store.judge().ok_or("this listener has no OAUTHBEARER token validator")?;
         let (authorization, token) = oauthbearer::read(message)?;
         let validated = validator.judge(token).and_then(|validated| match authorization {
             Some(other) if other != validated.name => {
@@ -185,18 +191,18 @@ impl Login {
             }
             Err(why) => {
                 let told = oauthbearer::REFUSAL.to_owned();
-                self.stage = Stage::TokenRefused(Refusal { told: told.clone(), why });
+                self.stage = Stage::TokenRefused(AuthenticationFailure { told: told.clone(), why });
                 ServerStep::More(told.into_bytes())
             }
         })
     }
 
     /// Gives the client Kafka's generic message, whatever the cause.
-    fn refusal(&self, why: String) -> Refusal {
+    fn refusal(&self, why: String) -> AuthenticationFailure {
         let name = self.mechanism.name();
         let told = format!(
             "Authentication failed during authentication due to invalid credentials with SASL mechanism {name}"
         );
-        Refusal { told, why }
+        AuthenticationFailure { told, why }
     }
 }

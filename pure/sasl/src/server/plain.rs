@@ -1,11 +1,11 @@
 //! The server side of PLAIN (RFC 4616).
 
-use super::{AUTHORIZATION_ID_MISMATCH, Authenticated, Directory, Refusal, ServerStep};
+use super::{AUTHORIZATION_ID_MISMATCH, Authenticated, AuthenticationFailure, CredentialStore, ServerStep};
 
-pub fn hear(message: &[u8], directory: &dyn Directory) -> ServerStep {
+pub fn evaluate(message: &[u8], store: &dyn CredentialStore) -> ServerStep {
     let text = String::from_utf8_lossy(message);
     match read(&text) {
-        Ok((user, password)) if directory.knows_password(user, password) => {
+        Ok((user, password)) if store.knows_password(user, password) => {
             let authenticated =
                 Authenticated { name: user.to_owned(), by_delegation_token: false, expires_at_ms: None };
             ServerStep::Welcome(Vec::new(), authenticated)
@@ -19,7 +19,7 @@ pub fn hear(message: &[u8], directory: &dyn Directory) -> ServerStep {
 }
 
 fn refused(told: &str, why: String) -> ServerStep {
-    ServerStep::Refused(Refusal { told: told.to_owned(), why })
+    ServerStep::Refused(AuthenticationFailure { told: told.to_owned(), why })
 }
 
 /// Parses the username and password. An error is sent to the client.

@@ -2,7 +2,7 @@
 //!
 //! Unknown users get a challenge too, which prevents user enumeration.
 
-use super::{Authenticated, Directory, ServerStep, TokenUser};
+use super::{Authenticated, CredentialStore, ServerStep, TokenUser};
 use crate::digest::{Credential, Digest, is_same};
 use base64ct::{Base64, Encoding};
 
@@ -31,24 +31,24 @@ impl Scram {
     pub fn begin(
         digest: Digest,
         message: &[u8],
-        directory: &dyn Directory,
+        store: &dyn CredentialStore,
         server_nonce: &str,
     ) -> Result<(Scram, Vec<u8>), String> {
         let text = std::str::from_utf8(message).map_err(|_| "the first SCRAM message is not valid UTF-8")?;
         let First { header, bare, user, nonce: client_nonce, by_token, .. } = First::read(text)?;
         let found = match by_token {
-            true => directory.token(digest, &user).map(|TokenUser { owner, credential, expires_at_ms }| {
+            true => store.token(digest, &user).map(|TokenUser { owner, credential, expires_at_ms }| {
                 let authenticated =
                     Authenticated { name: owner, by_delegation_token: true, expires_at_ms: Some(expires_at_ms) };
                 (credential, authenticated)
             }),
-            false => directory.credential(digest, &user).map(|credential| {
+            false => store.credential(digest, &user).map(|credential| {
                 (credential, Authenticated { name: user.clone(), by_delegation_token: false, expires_at_ms: None })
             }),
         };
         let (credential, authenticated) = found.map_or_else(
             || {
-                let (salt, keys) = (directory.decoy_salt(&user), Vec::new());
+                let (salt, keys) = (store.decoy_salt(&user), Vec::new());
                 (Credential { salt, iterations: ITERATIONS, stored_key: keys.clone(), server_key: keys }, None)
             },
             |(credential, authenticated)| (credential, Some(authenticated)),

@@ -20,7 +20,7 @@ impl TokenValidator for Tokens {
     }
 }
 
-impl Directory for Users {
+impl CredentialStore for Users {
     fn knows_password(&self, user: &str, password: &str) -> bool {
         self.passwords.get(user) == Some(&password)
     }
@@ -55,11 +55,11 @@ fn password(user: &str, password: &str, is_delegation_token: bool) -> Credential
 }
 
 /// Runs an exchange between client and server until it succeeds or fails.
-fn authenticate(mechanism: SaslMechanism, credentials: Credentials) -> Result<Authenticated, Refusal> {
+fn authenticate(mechanism: SaslMechanism, credentials: Credentials) -> Result<Authenticated, AuthenticationFailure> {
     let (mut client, mut message) = Exchange::begin(mechanism, credentials).expect("they go together");
-    let (mut server, mut nonces, users) = (Login::begin(mechanism), Nonces::new(b"secret".to_vec()), users());
+    let (mut server, mut nonces, users) = (ServerExchange::begin(mechanism), Nonces::new(b"secret".to_vec()), users());
     for _ in 0..4 {
-        match server.hear(&message, &users, &mut nonces) {
+        match server.evaluate(&message, &users, &mut nonces) {
             ServerStep::Pending => {}
             ServerStep::More(challenge) => {
                 message = client.next(&challenge).expect("it is right").expect("the broker wants more");
@@ -111,13 +111,14 @@ fn oauthbearer_tokens_are_accepted_or_rejected_with_a_status() {
     let refusal = authenticate(SaslMechanism::OAuthBearer, token("forged")).expect_err("it is wrong");
     assert_eq!(refusal.told, r#"{"status":"invalid_token"}"#);
     let (users, mut nonces) = (users(), Nonces::default());
-    let mut hear =
-        |message: &str| Login::begin(SaslMechanism::OAuthBearer).hear(message.as_bytes(), &users, &mut nonces);
+    let mut evaluate = |message: &str| {
+        ServerExchange::begin(SaslMechanism::OAuthBearer).evaluate(message.as_bytes(), &users, &mut nonces)
+    };
     let named = "n,a=bob,\u{1}auth=bearer  token.of.alice\u{1}\u{1}";
-    assert!(matches!(hear(named), ServerStep::More(_)), "it is not bob's");
-    assert!(matches!(hear(&named.replace("bob", "alice")), ServerStep::Welcome(..)));
+    assert!(matches!(evaluate(named), ServerStep::More(_)), "it is not bob's");
+    assert!(matches!(evaluate(&named.replace("bob", "alice")), ServerStep::Welcome(..)));
     for malformed in ["", "n,,", "n,,\u{1}\u{1}", "n,,\u{1}auth=Basic x\u{1}\u{1}", "n,,\u{1}auth=Bearer\u{1}\u{1}"] {
-        assert!(matches!(hear(malformed), ServerStep::Refused(_)), "{malformed:?}");
+        assert!(matches!(evaluate(malformed), ServerStep::Refused(_)), "{malformed:?}");
     }
 }
 
@@ -125,7 +126,7 @@ fn oauthbearer_tokens_are_accepted_or_rejected_with_a_status() {
 #[test]
 fn the_scram_server_matches_rfc_7677() {
     struct Example;
-    impl Directory for Example {
+    impl CredentialStore for Example {
         fn knows_password(&self, _: &str, _: &str) -> bool {
             false
         }
@@ -199,16 +200,17 @@ fn malformed_messages_are_rejected() {
         "n,,n=alice,r=\u{7f}",
         "n,,n=a=é,r=x",
     ] {
-        let response = Login::begin(SaslMechanism::ScramSha256).hear(first.as_bytes(), &users, &mut nonces);
+        let response =
+            ServerExchange::begin(SaslMechanism::ScramSha256).evaluate(first.as_bytes(), &users, &mut nonces);
         assert!(matches!(response, ServerStep::Refused(_)), "{first:?}: {response:?}");
     }
     for last in ["", "c=biws", "c=biws,r=x,p=%", "c=eSws,r=x,p=AA==", ",p="] {
-        let mut login = Login::begin(SaslMechanism::ScramSha256);
-        assert!(matches!(login.hear(b"n,,n=alice,r=x", &users, &mut nonces), ServerStep::More(_)));
-        assert!(matches!(login.hear(last.as_bytes(), &users, &mut nonces), ServerStep::Refused(_)), "{last}");
-        assert!(matches!(login.hear(last.as_bytes(), &users, &mut nonces), ServerStep::Refused(_)), "it is over");
+        let mut login = ServerExchange::begin(SaslMechanism::ScramSha256);
+        assert!(matches!(login.evaluate(b"n,,n=alice,r=x", &users, &mut nonces), ServerStep::More(_)));
+        assert!(matches!(login.evaluate(last.as_bytes(), &users, &mut nonces), ServerStep::Refused(_)), "{last}");
+        assert!(matches!(login.evaluate(last.as_bytes(), &users, &mut nonces), ServerStep::Refused(_)), "it is over");
     }
-    let plain = |message: &str| match Login::begin(SaslMechanism::Plain).hear(
+    let plain = |message: &str| match ServerExchange::begin(SaslMechanism::Plain).evaluate(
         message.as_bytes(),
         &users,
         &mut Nonces::default(),

@@ -82,7 +82,7 @@ fn mapping_rules_support_java_regex_quoting() {
         broker::sasl::KerberosRules::parse(r"RULE:[1:$1@$0](.*@\QB.TEST\E$)s/@\QB.TEST\E$//", "A").expect("valid");
     assert_eq!(rules.user("alice@B.TEST").as_deref(), Ok("alice"));
     assert!(rules.user("alice@BXTEST").is_err());
-    let rules = broker::sasl::Names::parse(r"RULE:CN=\\Q\<(.*)\>/$1/").expect("valid");
+    let rules = broker::sasl::SslPrincipalRules::parse(r"RULE:CN=\\Q\<(.*)\>/$1/").expect("valid");
     assert_eq!(rules.user(r"CN=\Q<alice>").as_deref(), Some("alice"));
 }
 

@@ -19,7 +19,7 @@ pub use self_test::try_certificate;
 pub use session::Session;
 
 use crate::platform;
-use broker::sasl::Names;
+use broker::sasl::SslPrincipalRules;
 use client_verifier::ClientVerifier;
 use file_cache::FileCache;
 use rustls::crypto::CryptoProvider;
@@ -54,7 +54,7 @@ pub struct Server {
     uses_ktls: bool,
     options: Options,
     client_auth: ClientAuth,
-    names: Names,
+    names: SslPrincipalRules,
     allows_dn_changes: bool,
     allows_san_changes: bool,
     /// Warnings about protocol versions and cipher suites that are configured but not enabled.
@@ -279,8 +279,8 @@ pub fn options(lookup: Lookup<'_>) -> Result<Options, String> {
     })
 }
 
-fn names(rules: &str) -> Result<Names, String> {
-    Names::parse(rules).map_err(|why| format!("ssl.principal.mapping.rules: {why}"))
+fn names(rules: &str) -> Result<SslPrincipalRules, String> {
+    SslPrincipalRules::parse(rules).map_err(|why| format!("ssl.principal.mapping.rules: {why}"))
 }
 
 #[cfg(test)]
