@@ -29,7 +29,7 @@ pub trait Machine: Sized {
     type Undo;
     /// A continuation that runs once a decision is committed.
     type Next;
-    /// An action for the broker, such as writing transaction markers.
+    /// An effect for the broker to perform, such as writing transaction markers.
     type Wish;
 
     /// When `tick` is next due.
@@ -54,6 +54,7 @@ pub trait Machine: Sized {
 
     fn tick(&mut self, now: Now) -> Decision<Self>;
 
+    /// Runs a continuation, once the decision that returned it is committed.
     fn go_on(&mut self, now: Now, next: Self::Next) -> Decision<Self>;
 
     /// Handles a failed append: reverts the decision's changes and converts its replies to errors.
@@ -75,6 +76,7 @@ pub struct Decision<M: Machine> {
     pub now_replies: Vec<(Token, M::Reply)>,
     /// Passed to `go_on` once everything appended so far is committed.
     pub next: Vec<M::Next>,
+    /// Effects for the broker to perform.
     pub wishes: Vec<M::Wish>,
     /// Log messages.
     pub notes: Vec<Note>,

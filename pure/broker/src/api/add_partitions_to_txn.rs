@@ -9,7 +9,7 @@ use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::coordinators::{Transactions, find};
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::transaction::command::AddPartitions;
-use coordinator::transaction::{Command, Place, Reply};
+use coordinator::transaction::{Command, NamedPartition, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, PartitionIndex, Text};
 use wire::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
@@ -34,7 +34,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AddPartitionsToTx
         shard.context.metrics.error(request.key, code);
         return respond(&request, &topics, |_| code);
     }
-    let may = |place: &Place| caller.may(shard, Operation::Write, ResourceType::Topic, &place.0);
+    let may = |place: &NamedPartition| caller.may(shard, Operation::Write, ResourceType::Topic, &place.0);
     if let Some(faults) = faults(shard, &places, may) {
         shard.context.metrics.error(request.key, faults.values().next().copied().unwrap_or_default());
         return respond(&request, &topics, |place| not_attempted(&faults, place));
@@ -47,11 +47,15 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AddPartitionsToTx
     })
 }
 
-type Faults = BTreeMap<Place, ErrorCode>;
+type Faults = BTreeMap<NamedPartition, ErrorCode>;
 
 /// The errors of unknown or unauthorized partitions, if there are any.
-fn faults(shard: &Shard, places: &BTreeSet<Place>, may: impl Fn(&Place) -> Result<(), ErrorCode>) -> Option<Faults> {
-    let fault = |place: &Place| match may(place) {
+fn faults(
+    shard: &Shard,
+    places: &BTreeSet<NamedPartition>,
+    may: impl Fn(&NamedPartition) -> Result<(), ErrorCode>,
+) -> Option<Faults> {
+    let fault = |place: &NamedPartition| match may(place) {
         Err(code) => Some((place.clone(), code)),
         Ok(()) if find(&shard.context, place).is_none() => Some((place.clone(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)),
         Ok(()) => None,
@@ -61,11 +65,11 @@ fn faults(shard: &Shard, places: &BTreeSet<Place>, may: impl Fn(&Place) -> Resul
 }
 
 /// If one partition has an error, none is added or verified.
-fn not_attempted(faults: &Faults, place: &Place) -> ErrorCode {
+fn not_attempted(faults: &Faults, place: &NamedPartition) -> ErrorCode {
     faults.get(place).copied().unwrap_or(ErrorCode::OPERATION_NOT_ATTEMPTED)
 }
 
-fn places(topics: &[AddPartitionsToTxnTopic]) -> BTreeSet<Place> {
+fn places(topics: &[AddPartitionsToTxnTopic]) -> BTreeSet<NamedPartition> {
     let of = |topic: &AddPartitionsToTxnTopic| {
         let name = topic.name.detached();
         topic.partitions.iter().map(move |index| (name.clone(), PartitionIndex(*index))).collect::<Vec<_>>()
@@ -73,14 +77,14 @@ fn places(topics: &[AddPartitionsToTxnTopic]) -> BTreeSet<Place> {
     topics.iter().flat_map(of).collect()
 }
 
-fn respond(request: &Request, topics: &[AddPartitionsToTxnTopic], code: impl Fn(&Place) -> ErrorCode) -> Step {
+fn respond(request: &Request, topics: &[AddPartitionsToTxnTopic], code: impl Fn(&NamedPartition) -> ErrorCode) -> Step {
     let results_by_topic_v3_and_below = results(topics, code);
     request.reply(&AddPartitionsToTxnResponse { results_by_topic_v3_and_below, ..Default::default() })
 }
 
 fn results(
     topics: &[AddPartitionsToTxnTopic],
-    code: impl Fn(&Place) -> ErrorCode,
+    code: impl Fn(&NamedPartition) -> ErrorCode,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
     let part = |name: &Text, index: i32| AddPartitionsToTxnPartitionResult {
         partition_index: index,

@@ -6,21 +6,21 @@ use super::authorization::Caller;
 use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
-use coordinator::group::command::{Command, Leave, LeaveReply, Leaver, LeftMember, Reply};
+use coordinator::group::command::{Command, Leave, LeaveReply, LeavingMember, LeftMember, Reply};
 use types::Text;
 use wire::leave_group_response::MemberResponse;
 use wire::{LeaveGroupRequest, LeaveGroupResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: LeaveGroupRequest) -> Step {
     let members = if request.version >= 3 {
-        let leaver = |member: wire::leave_group_request::MemberIdentity| Leaver {
+        let leaver = |member: wire::leave_group_request::MemberIdentity| LeavingMember {
             member: member.member_id.detached(),
             instance: member.group_instance_id.as_ref().map(Text::detached),
             reason: member.reason.as_ref().map(Text::detached),
         };
         body.members.into_iter().map(leaver).collect()
     } else {
-        vec![Leaver { member: body.member_id.detached(), instance: None, reason: None }]
+        vec![LeavingMember { member: body.member_id.detached(), instance: None, reason: None }]
     };
     let leave = Leave { group: body.group_id.detached(), members };
     let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &body.group_id);

@@ -6,7 +6,7 @@ use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
 use crate::interface::operation::{Acknowledge, Claim};
 use bytes::Bytes;
 use coordinator::machine::Producer;
-use coordinator::transaction::Place;
+use coordinator::transaction::NamedPartition;
 use types::{ErrorCode, Text, TopicPartition};
 
 /// From this version on the write itself adds a partition to the transaction.
@@ -27,7 +27,7 @@ struct Waiting {
     /// Their index in the outcomes.
     at: usize,
     partition: TopicPartition,
-    place: Place,
+    place: NamedPartition,
     question: u64,
     records: Bytes,
 }

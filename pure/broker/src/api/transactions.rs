@@ -7,7 +7,7 @@ use ::metadata::controller::Reply as Decided;
 use ::metadata::upgrade::TRANSACTIONS;
 use coordinator::machine::Producer;
 use coordinator::transaction::command::AddPartitions;
-use coordinator::transaction::{Command, Place, Reply};
+use coordinator::transaction::{Command, NamedPartition, Reply};
 use std::collections::BTreeSet;
 use types::{ErrorCode, ProducerEpoch, ProducerId, Text};
 
@@ -108,7 +108,7 @@ pub(super) fn with_topic(
 pub(super) fn add(
     shard: &mut Shard,
     (id, producer): (&Text, Producer),
-    partitions: BTreeSet<Place>,
+    partitions: BTreeSet<NamedPartition>,
     then: impl FnOnce(&mut Shard, ErrorCode) -> Step + Send + 'static,
 ) -> Step {
     let add = AddPartitions { id: id.detached(), producer, partitions, bumps_epoch: false, is_patient: true };
@@ -122,7 +122,7 @@ pub(super) fn add(
 }
 
 /// The coordinator's result for one partition.
-pub(super) fn error_for(results: &[(Place, ErrorCode)], place: &Place) -> ErrorCode {
+pub(super) fn error_for(results: &[(NamedPartition, ErrorCode)], place: &NamedPartition) -> ErrorCode {
     let found = results.iter().find(|(known, _)| known == place);
     found.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |(_, code)| *code)
 }
@@ -140,9 +140,9 @@ pub(super) enum Joining {
 pub(super) fn join(
     shard: &mut Shard,
     (id, producer): (&Text, Producer),
-    partitions: BTreeSet<Place>,
+    partitions: BTreeSet<NamedPartition>,
     how: Joining,
-    then: impl FnOnce(&mut Shard, &dyn Fn(&Place) -> ErrorCode) -> Step + Send + 'static,
+    then: impl FnOnce(&mut Shard, &dyn Fn(&NamedPartition) -> ErrorCode) -> Step + Send + 'static,
 ) -> Step {
     let bumps_epoch = how == Joining::Add;
     let add = AddPartitions { id: id.detached(), producer, partitions, bumps_epoch, is_patient: true };

@@ -11,7 +11,7 @@ use crate::interface::rpc::{EncodedRpc, Rpc, RpcChannel, RpcError, RpcResult, de
 use crate::replicas::Replicas;
 use bytes::Bytes;
 use coordinator::transaction::command::AddPartitions;
-use coordinator::transaction::{Command, Coordinator, Next, Place, Reply};
+use coordinator::transaction::{Command, Coordinator, NamedPartition, Next, Reply};
 use metadata::names::TRANSACTION_STATE;
 use std::collections::VecDeque;
 use types::{ErrorCode, Instant, PartitionIndex, Text, Timestamp, TopicPartition};
@@ -269,14 +269,14 @@ impl Transactions {
 }
 
 /// Resolves a partition by topic name.
-pub(crate) fn find(context: &Context, (topic, partition): &Place) -> Option<TopicPartition> {
+pub(crate) fn find(context: &Context, (topic, partition): &NamedPartition) -> Option<TopicPartition> {
     let topic = context.image.topic_by_name(topic)?.id;
     let known = TopicPartition { topic, partition: *partition };
     context.image.partition(known).map(|_| known)
 }
 
 /// Groups adjacent partitions by topic, as messages list them.
-pub(crate) fn by_topic<'a>(places: impl IntoIterator<Item = &'a Place>) -> Vec<(Text, Vec<i32>)> {
+pub(crate) fn by_topic<'a>(places: impl IntoIterator<Item = &'a NamedPartition>) -> Vec<(Text, Vec<i32>)> {
     let mut topics: Vec<(Text, Vec<i32>)> = Vec::new();
     for (name, partition) in places {
         match topics.last_mut().filter(|(last, _)| last == name) {
@@ -301,7 +301,7 @@ fn request(add: &AddPartitions, verify_only: bool) -> AddPartitionsToTxnRequest 
     AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() }
 }
 
-fn results(response: AddPartitionsToTxnResponse) -> Vec<(Place, ErrorCode)> {
+fn results(response: AddPartitionsToTxnResponse) -> Vec<(NamedPartition, ErrorCode)> {
     let topics = response.results_by_transaction.into_iter().flat_map(|result| result.topic_results);
     let parts = topics.flat_map(|topic| {
         let name = topic.name.detached();

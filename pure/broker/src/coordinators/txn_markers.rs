@@ -8,7 +8,7 @@ use crate::coordinators::transactions::{Event, by_topic, find};
 use crate::interface::operation::{Marker, Outcome, PartitionOp, ShardOp};
 use crate::interface::rpc::{Rpc, RpcChannel, decode_result};
 use crate::replicas::Replicas;
-use coordinator::transaction::{Coordinator, Marking, Next, Place, Producer};
+use coordinator::transaction::{Coordinator, MarkerRequest, NamedPartition, Next, Producer};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text};
 use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
@@ -31,7 +31,7 @@ pub(super) struct Markers {
 
 struct InFlight {
     /// With the partitions that have no marker yet.
-    marking: Marking,
+    marking: MarkerRequest,
     /// The number of nodes that have not responded.
     pending_nodes: usize,
 }
@@ -75,7 +75,7 @@ impl Transactions {
         }
         // A deleted partition needs no marker.
         marking.partitions.retain(|place| find(context, place).is_some());
-        let mut by_leader: BTreeMap<NodeId, Vec<Place>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<NodeId, Vec<NamedPartition>> = BTreeMap::new();
         for place in &marking.partitions {
             let leader = find(context, place).and_then(|known| context.image.partition(known)?.leader);
             if let Some(leader) = leader {
@@ -95,7 +95,7 @@ impl Transactions {
         }
     }
 
-    fn mark_here(&mut self, context: &Context, key: &Key, marking: &Marking, places: Vec<Place>) {
+    fn mark_here(&mut self, context: &Context, key: &Key, marking: &MarkerRequest, places: Vec<NamedPartition>) {
         let marker = Marker {
             producer: marking.producer,
             commit: marking.commit,
@@ -103,7 +103,7 @@ impl Transactions {
             bumped_epoch: marking.bumped_epoch,
         };
         let by = context.now.at.plus_ms(TIMEOUT_MS);
-        let shard_op = |place: &Place| match find(context, place) {
+        let shard_op = |place: &NamedPartition| match find(context, place) {
             Some(partition) => ShardOp::Partition { partition, op: PartitionOp::Mark { marker, by } },
             None => ShardOp::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, String::new()),
         };
@@ -120,7 +120,14 @@ impl Transactions {
         self.events.push_back(Event::Perform { shard_ops, then });
     }
 
-    fn mark_at(&mut self, context: &mut Context, key: &Key, marking: &Marking, leader: NodeId, places: Vec<Place>) {
+    fn mark_at(
+        &mut self,
+        context: &mut Context,
+        key: &Key,
+        marking: &MarkerRequest,
+        leader: NodeId,
+        places: Vec<NamedPartition>,
+    ) {
         let (key, producer) = (key.clone(), marking.producer);
         let request = request(marking, &places);
         let Some(to) = context.broker_address(leader) else {
@@ -147,7 +154,7 @@ impl Transactions {
         replicas: &mut Replicas,
         key: &Key,
         producer: Producer,
-        results: Vec<(Place, ErrorCode)>,
+        results: Vec<(NamedPartition, ErrorCode)>,
     ) {
         let known = self.markers.in_flight.get_mut(key).filter(|in_flight| in_flight.marking.producer == producer);
         if let Some(in_flight) = known {
@@ -156,13 +163,19 @@ impl Transactions {
         }
     }
 
-    fn marked(&mut self, context: &mut Context, replicas: &mut Replicas, key: &Key, results: Vec<(Place, ErrorCode)>) {
+    fn marked(
+        &mut self,
+        context: &mut Context,
+        replicas: &mut Replicas,
+        key: &Key,
+        results: Vec<(NamedPartition, ErrorCode)>,
+    ) {
         let Some(InFlight { marking, pending_nodes }) = self.markers.in_flight.get_mut(key) else {
             return;
         };
         // The partition can have a newer producer epoch only if this transaction has already ended there.
         let has_ended = |code: ErrorCode| code.is_ok() || code == ErrorCode::INVALID_PRODUCER_EPOCH;
-        let marked: BTreeSet<Place> =
+        let marked: BTreeSet<NamedPartition> =
             results.into_iter().filter(|(_, code)| has_ended(*code)).map(|(place, _)| place).collect();
         marking.partitions.retain(|place| !marked.contains(place));
         if marking.partitions.is_empty() {
@@ -181,7 +194,7 @@ impl Transactions {
     }
 }
 
-fn request(marking: &Marking, places: &[Place]) -> WriteTxnMarkersRequest {
+fn request(marking: &MarkerRequest, places: &[NamedPartition]) -> WriteTxnMarkersRequest {
     let topic = |(name, partition_indexes)| WritableTxnMarkerTopic { name, partition_indexes, ..Default::default() };
     let topics = by_topic(places).into_iter().map(topic).collect();
     let marker = WritableTxnMarker {
@@ -196,7 +209,7 @@ fn request(marking: &Marking, places: &[Place]) -> WriteTxnMarkersRequest {
     WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() }
 }
 
-fn results(response: WriteTxnMarkersResponse) -> Vec<(Place, ErrorCode)> {
+fn results(response: WriteTxnMarkersResponse) -> Vec<(NamedPartition, ErrorCode)> {
     let topics = response.markers.into_iter().flat_map(|marker| marker.topics);
     let parts = topics.flat_map(|topic| {
         let name = topic.name.detached();

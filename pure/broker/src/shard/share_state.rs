@@ -7,7 +7,7 @@ use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::Step;
 use bytes::Bytes;
-use coordinator::group::share::{Next, Wish};
+use coordinator::group::share::{Next, StateRequest};
 use coordinator::share_state::{Command, Reply};
 use metadata::names::SHARE_GROUP_STATE;
 use metadata::{Delta, Image, TopicChange};
@@ -152,7 +152,11 @@ impl Shard {
     }
 
     /// Runs the commands of a share group, and returns their replies to its coordinator.
-    pub(crate) fn run_share_effect(&mut self, partition: PartitionIndex, Wish { ticket, commands }: Wish) {
+    pub(crate) fn run_share_effect(
+        &mut self,
+        partition: PartitionIndex,
+        StateRequest { ticket, commands }: StateRequest,
+    ) {
         let step = Step::all(commands.into_iter().map(call_op).collect(), move |shard: &mut Shard, outcomes| {
             let completed = Next::Completed(ticket, outcomes.into_iter().map(reply_of).collect());
             shard.groups.host().go_on(&mut shard.context, &mut shard.replicas, partition, completed);

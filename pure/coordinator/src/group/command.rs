@@ -167,11 +167,11 @@ pub struct Heartbeat {
 pub struct Leave {
     pub group: Text,
     /// Exactly one before version 3.
-    pub members: Vec<Leaver>,
+    pub members: Vec<LeavingMember>,
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Leaver {
+pub struct LeavingMember {
     /// Empty if an administrator removes a static member by its instance id.
     pub member: Text,
     pub instance: Option<Text>,
@@ -381,3 +381,6 @@ impl Reply {
         }
     }
 }
+
+#[deprecated(note = "renamed to `LeavingMember`")]
+pub type Leaver = LeavingMember;

@@ -1,7 +1,7 @@
 //! LeaveGroup, by member id or instance id (KIP-345), with optional reasons (KIP-800).
 
 use super::Step;
-use super::command::{Leave, LeaveReply, Leaver, LeftMember};
+use super::command::{Leave, LeaveReply, LeavingMember, LeftMember};
 use super::state::Group;
 use types::{ErrorCode, Text};
 
@@ -22,7 +22,7 @@ impl Group {
         LeaveReply { error: ErrorCode::NONE, members }
     }
 
-    fn leave_one(&mut self, step: &mut Step, leaver: &Leaver) -> Result<(), ErrorCode> {
+    fn leave_one(&mut self, step: &mut Step, leaver: &LeavingMember) -> Result<(), ErrorCode> {
         let id = if leaver.member.is_empty() {
             let instance = leaver.instance.as_ref().ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
             self.static_member(instance).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?.clone()
@@ -40,7 +40,7 @@ impl Group {
 
 /// Fails every member with UNKNOWN_MEMBER_ID.
 pub(super) fn from_unknown_group(leave: Leave) -> LeaveReply {
-    let unknown = |leaver: Leaver| LeftMember {
+    let unknown = |leaver: LeavingMember| LeftMember {
         member: leaver.member,
         instance: leaver.instance,
         error: ErrorCode::UNKNOWN_MEMBER_ID,

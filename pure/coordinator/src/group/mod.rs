@@ -325,7 +325,7 @@ impl Machine for Coordinator {
     type Reply = Reply;
     type Undo = Undo;
     type Next = share::Next;
-    type Wish = share::Wish;
+    type Wish = share::StateRequest;
 
     fn next_wake(&self) -> Option<Instant> {
         self.next_wake()

@@ -5,11 +5,11 @@ use super::state::Committed;
 use std::collections::BTreeMap;
 use types::{PartitionIndex, ProducerId, Text};
 
-type Place = (Text, PartitionIndex);
+type NamedPartition = (Text, PartitionIndex);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct PendingOffsets {
-    offsets: BTreeMap<Place, BTreeMap<ProducerId, PendingOffset>>,
+    offsets: BTreeMap<NamedPartition, BTreeMap<ProducerId, PendingOffset>>,
     /// The number of offsets ever held, which orders them.
     count: u64,
 }
@@ -31,7 +31,7 @@ impl PendingOffsets {
         self.offsets.is_empty()
     }
 
-    pub fn partitions(&self) -> impl Iterator<Item = &Place> {
+    pub fn partitions(&self) -> impl Iterator<Item = &NamedPartition> {
         self.offsets.keys()
     }
 
@@ -40,7 +40,7 @@ impl PendingOffsets {
         self.offsets.values().flat_map(BTreeMap::values).any(|pending| !pending.superseded)
     }
 
-    pub fn hold(&mut self, producer: ProducerId, place: Place, committed: Committed) {
+    pub fn hold(&mut self, producer: ProducerId, place: NamedPartition, committed: Committed) {
         self.count += 1;
         let pending = PendingOffset { committed, order: self.count, superseded: false };
         self.offsets.entry(place).or_default().insert(producer, pending);
@@ -56,7 +56,7 @@ impl PendingOffsets {
     }
 
     /// Ends a producer's transaction, and returns the offsets that take effect.
-    pub fn end(&mut self, producer: ProducerId, commit: bool) -> Vec<(Place, Committed)> {
+    pub fn end(&mut self, producer: ProducerId, commit: bool) -> Vec<(NamedPartition, Committed)> {
         let mut effective = Vec::new();
         self.offsets.retain(|place, pending_offsets| {
             if let Some(ended) = pending_offsets.remove(&producer)

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use types::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, Text, Timestamp};
 
 /// A topic name and partition, as stored in the transaction log.
-pub type Place = (Text, PartitionIndex);
+pub type NamedPartition = (Text, PartitionIndex);
 
 #[derive(Clone, Debug)]
 pub enum Command {
@@ -25,7 +25,7 @@ pub enum Command {
 pub enum Reply {
     Init(Result<Producer, ErrorCode>),
     AddPartitions(ErrorCode),
-    Verify(Result<Vec<(Place, ErrorCode)>, ErrorCode>),
+    Verify(Result<Vec<(NamedPartition, ErrorCode)>, ErrorCode>),
     /// The producer id and epoch to continue with.
     End(Result<Producer, ErrorCode>),
     /// A new producer id is needed: the broker must repeat the command with one.
@@ -49,7 +49,7 @@ pub struct Init {
 pub struct AddPartitions {
     pub id: Text,
     pub producer: Producer,
-    pub partitions: BTreeSet<Place>,
+    pub partitions: BTreeSet<NamedPartition>,
     /// As in `End`.
     pub bumps_epoch: bool,
     /// The request may wait briefly for the previous transaction to complete.
@@ -89,7 +89,7 @@ pub struct Described {
     /// -1 if no transaction was started.
     pub started_at: Timestamp,
     pub producer: Producer,
-    pub partitions: Vec<Place>,
+    pub partitions: Vec<NamedPartition>,
     /// For diagnostics. Empty if the producer initialized with an earlier coordinator.
     pub client: Text,
 }
@@ -137,3 +137,6 @@ impl Reply {
 
 /// The last epoch that a producer can use. The one above it is reserved for fencing that producer.
 pub(super) const EPOCH_MAX: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
+
+#[deprecated(note = "renamed to `NamedPartition`")]
+pub type Place = NamedPartition;

@@ -2,7 +2,7 @@
 //! requests.
 
 use super::state::State;
-use super::{Coordinator, Decision, Marking, Timer, Undo, Waiting};
+use super::{Coordinator, Decision, MarkerRequest, Timer, Undo, Waiting};
 use crate::machine;
 use types::{ErrorCode, Now, ProducerEpoch, Text};
 
@@ -18,7 +18,7 @@ impl Coordinator {
             if known.metadata.partitions.is_empty() {
                 return self.complete(now, id, out);
             }
-            return out.wishes.push(Marking {
+            return out.wishes.push(MarkerRequest {
                 id: id.clone(),
                 producer: known.metadata.producer,
                 commit: known.metadata.state == State::PrepareCommit,

@@ -22,7 +22,9 @@ mod tests;
 
 pub use crate::machine::{Corrupt, Note, Producer, Record, Token};
 pub use admin::Counts;
-pub use command::{Command, Place, Reply};
+#[expect(deprecated, reason = "the released name")]
+pub use command::Place;
+pub use command::{Command, NamedPartition, Reply};
 pub use config::Config;
 pub use state::State;
 
@@ -47,15 +49,18 @@ pub enum Next {
 
 /// A request to write transaction markers, retried until each partition has one or is deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Marking {
+pub struct MarkerRequest {
     pub id: Text,
     pub producer: Producer,
     pub commit: bool,
     pub coordinator_epoch: LeaderEpoch,
     /// The transaction's records have an older producer epoch than the markers.
     pub bumped_epoch: bool,
-    pub partitions: BTreeSet<Place>,
+    pub partitions: BTreeSet<NamedPartition>,
 }
+
+#[deprecated(note = "renamed to `MarkerRequest`")]
+pub type Marking = MarkerRequest;
 
 /// An in-memory change to revert if the decision's records cannot be appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,7 +137,7 @@ impl Machine for Coordinator {
     type Reply = Reply;
     type Undo = Undo;
     type Next = Next;
-    type Wish = Marking;
+    type Wish = MarkerRequest;
 
     fn next_wake(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| *at)

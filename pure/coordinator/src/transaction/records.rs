@@ -1,6 +1,6 @@
 //! Encodes and decodes `__transaction_state` records in Kafka 4.3's format.
 
-use super::command::Place;
+use super::command::NamedPartition;
 use super::state::{Metadata, State};
 use crate::generated::transaction_log_value::PartitionsSchema;
 use crate::generated::{TransactionLogKey, TransactionLogValue};
@@ -68,7 +68,7 @@ pub(super) fn read_value(id: &Text, value: &Bytes) -> Result<Metadata, Corrupt> 
     let number = value.transaction_status;
     let state =
         State::of(number).ok_or_else(|| Corrupt(format!("transactional id {id} has the unknown state {number}")))?;
-    let places = |topic: PartitionsSchema| -> Vec<Place> {
+    let places = |topic: PartitionsSchema| -> Vec<NamedPartition> {
         let name = topic.topic.detached();
         topic.partition_ids.into_iter().map(|index| (name.clone(), PartitionIndex(index))).collect()
     };

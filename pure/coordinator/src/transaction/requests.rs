@@ -1,6 +1,6 @@
 //! Dispatches commands, and handles InitProducerId, AddPartitionsToTxn, transaction verification and EndTxn.
 
-use super::command::{AddPartitions, Command, EPOCH_MAX, End, Init, Place, Reply};
+use super::command::{AddPartitions, Command, EPOCH_MAX, End, Init, NamedPartition, Reply};
 use super::state::{InitError, Metadata, State};
 use super::{Coordinator, Decision, Timer, Transaction, Waiting, records};
 use crate::machine::{Producer, Token};
@@ -146,9 +146,9 @@ impl Coordinator {
         out.replies.push((token, Reply::AddPartitions(ErrorCode::NONE)));
     }
 
-    fn verify(&self, verify: &AddPartitions) -> Result<Vec<(Place, ErrorCode)>, ErrorCode> {
+    fn verify(&self, verify: &AddPartitions) -> Result<Vec<(NamedPartition, ErrorCode)>, ErrorCode> {
         let known = self.of(&verify.id, verify.producer)?;
-        let error = |place: &Place| match known.partitions.contains(place) {
+        let error = |place: &NamedPartition| match known.partitions.contains(place) {
             true => ErrorCode::NONE,
             false => ErrorCode::TRANSACTION_ABORTABLE,
         };

@@ -1,6 +1,6 @@
 //! The metadata of one transactional id and its state transitions.
 
-use super::command::{EPOCH_MAX, Place};
+use super::command::{EPOCH_MAX, NamedPartition};
 use crate::machine::Producer;
 use std::collections::BTreeSet;
 use types::{ErrorCode, ProducerEpoch, ProducerId, Text, Timestamp};
@@ -62,7 +62,7 @@ pub(super) struct Metadata {
     pub last_epoch: ProducerEpoch,
     pub timeout_ms: i32,
     pub state: State,
-    pub partitions: BTreeSet<Place>,
+    pub partitions: BTreeSet<NamedPartition>,
     pub started_at: Timestamp,
     pub updated_at: Timestamp,
     /// The last transaction was ended by a client that bumps its epoch with each transaction (KIP-890).
@@ -143,7 +143,12 @@ impl Metadata {
         })
     }
 
-    pub fn with_partitions(&self, partitions: &BTreeSet<Place>, bumps_epoch: bool, now: Timestamp) -> Metadata {
+    pub fn with_partitions(
+        &self,
+        partitions: &BTreeSet<NamedPartition>,
+        bumps_epoch: bool,
+        now: Timestamp,
+    ) -> Metadata {
         let is_open = self.state == State::Ongoing;
         Metadata {
             state: State::Ongoing,

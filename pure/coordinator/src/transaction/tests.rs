@@ -6,7 +6,7 @@
 //! release commits. `version N` sets `transaction.version`, and `epoch CLIENT N` skips to a producer epoch.
 
 use super::command::{AddPartitions, Command, End, Init, List, Reply};
-use super::{Config, Coordinator, Decision, Marking, Next, Place, Producer, State, Token};
+use super::{Config, Coordinator, Decision, MarkerRequest, NamedPartition, Next, Producer, State, Token};
 use crate::machine::{Machine, Record};
 use expect_test::{Expect, expect};
 use std::collections::{BTreeMap, VecDeque};
@@ -40,7 +40,7 @@ struct World {
     slow: Option<VecDeque<Held>>,
     clients: BTreeMap<String, Client>,
     in_flight: BTreeMap<Token, (String, Command)>,
-    markings: Vec<Marking>,
+    markings: Vec<MarkerRequest>,
     next_token: Token,
     next_id: i64,
     output: String,
@@ -50,7 +50,7 @@ fn start(now: i64) -> Now {
     Now { at: Instant(u64::try_from(now).expect("later") * 1000), wall: Timestamp(now) }
 }
 
-fn places(words: &[&str]) -> std::collections::BTreeSet<Place> {
+fn places(words: &[&str]) -> std::collections::BTreeSet<NamedPartition> {
     let place = |word: &&str| {
         let (topic, index) = word.rsplit_once('-')?;
         Some((Text::from(topic), PartitionIndex(index.parse().ok()?)))
@@ -257,7 +257,9 @@ impl World {
                 Reply::Init(Err(error)) | Reply::End(Err(error)) | Reply::Verify(Err(error)) => result(error),
                 Reply::AddPartitions(error) => result(error),
                 Reply::Verify(Ok(parts)) => {
-                    let part = |((topic, index), code): (Place, ErrorCode)| format!("{topic}-{index} {}", result(code));
+                    let part = |((topic, index), code): (NamedPartition, ErrorCode)| {
+                        format!("{topic}-{index} {}", result(code))
+                    };
                     parts.into_iter().map(part).collect::<Vec<_>>().join(", ")
                 }
                 other => format!("{other:?}"),

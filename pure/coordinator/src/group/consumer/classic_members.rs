@@ -8,7 +8,7 @@ use super::member::{Classic, Member, MemberState, Metadata};
 use super::update::{Identity, Update};
 use super::{Config, Group, Timeout, conversion, removal};
 use crate::group::command::{
-    Failure, Generation, Heartbeat, Join, JoinReply, Leave, LeaveReply, Leaver, LeftMember, Sync, SyncReply,
+    Failure, Generation, Heartbeat, Join, JoinReply, Leave, LeaveReply, LeavingMember, LeftMember, Sync, SyncReply,
 };
 use crate::group::join::keep;
 use crate::group::subscription::{self, PROTOCOL_TYPE};
@@ -168,7 +168,7 @@ fn find<'a>(
 pub(in crate::group) fn leave(groups: &mut Groups, step: &mut Step, leave: Leave) -> LeaveReply {
     let group = modern::find::<Group>(groups, &leave.group).expect("the caller checked the type");
     let mut leaving = BTreeSet::new();
-    let left = |Leaver { member, instance, .. }| {
+    let left = |LeavingMember { member, instance, .. }| {
         let by_instance = instance.as_ref().filter(|_| member.is_empty()).and_then(|it| group.index.instances.get(it));
         let id = by_instance.unwrap_or(&member);
         let error = group.identify(id, instance.as_ref()).map_or_else(|failure| failure.code, |_| ErrorCode::NONE);

@@ -12,7 +12,7 @@ mod state;
 mod tests;
 
 pub use command::{Command, Described, Heartbeat, HeartbeatReply, Member, Partitions, Reply, Subscription, by_topic};
-pub use operations::{Next, Ticket, Wish};
+pub use operations::{Next, StateRequest, Ticket};
 pub(super) use operations::{Pending, go_on};
 pub(super) use state::Group;
 
@@ -194,3 +194,6 @@ impl Protocol for Group {
         Err(ErrorCode::GROUP_ID_NOT_FOUND)
     }
 }
+
+#[deprecated(note = "renamed to `StateRequest`")]
+pub type Wish = StateRequest;

@@ -59,13 +59,13 @@ pub struct Ticket {
 pub enum Next {
     /// The intent is committed.
     Committed(Ticket),
-    /// The replies to the commands of a [`Wish`], in their order.
+    /// The replies to the commands of a [`StateRequest`], in their order.
     Completed(Ticket, Vec<share_state::Reply>),
 }
 
 /// Commands for the broker to run on their share coordinators. It then passes [`Next::Completed`] to `go_on`.
 #[derive(Debug)]
-pub struct Wish {
+pub struct StateRequest {
     pub ticket: Ticket,
     pub commands: Vec<share_state::Command>,
 }
@@ -142,7 +142,7 @@ pub(in crate::group) fn go_on(groups: &mut Groups, step: &mut Step, next: Next) 
             let commands: Vec<_> = step.share.operations[&ticket.group].ops.iter().map(command).collect();
             match commands.is_empty() {
                 true => complete(groups, step, ticket.group, Vec::new()),
-                false => step.out.wishes.push(Wish { ticket, commands }),
+                false => step.out.wishes.push(StateRequest { ticket, commands }),
             }
         }
         Next::Completed(ticket, replies) if step.share.is_current(&ticket) => {

@@ -57,7 +57,7 @@ impl World {
 
     /// Runs the pending commands. `outcome` says whether one takes effect, and whether its reply arrives.
     fn persist(&mut self, mut outcome: impl FnMut() -> (bool, bool)) {
-        for Wish { ticket, commands } in std::mem::take(&mut self.groups.effects) {
+        for StateRequest { ticket, commands } in std::mem::take(&mut self.groups.effects) {
             let mut replies = Vec::new();
             for command in commands {
                 let (is_run, is_replied) = outcome();

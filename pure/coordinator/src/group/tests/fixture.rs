@@ -62,7 +62,7 @@ pub(in crate::group) struct Fixture {
     pub fail_append: bool,
     /// Replies that `send` has not returned.
     pub replies: BTreeMap<Token, Reply>,
-    pub effects: Vec<share::Wish>,
+    pub effects: Vec<share::StateRequest>,
     pub last_token: Token,
     topics_created: u64,
 }

@@ -4,7 +4,7 @@
 //! committed offset; replaying the log, compacted or not, restores the same groups and offsets.
 
 use crate::group::command::{
-    CommitPartition, CommitTopic, DeleteGroups, Heartbeat, Join, Leave, Leaver, OffsetCommit, OffsetDelete, Sync,
+    CommitPartition, CommitTopic, DeleteGroups, Heartbeat, Join, Leave, LeavingMember, OffsetCommit, OffsetDelete, Sync,
 };
 use crate::group::records::{Key, read_key, read_offset};
 use crate::group::tests::fixture::TestCluster;
@@ -157,7 +157,7 @@ impl World {
             16 if self.rng.one_in(3) => {
                 let by_instance = self.rng.one_in(2) && instance.is_some();
                 let member = if by_instance { Text::default() } else { member };
-                Command::Leave(Leave { group, members: vec![Leaver { member, instance, reason: None }] })
+                Command::Leave(Leave { group, members: vec![LeavingMember { member, instance, reason: None }] })
             }
             _ => self.commit(client),
         };

@@ -5,7 +5,7 @@
 
 use crate::group::command::{
     CommitPartition, CommitTopic, DeleteGroups, DescribeGroups, Described, FetchTopic, FetchedPartition, Heartbeat,
-    Join, JoinReply, Leave, Leaver, ListGroups, OffsetCommit, OffsetDelete, OffsetFetch, Sync,
+    Join, JoinReply, Leave, LeavingMember, ListGroups, OffsetCommit, OffsetDelete, OffsetFetch, Sync,
 };
 use crate::group::records::{Key, read_group, read_key, read_offset};
 use crate::group::tests::fixture::TestCluster;
@@ -246,7 +246,7 @@ impl World {
             "heartbeat" => Command::Heartbeat(Heartbeat { group, generation, member, instance }),
             "leave" => {
                 let reason = line.options.get("reason").map(|reason| (*reason).into());
-                Command::Leave(Leave { group, members: vec![Leaver { member, instance, reason }] })
+                Command::Leave(Leave { group, members: vec![LeavingMember { member, instance, reason }] })
             }
             "commit" => Command::OffsetCommit(OffsetCommit {
                 transaction: None,
@@ -293,10 +293,10 @@ impl World {
             _ => {
                 let by_instance = texts("instances")
                     .into_iter()
-                    .map(|instance| Leaver { instance: Some(instance), ..Leaver::default() });
+                    .map(|instance| LeavingMember { instance: Some(instance), ..LeavingMember::default() });
                 let by_member = texts("members")
                     .into_iter()
-                    .map(|alias| Leaver { member: self.member_id(&alias), ..Leaver::default() });
+                    .map(|alias| LeavingMember { member: self.member_id(&alias), ..LeavingMember::default() });
                 Command::Leave(Leave { group, members: by_instance.chain(by_member).collect() })
             }
         }

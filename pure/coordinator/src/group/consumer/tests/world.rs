@@ -1,6 +1,6 @@
 //! Simulated consumers of both protocols in the group `g`.
 
-use crate::group::command::{self, Failure, Generation, JoinReply, JoinedMember, Leaver};
+use crate::group::command::{self, Failure, Generation, JoinReply, JoinedMember, LeavingMember};
 use crate::group::consumer::member::{by_topic, flatten};
 use crate::group::consumer::{Command, Group, Heartbeat, HeartbeatReply, Reply, conversion};
 use crate::group::subscription::{self, NamedPartitions};
@@ -209,7 +209,7 @@ impl World {
     }
 
     pub fn leave_group(&mut self, member: Text, instance: Option<Text>) -> ErrorCode {
-        let leave = command::Leave { group: GROUP, members: vec![Leaver { member, instance, reason: None }] };
+        let leave = command::Leave { group: GROUP, members: vec![LeavingMember { member, instance, reason: None }] };
         match self.fixture.send(group::Command::Leave(leave)) {
             Some(group::Reply::Leave(reply)) => reply.members.first().map_or(reply.error, |member| member.error),
             other => panic!("{other:?}"),
