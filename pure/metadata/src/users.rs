@@ -19,8 +19,14 @@ pub struct Users {
 impl DelegationTokenRecord {
     /// Whether the token has expired at `now`, in milliseconds since the Unix epoch.
     #[must_use]
-    pub fn has_ended(&self, now: i64) -> bool {
+    pub fn has_expired(&self, now: i64) -> bool {
         self.expiration_timestamp < now || self.max_timestamp < now
+    }
+
+    #[deprecated(note = "renamed to `has_expired`")]
+    #[must_use]
+    pub fn has_ended(&self, now: i64) -> bool {
+        self.has_expired(now)
     }
 }
 

@@ -4,7 +4,7 @@ use crate::error::OperationError;
 use crate::session::AdminSession;
 use crate::text::some;
 pub use metadata::acl::CLUSTER;
-use metadata::acl::{self, Authorizer, Question, Rules, Verdict};
+use metadata::acl::{self, AccessRequest, AclIndex, Authorizer, Verdict};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use vltava_client::{
@@ -44,18 +44,19 @@ pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<
         listed => listed.map_err(session.context("listing ACLs"))?,
     };
     let (authorizer, has_super_users) = authorizer(session).await?;
-    let rules: Rules = (0_u128..).zip(&listed).map(|(number, rule)| known(number, rule)).collect();
+    let rules: AclIndex = (0_u128..).zip(&listed).map(|(number, rule)| known(number, rule)).collect();
     let principal = principal(access.user);
     let host = access.host.unwrap_or("an address that no rule names");
-    let question = Question { principal: &principal, host, operation, resource, name: access.name };
-    let verdict = authorizer.decide(&rules, &question);
+    let access = AccessRequest { principal: &principal, host, operation, resource, name: access.name };
+    let verdict = authorizer.decide(&rules, &access);
     let rule = |id: Uuid| {
         let number = usize::try_from(u128::from_be_bytes(id.0)).ok();
         number.and_then(|number| listed.get(number))
     };
     let describe = |id| {
         rule(id).map_or_else(String::new, |rule| {
-            let subject = if rule.principal == *acl::EVERYBODY { "everybody" } else { rule.principal.as_str() };
+            let subject =
+                if rule.principal == *acl::WILDCARD_PRINCIPAL { "everybody" } else { rule.principal.as_str() };
             let from = if rule.host == *acl::ANY { String::new() } else { format!(" from {}", rule.host) };
             let verb = if rule.permission == AclPermission::Allow { "allows" } else { "denies" };
             format!("an ACL {verb} {subject} {} on {}{from}", rule.operation.name(), resource_label(rule))
@@ -78,7 +79,7 @@ pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<
         let differs = |host: &&str| {
             // A CIDR range is tested with the address that it is written with.
             let address = host.split('/').next().unwrap_or_default();
-            authorizer.decide(&rules, &Question { host: address, ..question }).is_allowed() != verdict.is_allowed()
+            authorizer.decide(&rules, &AccessRequest { host: address, ..access }).is_allowed() != verdict.is_allowed()
         };
         let others: Vec<String> = hosts.into_iter().filter(differs).map(ToOwned::to_owned).collect();
         if !others.is_empty() {

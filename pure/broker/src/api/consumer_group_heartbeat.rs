@@ -6,7 +6,7 @@ use super::authorization::Caller;
 use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::GroupProtocol;
-use ::metadata::acl::{Operation, Question, ResourceType};
+use ::metadata::acl::{AccessRequest, Operation, ResourceType};
 use coordinator::group::command::{Command, Failure, Reply};
 use coordinator::group::consumer::{self, Heartbeat, HeartbeatReply, TopicFilter, TopicPartitions};
 use types::Text;
@@ -70,9 +70,9 @@ fn describable_topics(shard: &Shard, request: &Request) -> TopicFilter {
     let (image, requester) = (shard.context.image.clone(), request.requester(shard));
     TopicFilter::new(move |name| {
         let (principal, host) = (&requester.principal, &requester.host);
-        let question =
-            Question { principal, host, operation: Operation::Describe, resource: ResourceType::Topic, name };
-        authorizer.decide(image.rules(), &question).is_allowed()
+        let access =
+            AccessRequest { principal, host, operation: Operation::Describe, resource: ResourceType::Topic, name };
+        authorizer.decide(image.rules(), &access).is_allowed()
     })
 }
 

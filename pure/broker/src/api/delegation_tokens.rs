@@ -222,7 +222,7 @@ fn owned(shard: &Shard, request: &Request, secret: &[u8]) -> Result<DelegationTo
     let mut tokens = shard.context.image.users().tokens();
     let token = tokens.find(|token| sasl::is_same(&token_secret(&key, &token.token_id), secret));
     let token = token.ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;
-    if token.has_ended(shard.context.now.wall.0) {
+    if token.has_expired(shard.context.now.wall.0) {
         return Err(ErrorCode::DELEGATION_TOKEN_EXPIRED);
     }
     if !may_change(token, &requester.principal) {

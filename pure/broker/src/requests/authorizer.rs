@@ -7,7 +7,7 @@ use crate::interface::{Level, LogFields, Output};
 use crate::requests::cache::Cache;
 use bytes::Bytes;
 use metadata::Image;
-use metadata::acl::{Authorizer, Operation, Question, ResourceType};
+use metadata::acl::{AccessRequest, Authorizer, Operation, ResourceType};
 use std::cell::RefCell;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -142,7 +142,7 @@ impl AuthorizationCache {
             return (known, false);
         }
         let (requester, action, _) = key;
-        let question = |name| Question {
+        let access = |name| AccessRequest {
             principal: &requester.principal,
             host: &requester.host,
             operation: action.operation,
@@ -151,8 +151,8 @@ impl AuthorizationCache {
         };
         let allowed = match (&self.authorizer, &action.name) {
             (None, _) => true,
-            (Some(authorizer), Some(name)) => authorizer.decide(image.rules(), &question(name)).is_allowed(),
-            (Some(authorizer), None) => authorizer.allows_any(image.rules(), &question("")),
+            (Some(authorizer), Some(name)) => authorizer.decide(image.rules(), &access(name)).is_allowed(),
+            (Some(authorizer), None) => authorizer.allows_any(image.rules(), &access("")),
         };
         if !allowed && !quietly {
             self.note(&requester, &action);

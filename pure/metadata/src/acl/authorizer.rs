@@ -1,8 +1,8 @@
 //! Authorization decisions. A DENY overrides any ALLOW, and `allow.everyone.if.no.acl.found` applies to resources
 //! without ACLs.
 
-use super::index::{Entry, Rules};
-use super::{ANONYMOUS, ANY, Cidr, EVERYBODY, Operation, PatternType, Permission, ResourceType};
+use super::index::{AclIndex, Entry};
+use super::{ANONYMOUS, ANY, Cidr, Operation, PatternType, Permission, ResourceType, WILDCARD_PRINCIPAL};
 use crate::config::Settings;
 use std::collections::BTreeSet;
 use types::{Text, Uuid};
@@ -25,7 +25,7 @@ pub struct Authorizer {
 
 /// An action to authorize.
 #[derive(Clone, Copy, Debug)]
-pub struct Question<'a> {
+pub struct AccessRequest<'a> {
     pub principal: &'a Text,
     /// The client's IP address, in Java's format.
     pub host: &'a str,
@@ -74,7 +74,7 @@ impl Authorizer {
     }
 
     #[must_use]
-    pub fn decide(&self, rules: &Rules, action: &Question<'_>) -> Verdict {
+    pub fn decide(&self, rules: &AclIndex, action: &AccessRequest<'_>) -> Verdict {
         if self.super_users.contains(action.principal) {
             return Verdict::SuperUser;
         }
@@ -82,9 +82,9 @@ impl Authorizer {
         if patterns.is_empty() {
             return Verdict::Unnamed { allowed: self.allows_unnamed };
         }
-        let everybody = Text::from_static(EVERYBODY);
+        let wildcard = Text::from_static(WILDCARD_PRINCIPAL);
         let entries =
-            patterns.iter().flat_map(|found| [action.principal, &everybody].map(|principal| found.entries(principal)));
+            patterns.iter().flat_map(|found| [action.principal, &wildcard].map(|principal| found.entries(principal)));
         let mut allowed = None;
         for entry in entries.flatten().filter(|entry| entry.concerns(action.host, action.operation)) {
             match entry.permission {
@@ -97,13 +97,13 @@ impl Authorizer {
 
     /// Whether the principal may perform the operation on at least one resource of the type (KIP-679).
     #[must_use]
-    pub fn allows_any(&self, rules: &Rules, action: &Question<'_>) -> bool {
+    pub fn allows_any(&self, rules: &AclIndex, action: &AccessRequest<'_>) -> bool {
         // A name without ACLs of its own: allowed for super users, and for everyone if ACLs are not required.
-        if self.decide(rules, &Question { name: "hardcode", ..*action }).is_allowed() {
+        if self.decide(rules, &AccessRequest { name: "hardcode", ..*action }).is_allowed() {
             return true;
         }
-        let everybody = Text::from_static(EVERYBODY);
-        let principals = [action.principal, &everybody];
+        let wildcard = Text::from_static(WILDCARD_PRINCIPAL);
+        let principals = [action.principal, &wildcard];
         let entries = principals.into_iter().flat_map(|principal| rules.of_type(action.resource, principal));
         let entries = entries.filter(|(_, _, entry)| {
             entry.is_from(action.host) && [Operation::All, action.operation].contains(&entry.operation)

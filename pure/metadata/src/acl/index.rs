@@ -8,9 +8,9 @@ use std::ops::Bound;
 use std::sync::Arc;
 use types::{Text, Uuid};
 
-impl FromIterator<Acl> for Rules {
-    fn from_iter<I: IntoIterator<Item = Acl>>(acls: I) -> Rules {
-        let mut rules = Rules::default();
+impl FromIterator<Acl> for AclIndex {
+    fn from_iter<I: IntoIterator<Item = Acl>>(acls: I) -> AclIndex {
+        let mut rules = AclIndex::default();
         acls.into_iter().for_each(|acl| rules.add(&acl));
         rules
     }
@@ -42,7 +42,7 @@ pub(super) struct Entry {
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Rules {
+pub struct AclIndex {
     /// As stored in the metadata log.
     acls: OrdMap<Uuid, Arc<Acl>>,
     entries: OrdMap<Key, Arc<Vec<Entry>>>,
@@ -67,7 +67,7 @@ fn read(acl: &Acl) -> Option<(Key, Entry)> {
     Some((Key { pattern, principal: acl.principal.clone() }, entry))
 }
 
-impl Rules {
+impl AclIndex {
     #[must_use]
     pub fn len(&self) -> usize {
         self.acls.len()
@@ -192,7 +192,7 @@ fn common(one: &str, other: &str) -> usize {
 
 /// A pattern that has ACLs.
 pub(super) struct Found<'a> {
-    rules: &'a Rules,
+    rules: &'a AclIndex,
     pattern: Pattern,
 }
 

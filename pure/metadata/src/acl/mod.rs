@@ -8,10 +8,10 @@ mod filter;
 mod index;
 
 pub(crate) use authorizer::split;
-pub use authorizer::{Authorizer, CLASS, CLASS_OF_ZOOKEEPER, OPTIONAL, Question, Verdict};
+pub use authorizer::{AccessRequest, Authorizer, CLASS, CLASS_OF_ZOOKEEPER, OPTIONAL, Verdict};
 pub use cidr::Cidr;
 pub use filter::Filter;
-pub use index::Rules;
+pub use index::AclIndex;
 
 use crate::generated::AccessControlEntryRecord;
 
@@ -23,9 +23,16 @@ pub const CLUSTER: &str = "kafka-cluster";
 /// The wildcard for a resource name, host or user.
 pub const ANY: &str = "*";
 /// The wildcard principal.
-pub const EVERYBODY: &str = "User:*";
+pub const WILDCARD_PRINCIPAL: &str = "User:*";
 /// The principal of an unauthenticated client.
 pub const ANONYMOUS: &str = "User:ANONYMOUS";
+
+#[deprecated(note = "renamed to `WILDCARD_PRINCIPAL`")]
+pub const EVERYBODY: &str = WILDCARD_PRINCIPAL;
+#[deprecated(note = "renamed to `AccessRequest`")]
+pub type Question<'a> = AccessRequest<'a>;
+#[deprecated(note = "renamed to `AclIndex`")]
+pub type Rules = AclIndex;
 
 /// Defines enums with Kafka's codes and names.
 macro_rules! numbered {

@@ -23,8 +23,8 @@ fn rule(number: usize, line: &str) -> Acl {
     }
 }
 
-fn rules(lines: &str) -> Rules {
-    let mut rules = Rules::default();
+fn rules(lines: &str) -> AclIndex {
+    let mut rules = AclIndex::default();
     for (number, line) in (1..).zip(lines.split(';').filter(|line| !line.trim().is_empty())) {
         rules.add(&rule(number, line));
     }
@@ -36,10 +36,10 @@ fn authorizer(allows_unnamed: bool) -> Authorizer {
 }
 
 /// Authorizes `user operation resource name [from host]`. The name `?` means any resource of the type.
-fn authorize(authorizer: &Authorizer, rules: &Rules, action: &str) -> bool {
+fn authorize(authorizer: &Authorizer, rules: &AclIndex, action: &str) -> bool {
     let parsed = rule(0, &format!("allow {action}"));
     let host = if parsed.host == *ANY { "10.0.0.9" } else { parsed.host.as_str() };
-    let action = Question {
+    let action = AccessRequest {
         principal: &parsed.principal,
         host,
         operation: Operation::from_code(parsed.operation).expect("just written"),
@@ -188,7 +188,7 @@ fn a_producer_without_a_transaction_needs_one_topic_that_it_may_write() {
 fn removed_acls_leave_no_index_entries() {
     let mut all = rules("allow a read topic t; allow a read topic t; deny b all group g*");
     let decisions =
-        |rules: &Rules| ["a read topic t", "c read topic t"].map(|it| authorize(&authorizer(true), rules, it));
+        |rules: &AclIndex| ["a read topic t", "c read topic t"].map(|it| authorize(&authorizer(true), rules, it));
     assert_eq!(decisions(&all), [true, false]);
     all.remove(Uuid([1; 16]));
     assert_eq!(decisions(&all), [true, false], "another says the same");
@@ -196,7 +196,7 @@ fn removed_acls_leave_no_index_entries() {
     assert_eq!(decisions(&all), [true, true]);
     all.remove(Uuid([3; 16]));
     all.remove(Uuid([3; 16]));
-    assert_eq!(all, Rules::default());
+    assert_eq!(all, AclIndex::default());
 }
 
 #[test]

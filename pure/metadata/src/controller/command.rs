@@ -129,8 +129,14 @@ pub struct NewTopic {
 impl NewTopic {
     /// Whether only the name is specified.
     #[must_use]
-    pub fn is_shapeless(&self) -> bool {
+    pub fn has_only_name(&self) -> bool {
         self.partitions == -1 && self.replication_factor == -1 && self.assignments.is_empty() && self.configs.is_empty()
+    }
+
+    #[deprecated(note = "renamed to `has_only_name`")]
+    #[must_use]
+    pub fn is_shapeless(&self) -> bool {
+        self.has_only_name()
     }
 }
 
@@ -216,7 +222,7 @@ pub struct Heartbeat {
     pub offline_directories: Vec<Uuid>,
     /// Directories that must get no new replicas; `None` if the broker does not report them.
     pub cordoned_directories: Option<Vec<Uuid>>,
-    /// Whether all other active brokers have applied the changes of this broker's shutdown. Set by `Liveness::heard`.
+    /// Whether all other active brokers have applied the changes of this broker's shutdown. Set by `Liveness::record_heartbeat`.
     pub others_know: bool,
 }
 

@@ -11,7 +11,7 @@ use types::{Instant, NodeId, Offset};
 
 #[derive(Clone, Copy, Debug)]
 struct Session {
-    heard: Instant,
+    renewed_at: Instant,
     /// The last record that the broker is known to have applied.
     metadata_offset: Offset,
     /// Set during controlled shutdown: the other brokers must apply all records below this offset.
@@ -20,7 +20,7 @@ struct Session {
 
 impl Session {
     fn new(now: Instant) -> Session {
-        Session { heard: now, metadata_offset: Offset::NONE, shutdown_offset: None }
+        Session { renewed_at: now, metadata_offset: Offset::NONE, shutdown_offset: None }
     }
 }
 
@@ -53,14 +53,19 @@ impl Liveness {
 
     /// Renews the session of the controller's own broker, whose heartbeats may be queued behind records that cannot
     /// commit.
-    pub fn is_here(&mut self, broker: NodeId, now: Instant) {
+    pub fn renew_local_session(&mut self, broker: NodeId, now: Instant) {
         if let Some(session) = self.sessions.get_mut(&broker) {
-            session.heard = now;
+            session.renewed_at = now;
         }
     }
 
+    #[deprecated(note = "renamed to `renew_local_session`")]
+    pub fn is_here(&mut self, broker: NodeId, now: Instant) {
+        self.renew_local_session(broker, now)
+    }
+
     /// Records a heartbeat before the controller handles it. `image` is the controller's.
-    pub fn heard(&mut self, image: &Image, heartbeat: &mut Heartbeat, now: Instant) {
+    pub fn record_heartbeat(&mut self, image: &Image, heartbeat: &mut Heartbeat, now: Instant) {
         let id = heartbeat.broker;
         let current = image.broker(id).filter(|broker| broker.epoch == heartbeat.epoch);
         heartbeat.others_know = false;
@@ -68,7 +73,7 @@ impl Liveness {
             return;
         }
         let session = self.sessions.entry(id).or_insert_with(|| Session::new(now));
-        session.heard = now;
+        session.renewed_at = now;
         session.metadata_offset = session.metadata_offset.max(heartbeat.metadata_offset);
         let Some(shutdown_offset) = session.shutdown_offset else {
             return;
@@ -77,6 +82,11 @@ impl Liveness {
             let session = self.sessions.get(&other.id);
             session.is_some_and(|session| session.metadata_offset.0.saturating_add(1) >= shutdown_offset.0)
         });
+    }
+
+    #[deprecated(note = "renamed to `record_heartbeat`")]
+    pub fn heard(&mut self, image: &Image, heartbeat: &mut Heartbeat, now: Instant) {
+        self.record_heartbeat(image, heartbeat, now)
     }
 
     /// After a decision was appended; `end_offset` is the offset that follows its records.
@@ -116,6 +126,6 @@ impl Liveness {
     }
 
     fn end(&self, session: &Session) -> Instant {
-        session.heard.plus_ms(self.session_timeout_ms)
+        session.renewed_at.plus_ms(self.session_timeout_ms)
     }
 }

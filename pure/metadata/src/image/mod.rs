@@ -14,7 +14,7 @@ pub use replay::Inconsistent;
 pub(crate) use topic::LEADER_STAYS;
 pub use topic::{LOST, Partition, Topic};
 
-use crate::acl::Rules;
+use crate::acl::AclIndex;
 use crate::config::{Overrides, Resource, ResourceKind};
 use crate::generated::{Record, RegisterControllerRecord};
 use crate::names::collision_key;
@@ -50,7 +50,7 @@ pub struct Image {
     brokers: OrdMap<NodeId, Arc<Broker>>,
     features: OrdMap<Text, i16>,
     next_producer_id: ProducerId,
-    rules: Rules,
+    rules: AclIndex,
     users: Users,
     quotas: Quotas,
     preserved: PreservedRecords,
@@ -221,7 +221,7 @@ impl Image {
 
     /// The ACLs.
     #[must_use]
-    pub fn rules(&self) -> &Rules {
+    pub fn rules(&self) -> &AclIndex {
         &self.rules
     }
 

@@ -20,7 +20,7 @@ use tree::{children, read_json};
 use types::{Text, Timestamp};
 
 /// The subtrees that an import reads.
-pub const WANTED: [&str; 10] = [
+pub const IMPORTED_PATHS: [&str; 10] = [
     "/cluster/id",
     "/controller_epoch",
     "/brokers/ids",
@@ -32,6 +32,8 @@ pub const WANTED: [&str; 10] = [
     "/delegation_token/tokens",
     "/vltava",
 ];
+#[deprecated(note = "renamed to `IMPORTED_PATHS`")]
+pub const WANTED: [&str; 10] = IMPORTED_PATHS;
 
 /// Exists if Vltava uses this ZooKeeper as its metadata store.
 const VLTAVA_SNAPSHOT: &str = "/vltava/snapshot";

@@ -3,7 +3,7 @@
 use crate::config::ZooKeeper;
 use crate::runtime::executor;
 use crate::zookeeper::session;
-use broker::zookeeper::{Tree, WANTED};
+use broker::zookeeper::{IMPORTED_PATHS, Tree};
 use std::time::Duration;
 use zookeeper_client::{Client, Error};
 
@@ -13,7 +13,7 @@ const AT_ONCE: usize = 500;
 
 /// The part of the tree that describes a cluster.
 pub fn read(at: &ZooKeeper) -> Result<Tree, String> {
-    read_roots(at, &WANTED, CONNECT_MAX)
+    read_roots(at, &IMPORTED_PATHS, CONNECT_MAX)
 }
 
 /// The znodes at and below `roots`.

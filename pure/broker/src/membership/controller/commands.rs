@@ -40,12 +40,12 @@ impl Membership {
             ControllerOp::Decide(Command::Heartbeat(mut heartbeat)) => {
                 active.last_heartbeat.insert(heartbeat.broker, now.at);
                 active.lost.remove(&heartbeat.broker);
-                active.liveness.heard(active.machine.image(), &mut heartbeat, now.at);
+                active.liveness.record_heartbeat(active.machine.image(), &mut heartbeat, now.at);
                 Command::Heartbeat(heartbeat)
             }
             ControllerOp::Decide(Command::CreateTopics { topics, validate_only }) => {
                 let voters = controller_host.store.members();
-                let shaped = |topic: NewTopic| match topic.is_shapeless() && is_internal(&topic.name) {
+                let shaped = |topic: NewTopic| match topic.has_only_name() && is_internal(&topic.name) {
                     true => active.machine.auto_topic(&topic.name, voters),
                     false => topic,
                 };

@@ -38,7 +38,7 @@ impl Membership {
         let is_delayed = !context.node.has_controller_listener && self.shard_watchdog.is_lagging();
         let expired = match controller_host.active.as_mut().filter(|_| !is_delayed) {
             Some(active) => {
-                active.liveness.is_here(context.node.id, now);
+                active.liveness.renew_local_session(context.node.id, now);
                 active.liveness.expired(active.machine.image(), now)
             }
             None => Vec::new(),
@@ -106,7 +106,7 @@ impl Membership {
         if let Some(controller_host) =
             self.controller_host.as_ref().filter(|controller_host| controller_host.active.is_some())
         {
-            let tokens = controller_host.image().users().tokens().filter(|token| token.has_ended(now));
+            let tokens = controller_host.image().users().tokens().filter(|token| token.has_expired(now));
             let ids: Vec<Text> = tokens.map(|token| token.token_id.clone()).collect();
             if !ids.is_empty() {
                 self.decide(context, &Command::RemoveTokens { ids }, None);

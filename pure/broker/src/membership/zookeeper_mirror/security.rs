@@ -25,12 +25,12 @@ pub fn whole(image: &Image, znodes: &mut Vec<Shown>) {
     let patterns: BTreeSet<Pattern> = image.rules().iter().map(pattern).collect();
     let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (resource, kind, name) in &patterns {
-        if let Some(folder) = rule::folder(*resource, *kind) {
+        if let Some(folder) = rule::parent_znode(*resource, *kind) {
             names.entry(folder).or_default().insert(name.to_string());
         }
     }
-    for folder in rule::folders() {
-        znodes.extend(rule::above(&folder).into_iter().map(|path| Shown::Put { path, data: Bytes::new() }));
+    for folder in rule::parent_znodes() {
+        znodes.extend(rule::with_ancestors(&folder).into_iter().map(|path| Shown::Put { path, data: Bytes::new() }));
         znodes.push(Shown::Keep { names: names.remove(&folder).unwrap_or_default(), folder });
     }
     rules(image, &patterns, znodes);
@@ -76,7 +76,7 @@ fn rules(image: &Image, patterns: &BTreeSet<Pattern>, znodes: &mut Vec<Shown>) {
     }
     for pattern in patterns {
         let (resource, kind, name) = pattern;
-        let Some(folder) = rule::folder(*resource, *kind).filter(|_| rule::is_znode_name(name)) else { continue };
+        let Some(folder) = rule::parent_znode(*resource, *kind).filter(|_| rule::is_znode_name(name)) else { continue };
         let path = format!("{folder}/{name}");
         znodes.push(match found.remove(pattern) {
             Some(acls) => put(path, &json!({ "version": 1, "acls": acls })),

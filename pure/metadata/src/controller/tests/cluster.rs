@@ -834,9 +834,9 @@ fn broker_sessions_expire_and_restart_with_a_new_controller() {
     let mut liveness = Liveness::new(&scene.cluster.committed, Offset(scene.offset), 9000, at(0));
     assert_eq!(liveness.next_wake(&scene.cluster.committed), Some(at(9000)));
     let mut beat = scene.beat(1);
-    liveness.heard(&scene.cluster.committed, &mut beat, at(5000));
+    liveness.record_heartbeat(&scene.cluster.committed, &mut beat, at(5000));
     let mut stale = Heartbeat { epoch: 99, ..scene.beat(2) };
-    liveness.heard(&scene.cluster.committed, &mut stale, at(5000));
+    liveness.record_heartbeat(&scene.cluster.committed, &mut stale, at(5000));
     let expired: Vec<i32> = liveness.expired(&scene.cluster.committed, at(9000)).iter().map(|(id, _)| id.0).collect();
     assert_eq!(expired, [2, 3]);
     assert!(liveness.is_alive(NodeId(1), at(13_999)) && !liveness.is_alive(NodeId(1), at(14_000)));
@@ -857,7 +857,7 @@ fn controlled_shutdown_waits_for_other_brokers_to_catch_up() {
     let mut liveness = Liveness::new(&scene.cluster.committed, Offset(scene.offset), 9000, at);
     let beat = |scene: &Scene, liveness: &mut Liveness, id: i32, offset: i64| {
         let mut beat = Heartbeat { metadata_offset: Offset(offset), want_shutdown: id == 1, ..scene.beat(id) };
-        liveness.heard(&scene.cluster.committed, &mut beat, at);
+        liveness.record_heartbeat(&scene.cluster.committed, &mut beat, at);
         beat
     };
     let start = scene.offset;

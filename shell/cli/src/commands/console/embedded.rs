@@ -1,6 +1,6 @@
 //! Mounts the web console on the HTTP port of `vltava serve`.
 
-use server::acl::{ANY, Authorizer, EVERYBODY};
+use server::acl::{ANY, Authorizer, WILDCARD_PRINCIPAL};
 use server::config::{Config, ConsoleListener, Listener};
 use server::extension::{Extension, NodeView};
 use std::net::SocketAddr;
@@ -113,7 +113,8 @@ impl LocalAcls for Node {
             if authorizer.super_users.iter().any(|user| Some(user.as_str()) == principal) {
                 return Some(false);
             }
-            let applies = |named: &str| named == EVERYBODY || principal.is_none_or(|principal| principal == named);
+            let applies =
+                |named: &str| named == WILDCARD_PRINCIPAL || principal.is_none_or(|principal| principal == named);
             Some(self.view.acls().await?.iter().any(|acl| acl.host.as_str() != ANY && applies(&acl.principal)))
         })
     }
