@@ -1,6 +1,6 @@
 //! The configuration, inputs and outputs of `ZooKeeperLog`.
 
-use crate::operation::{Answer, Failure, Operation};
+use crate::operation::{Failure, Operation, Response};
 use bytes::Bytes;
 use quorum::{Endpoint, Entry, LeaderView, SnapshotId, Voter};
 use types::{LeaderEpoch, NodeId, Offset, Uuid};
@@ -28,7 +28,7 @@ pub enum Input {
     /// The session expired: pending requests, watches and ephemeral znodes are gone.
     Expired,
     /// The response to the request with this token.
-    Done { token: u64, result: Result<Answer, Failure> },
+    Done { token: u64, result: Result<Response, Failure> },
     /// The znode of an `Operation::Watch` has changed.
     Changed { token: u64 },
     /// The time of `next_wake` has come.

@@ -41,9 +41,17 @@ mod znodes;
 
 pub use interface::{Config, Input, Output, session_of};
 pub use local_copy::LocalCopy;
-pub use mirror_queue::Shown;
+pub use mirror_queue::MirrorChange;
 pub use offline::{Tree, differences, is_overtaken, last_epoch, read_at_rest};
-pub use operation::{Answer, Change, Failure, Node, Operation};
+pub use operation::{Change, Failure, Node, Operation, Response};
 pub use position::Position;
 pub use state::ZooKeeperLog;
-pub use znodes::{EPOCH, FOLDERS, LOG, MARK, NODE_BYTES_MAX, SNAPSHOTS, ZNODE_BYTES_MAX, begin_after, begin_with};
+pub use znodes::{
+    EPOCH, LOG, MARK, NODE_BYTES_MAX, REQUIRED_ZNODES, SNAPSHOTS, ZNODE_BYTES_MAX, begin_after, begin_with,
+};
+
+// Released names. As type aliases they could be deprecated, but their variants could not be imported.
+pub use {MirrorChange as Shown, Response as Answer};
+
+#[deprecated(note = "renamed to `REQUIRED_ZNODES`")]
+pub const FOLDERS: [(&str, &str); 18] = REQUIRED_ZNODES;

@@ -1,7 +1,7 @@
 //! The state machine's entry point: dispatches session events, responses, watches and timers.
 
 use crate::interface::{Input, Output};
-use crate::operation::{Answer, Failure, Node};
+use crate::operation::{Failure, Node, Response};
 use crate::purpose::Purpose;
 use crate::state::{PartialRead, ZooKeeperLog};
 use crate::znodes::{Controller, Pointer};
@@ -55,7 +55,7 @@ impl ZooKeeperLog {
         }
     }
 
-    fn on_response(&mut self, purpose: Purpose, result: Result<Answer, Failure>) {
+    fn on_response(&mut self, purpose: Purpose, result: Result<Response, Failure>) {
         let response = match result {
             Ok(response) => Ok(response),
             Err(Failure::Expired) => return,
@@ -74,34 +74,34 @@ impl ZooKeeperLog {
         match (purpose, response) {
             (Purpose::Register, Err(_)) => self.send(Purpose::Registrant),
             (Purpose::Register, Ok(_)) => self.registered(),
-            (Purpose::Registrant, Ok(Answer::Node(node))) => self.on_registrant(node.as_ref()),
-            (Purpose::Position, Ok(Answer::Node(node))) => self.verify_position(node.as_ref()),
-            (Purpose::Superseded { exists }, Ok(Answer::Node(node))) => self.verify_superseded(node.as_ref(), exists),
+            (Purpose::Registrant, Ok(Response::Node(node))) => self.on_registrant(node.as_ref()),
+            (Purpose::Position, Ok(Response::Node(node))) => self.verify_position(node.as_ref()),
+            (Purpose::Superseded { exists }, Ok(Response::Node(node))) => self.verify_superseded(node.as_ref(), exists),
             // It is repeated for as long as the broker is suspended.
             (Purpose::Report, _) => {}
-            (Purpose::Gap, Ok(Answer::Names(names))) => self.check_for_gap(&names),
-            (Purpose::Pointer, Ok(Answer::Node(node))) => {
+            (Purpose::Gap, Ok(Response::Names(names))) => self.check_for_gap(&names),
+            (Purpose::Pointer, Ok(Response::Node(node))) => {
                 self.snapshot = node.and_then(|node| Pointer::decode(&node.data)).or(self.snapshot);
                 self.poll_log();
             }
-            (Purpose::Controller, Ok(Answer::Node(node))) => {
+            (Purpose::Controller, Ok(Response::Node(node))) => {
                 self.on_controller(node.map(|node| Controller::decode(&node.data)))
             }
-            (Purpose::Epoch, Ok(Answer::Node(node))) => self.start_election(node.as_ref().and_then(epoch_of)),
-            (Purpose::Verify, Ok(Answer::Node(node))) => self.verify(node.as_ref().and_then(epoch_of)),
+            (Purpose::Epoch, Ok(Response::Node(node))) => self.start_election(node.as_ref().and_then(epoch_of)),
+            (Purpose::Verify, Ok(Response::Node(node))) => self.verify(node.as_ref().and_then(epoch_of)),
             (Purpose::Elect, Ok(_)) => self.elected(None),
-            (Purpose::Clear(epoch), Ok(Answer::Node(node))) => match node.as_ref().and_then(epoch_of) {
+            (Purpose::Clear(epoch), Ok(Response::Node(node))) => match node.as_ref().and_then(epoch_of) {
                 Some((last, version)) if last == epoch => self.send(Purpose::ClearNow(version)),
                 _ => self.send_later(Purpose::Controller, RETRY_MS),
             },
             (Purpose::Elect, Err(at)) => self.not_elected(at),
             (Purpose::ClearNow(_), _) => self.send(Purpose::Controller),
-            (Purpose::Next | Purpose::Await, Ok(Answer::Node(Some(node)))) => self.take_batch(node.data),
-            (Purpose::Next, Ok(Answer::Node(None))) => self.on_log_end(),
-            (Purpose::Await, Ok(Answer::Node(None))) => {}
-            (Purpose::BatchPart(_), Ok(Answer::Node(part))) => self.take_batch_part(part.map(|node| node.data)),
-            (Purpose::SnapshotPart(_), Ok(Answer::Node(part))) => self.take_snapshot_part(part.map(|node| node.data)),
-            (Purpose::Candidate(id), Ok(Answer::Node(node))) => self.on_candidate(id, node.as_ref()),
+            (Purpose::Next | Purpose::Await, Ok(Response::Node(Some(node)))) => self.take_batch(node.data),
+            (Purpose::Next, Ok(Response::Node(None))) => self.on_log_end(),
+            (Purpose::Await, Ok(Response::Node(None))) => {}
+            (Purpose::BatchPart(_), Ok(Response::Node(part))) => self.take_batch_part(part.map(|node| node.data)),
+            (Purpose::SnapshotPart(_), Ok(Response::Node(part))) => self.take_snapshot_part(part.map(|node| node.data)),
+            (Purpose::Candidate(id), Ok(Response::Node(node))) => self.on_candidate(id, node.as_ref()),
             (purpose, response) => self.on_write_response(purpose, response),
         }
     }

@@ -68,8 +68,14 @@ impl ZooKeeperLog {
 
     /// Whether the metadata has moved to KRaft and can be migrated back, which requires this node's session.
     #[must_use]
-    pub fn may_come_back(&self) -> bool {
+    pub fn can_migrate_back(&self) -> bool {
         self.has_ended && self.is_admitted()
+    }
+
+    #[deprecated(note = "renamed to `can_migrate_back`")]
+    #[must_use]
+    pub fn may_come_back(&self) -> bool {
+        self.can_migrate_back()
     }
 
     /// Resumes the log after a migration back. This node has all records up to `id`, which others cannot read here
@@ -79,13 +85,18 @@ impl ZooKeeperLog {
         (self.has_ended, self.resumed) = (false, id.end_offset);
         (self.continuity.position, self.continuity.gap) = (None, None);
         self.restart_read();
-        self.tell_leader_again();
+        self.report_leader_again();
         self.raise_epoch_floor(epoch_floor);
     }
 
     /// Reports the controller again, because reports were ignored while the metadata was in KRaft.
-    pub fn tell_leader_again(&mut self) {
+    pub fn report_leader_again(&mut self) {
         self.election.reported = None;
         self.send(Purpose::Controller);
+    }
+
+    #[deprecated(note = "renamed to `report_leader_again`")]
+    pub fn tell_leader_again(&mut self) {
+        self.report_leader_again()
     }
 }

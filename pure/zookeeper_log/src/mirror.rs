@@ -2,8 +2,8 @@
 //! unchanged znodes are only read.
 
 use crate::interface::Output;
-use crate::mirror_queue::Shown;
-use crate::operation::Answer;
+use crate::mirror_queue::MirrorChange;
+use crate::operation::Response;
 use crate::purpose::Purpose;
 use crate::state::ZooKeeperLog;
 
@@ -12,7 +12,7 @@ const WAITING_MAX: usize = 1_000_000;
 
 impl ZooKeeperLog {
     /// Queues updates of Kafka's znodes, if this node is the controller.
-    pub fn show(&mut self, updates: Vec<Shown>) {
+    pub fn show(&mut self, updates: Vec<MirrorChange>) {
         let Some(writer) = &mut self.writer else { return };
         if writer.mirror.waiting.len() + updates.len() > WAITING_MAX {
             let text = "too many updates are waiting for ZooKeeper; the znodes that Kafka tools read are out of date";
@@ -54,12 +54,12 @@ impl ZooKeeperLog {
     }
 
     /// Handles a mirroring response. The error is the index of the rejected change; the epoch check has index 0.
-    pub(crate) fn mirrored(&mut self, purpose: &Purpose, response: Result<Answer, usize>) {
+    pub(crate) fn mirrored(&mut self, purpose: &Purpose, response: Result<Response, usize>) {
         let Some(writer) = &mut self.writer else { return };
         let mirror = &mut writer.mirror;
         match (purpose, response) {
-            (Purpose::MirrorRead(path), Ok(Answer::Node(node))) => mirror.compare(path, node.as_ref()),
-            (Purpose::MirrorList(path), Ok(Answer::Names(names))) => mirror.sweep(path, names),
+            (Purpose::MirrorRead(path), Ok(Response::Node(node))) => mirror.compare(path, node.as_ref()),
+            (Purpose::MirrorList(path), Ok(Response::Names(names))) => mirror.sweep(path, names),
             (_, response) => mirror.complete_changes(response.err().map(|at| at - 1)),
         }
         if mirror.reading.is_empty() {

@@ -11,8 +11,9 @@ const ZNODES_PER_ROUND_MAX: usize = 200;
 /// Skipped znodes that are remembered for the operator.
 const SKIPPED_MAX: usize = 1_000;
 
+/// A change to the znodes that mirror the metadata in Kafka's layout.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Shown {
+pub enum MirrorChange {
     Put {
         path: String,
         data: Bytes,
@@ -21,44 +22,44 @@ pub enum Shown {
     Remove {
         path: String,
     },
-    /// Removes all children of `folder` except `names`.
+    /// Removes all children of the parent znode `folder` except `names`.
     Keep {
         folder: String,
         names: BTreeSet<String>,
     },
 }
 
-impl Shown {
+impl MirrorChange {
     fn path(&self) -> &str {
         match self {
-            Shown::Put { path, .. } | Shown::Remove { path } => path,
-            Shown::Keep { folder, .. } => folder,
+            MirrorChange::Put { path, .. } | MirrorChange::Remove { path } => path,
+            MirrorChange::Keep { folder, .. } => folder,
         }
     }
 
     fn is_put(&self) -> bool {
-        matches!(self, Shown::Put { .. })
+        matches!(self, MirrorChange::Put { .. })
     }
 
     fn bytes(&self) -> usize {
-        self.path().len() + if let Shown::Put { data, .. } = self { data.len() } else { 0 }
+        self.path().len() + if let MirrorChange::Put { data, .. } = self { data.len() } else { 0 }
     }
 
     /// The read that precedes the update.
     fn read_request(&self) -> Purpose {
         match self {
-            Shown::Put { path, .. } => Purpose::MirrorRead(path.clone()),
-            Shown::Remove { path } => Purpose::MirrorList(path.clone()),
-            Shown::Keep { folder, .. } => Purpose::MirrorList(folder.clone()),
+            MirrorChange::Put { path, .. } => Purpose::MirrorRead(path.clone()),
+            MirrorChange::Remove { path } => Purpose::MirrorList(path.clone()),
+            MirrorChange::Keep { folder, .. } => Purpose::MirrorList(folder.clone()),
         }
     }
 }
 
 #[derive(Default)]
 pub(crate) struct MirrorQueue {
-    pub waiting: VecDeque<Shown>,
+    pub waiting: VecDeque<MirrorChange>,
     /// The updates being read, by path. Either all are puts, or none.
-    pub reading: BTreeMap<String, Shown>,
+    pub reading: BTreeMap<String, MirrorChange>,
     /// The resulting changes, by path: either creates and sets, or deletes.
     pub changes: BTreeMap<String, Change>,
     /// ZooKeeper has denied one of `changes`: they are written one by one to find it.
@@ -98,12 +99,12 @@ impl MirrorQueue {
             self.skipped.remove(next.path());
             self.reading.extend(self.waiting.pop_front().map(|next| (next.path().to_owned(), next)));
         }
-        self.reading.values().map(Shown::read_request).collect()
+        self.reading.values().map(MirrorChange::read_request).collect()
     }
 
     /// Compares a znode's current data with its update.
     pub fn compare(&mut self, path: &str, node: Option<&Node>) {
-        let Some(Shown::Put { path, data }) = self.reading.remove(path) else { return };
+        let Some(MirrorChange::Put { path, data }) = self.reading.remove(path) else { return };
         let change = match node {
             Some(node) if node.data == data => return,
             // ZooKeeper would close the connection without an error, on every retry.
@@ -137,11 +138,11 @@ impl MirrorQueue {
     /// Handles the children of a znode that is removed, or that keeps only some of them.
     pub fn sweep(&mut self, path: &str, mut names: Vec<String>) {
         match self.reading.remove(path) {
-            Some(Shown::Remove { path }) => drop(self.changes.insert(path.clone(), Change::Delete { path })),
-            Some(Shown::Keep { names: kept, .. }) => names.retain(|name| !kept.contains(name)),
-            Some(Shown::Put { .. }) | None => return,
+            Some(MirrorChange::Remove { path }) => drop(self.changes.insert(path.clone(), Change::Delete { path })),
+            Some(MirrorChange::Keep { names: kept, .. }) => names.retain(|name| !kept.contains(name)),
+            Some(MirrorChange::Put { .. }) | None => return,
         }
-        names.iter().for_each(|name| self.waiting.push_front(Shown::Remove { path: format!("{path}/{name}") }));
+        names.iter().for_each(|name| self.waiting.push_front(MirrorChange::Remove { path: format!("{path}/{name}") }));
     }
 
     /// The next transaction. A znode is created before its children and deleted after them.

@@ -1,6 +1,6 @@
 //! Reads the metadata log from a dump of the znodes of a stopped cluster, and detects whether Kafka has run since.
 
-use crate::mirror_queue::Shown;
+use crate::mirror_queue::MirrorChange;
 use crate::operation::Change;
 use crate::znodes::{
     Batch, EPOCH, End, LOG, MARK, POINTER, Pointer, after, batch_part_path, batch_path, epoch_of_batch, is_batch,
@@ -72,7 +72,7 @@ pub fn read_at_rest(tree: &Tree) -> Result<Vec<Bytes>, DecodeError> {
 
 /// The changes, in order, that apply `updates` to `tree`.
 #[must_use]
-pub fn differences(updates: Vec<Shown>, tree: &Tree) -> Vec<Change> {
+pub fn differences(updates: Vec<MirrorChange>, tree: &Tree) -> Vec<Change> {
     let mut changes = Vec::new();
     let mut remove = |path: &str| {
         let within = tree.range(format!("{path}/")..format!("{path}0"));
@@ -82,13 +82,13 @@ pub fn differences(updates: Vec<Shown>, tree: &Tree) -> Vec<Change> {
     let mut puts = Vec::new();
     for update in updates {
         match update {
-            Shown::Put { path, data } => match tree.get(&path) {
+            MirrorChange::Put { path, data } => match tree.get(&path) {
                 Some(current) if *current == data => {}
                 Some(_) => puts.push(Change::Set { path, data, version: None }),
                 None => puts.push(Change::Create { path, data, is_ephemeral: false }),
             },
-            Shown::Remove { path } => remove(&path),
-            Shown::Keep { folder, names } => {
+            MirrorChange::Remove { path } => remove(&path),
+            MirrorChange::Keep { folder, names } => {
                 let obsolete = below(tree, &folder).filter(|(name, _)| !names.contains(*name));
                 obsolete.for_each(|(name, _)| remove(&format!("{folder}/{name}")));
             }
@@ -153,8 +153,8 @@ mod tests {
     #[test]
     fn znodes_are_deleted_bottom_up_and_created_top_down() {
         let tree = tree(&[("/t", ""), ("/t/a", "1"), ("/t/a/b", ""), ("/t/a-b", ""), ("/t/c", "3"), ("/u", "")]);
-        let put = |path: &str, data: &'static str| Shown::Put { path: path.to_owned(), data: Bytes::from(data) };
-        let kept = Shown::Keep { folder: "/t".to_owned(), names: ["c".to_owned()].into() };
+        let put = |path: &str, data: &'static str| MirrorChange::Put { path: path.to_owned(), data: Bytes::from(data) };
+        let kept = MirrorChange::Keep { folder: "/t".to_owned(), names: ["c".to_owned()].into() };
         let changes =
             differences(vec![kept, put("/t/c", "4"), put("/u", ""), put("/t/d", ""), put("/t/d/e", "")], &tree);
         let reported: Vec<String> =

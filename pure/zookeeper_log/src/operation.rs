@@ -4,13 +4,13 @@ use bytes::Bytes;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Returns `Answer::Node`.
+    /// Returns `Response::Node`.
     Read { path: String },
     /// Like `Read`, and `Input::Changed` follows once when the znode is next created, changed or deleted.
     Watch { path: String },
-    /// Returns `Answer::Names`, which is empty if the znode does not exist.
+    /// Returns `Response::Names`, which is empty if the znode does not exist.
     List { path: String },
-    /// An atomic transaction. Returns `Answer::Written`.
+    /// An atomic transaction. Returns `Response::Written`.
     Write(Vec<Change>),
 }
 
@@ -60,7 +60,7 @@ impl Change {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     /// `None` if the znode does not exist.
     Node(Option<Node>),
     Names(Vec<String>),

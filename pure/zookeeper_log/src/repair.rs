@@ -4,8 +4,8 @@ use crate::offline::{Tree, below, last_epoch};
 use crate::operation::Change;
 use crate::position::{Position, parse_report};
 use crate::znodes::{
-    BROKERS, Batch, CONTROLLER, EPOCH, FOLDERS, LOG, MARK, POINTER, Pointer, after, batch_part_path, from_parts,
-    is_batch, offset_of, snapshot_nodes, voter,
+    BROKERS, Batch, CONTROLLER, EPOCH, LOG, MARK, POINTER, Pointer, REQUIRED_ZNODES, after, batch_part_path,
+    from_parts, is_batch, offset_of, snapshot_nodes, voter,
 };
 use bytes::Bytes;
 use quorum::SnapshotId;
@@ -99,7 +99,7 @@ pub fn put(tree: &Tree, path: &str, data: Bytes) -> Change {
 /// Creates the znodes that brokers need in order to register and to report.
 #[must_use]
 pub fn missing_parents(tree: &Tree) -> Vec<Change> {
-    let missing = FOLDERS.iter().filter(|(path, _)| !tree.contains_key(*path));
+    let missing = REQUIRED_ZNODES.iter().filter(|(path, _)| !tree.contains_key(*path));
     missing.map(|(path, data)| put(tree, path, Bytes::from(*data))).collect()
 }
 

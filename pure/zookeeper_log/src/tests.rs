@@ -1,10 +1,10 @@
 //! Tests of the state machine against an in-memory map of znodes.
 
 use crate::interface::{Config, Input, Output};
-use crate::mirror_queue::Shown;
-use crate::operation::{Answer, Change, Failure, Node, Operation};
+use crate::mirror_queue::MirrorChange;
+use crate::operation::{Change, Failure, Node, Operation, Response};
 use crate::state::ZooKeeperLog;
-use crate::znodes::{FOLDERS, NODE_BYTES_MAX};
+use crate::znodes::{NODE_BYTES_MAX, REQUIRED_ZNODES};
 use bytes::Bytes;
 use quorum::Endpoint;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -21,11 +21,11 @@ fn settle(log: &mut ZooKeeperLog, nodes: &mut BTreeMap<String, Node>) {
         }));
         let Some((token, operation)) = in_flight.pop_front() else { return };
         let response = match operation {
-            Operation::Read { path } | Operation::Watch { path } => Answer::Node(nodes.get(&path).cloned()),
+            Operation::Read { path } | Operation::Watch { path } => Response::Node(nodes.get(&path).cloned()),
             Operation::List { path } => {
                 let prefix = format!("{path}/");
                 let below = nodes.keys().filter_map(|known| known.strip_prefix(&prefix));
-                Answer::Names(below.filter(|name| !name.contains('/')).map(str::to_owned).collect())
+                Response::Names(below.filter(|name| !name.contains('/')).map(str::to_owned).collect())
             }
             Operation::Write(changes) => {
                 let mut after = nodes.clone();
@@ -42,7 +42,7 @@ fn settle(log: &mut ZooKeeperLog, nodes: &mut BTreeMap<String, Node>) {
                     continue;
                 }
                 *nodes = after;
-                Answer::Written
+                Response::Written
             }
         };
         log.handle(Now::default(), Input::Done { token, result: Ok(response) });
@@ -51,7 +51,8 @@ fn settle(log: &mut ZooKeeperLog, nodes: &mut BTreeMap<String, Node>) {
 
 fn start() -> (ZooKeeperLog, BTreeMap<String, Node>) {
     let node = |data: &str| Node { data: Bytes::copy_from_slice(data.as_bytes()), version: 0 };
-    let nodes: BTreeMap<String, Node> = FOLDERS.iter().map(|(path, data)| ((*path).to_owned(), node(data))).collect();
+    let nodes: BTreeMap<String, Node> =
+        REQUIRED_ZNODES.iter().map(|(path, data)| ((*path).to_owned(), node(data))).collect();
     let config = Config {
         node: NodeId(1),
         directory: Uuid::ZERO,
@@ -85,7 +86,7 @@ fn a_large_topic_is_mirrored_and_deleted_completely() {
     let (mut log, mut nodes) = start();
     settle(&mut log, &mut nodes);
     let before = nodes.len();
-    let put = |path: String| Shown::Put { path, data: Bytes::from_static(b"x") };
+    let put = |path: String| MirrorChange::Put { path, data: Bytes::from_static(b"x") };
     let mut updates = vec![put("/brokers/topics/t".to_owned()), put("/brokers/topics/t/partitions".to_owned())];
     for index in 0..300 {
         let path = format!("/brokers/topics/t/partitions/{index}");
@@ -94,7 +95,7 @@ fn a_large_topic_is_mirrored_and_deleted_completely() {
     log.show(updates);
     settle(&mut log, &mut nodes);
     assert_eq!((nodes.len(), log.is_settled()), (before + 602, true));
-    log.show(vec![Shown::Keep { folder: "/brokers/topics".to_owned(), names: BTreeSet::new() }]);
+    log.show(vec![MirrorChange::Keep { folder: "/brokers/topics".to_owned(), names: BTreeSet::new() }]);
     settle(&mut log, &mut nodes);
     assert_eq!((nodes.len(), log.is_settled()), (before, true));
 }

@@ -1,7 +1,7 @@
 //! Drives the active controller's writes: batches in order, snapshots alongside them, and the deletion of old znodes.
 
 use crate::interface::Output;
-use crate::operation::Answer;
+use crate::operation::Response;
 use crate::purpose::Purpose;
 use crate::state::ZooKeeperLog;
 use crate::znodes::{LOG, Pointer, SNAPSHOTS, encoded_bytes, in_parts, offset_of};
@@ -43,7 +43,7 @@ impl ZooKeeperLog {
     #[must_use]
     pub fn wants_snapshot(&self) -> bool {
         let writer = self.writer.as_ref().filter(|writer| writer.snapshot.is_none());
-        writer.is_some_and(|writer| writer.batches >= BATCHES_MAX || !self.is_whole())
+        writer.is_some_and(|writer| writer.batches >= BATCHES_MAX || !self.is_complete())
     }
 
     /// Starts writing a snapshot of the delivered state. `None` if this node is not the controller, a snapshot is in
@@ -63,7 +63,7 @@ impl ZooKeeperLog {
     }
 
     /// Handles the result of a write. The error is the index of the rejected change.
-    pub(crate) fn on_write_response(&mut self, purpose: Purpose, response: Result<Answer, usize>) {
+    pub(crate) fn on_write_response(&mut self, purpose: Purpose, response: Result<Response, usize>) {
         if response == Err(0) {
             // Another controller has been elected.
             self.resign(None);
@@ -101,7 +101,7 @@ impl ZooKeeperLog {
                 self.send(Purpose::ListBatches);
                 self.send(Purpose::ListSnapshots);
             }
-            (purpose @ (Purpose::ListBatches | Purpose::ListSnapshots), Ok(Answer::Names(names))) => {
+            (purpose @ (Purpose::ListBatches | Purpose::ListSnapshots), Ok(Response::Names(names))) => {
                 let kept = writer.newest.map_or(Offset::ZERO, |newest| newest.before);
                 let parent = if purpose == Purpose::ListBatches { LOG } else { SNAPSHOTS };
                 let old = names.iter().filter(|name| offset_of(name).is_some_and(|offset| offset < kept));

@@ -15,7 +15,7 @@ pub const EPOCH: &str = "/controller_epoch";
 pub const MARK: &str = "/vltava/epoch";
 pub(crate) const BROKERS: &str = "/brokers/ids";
 /// The znodes that must exist before a broker starts, with their initial data.
-pub const FOLDERS: [(&str, &str); 18] = [
+pub const REQUIRED_ZNODES: [(&str, &str); 18] = [
     ("/brokers", ""),
     (BROKERS, ""),
     ("/brokers/topics", ""),

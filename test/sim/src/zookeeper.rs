@@ -1,6 +1,6 @@
 //! A model of ZooKeeper: versioned and ephemeral znodes, sessions, one-shot watches and multi-operations.
 
-use broker::zookeeper_log::{Answer, Change, FOLDERS, Failure, LOG, MARK, Node, Operation, Tree};
+use broker::zookeeper_log::{Change, Failure, LOG, MARK, Node, Operation, REQUIRED_ZNODES, Response, Tree};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +37,7 @@ impl Default for Ensemble {
         };
         Ensemble {
             // Older releases did not mark their elections.
-            nodes: FOLDERS.into_iter().filter(|(path, _)| *path != MARK).map(znode).collect(),
+            nodes: REQUIRED_ZNODES.into_iter().filter(|(path, _)| *path != MARK).map(znode).collect(),
             sessions: BTreeSet::new(),
             last_session: 0,
             watches: BTreeMap::new(),
@@ -92,12 +92,13 @@ impl Ensemble {
     }
 
     /// Executes a request, and returns its result and the watches that fire.
-    pub fn ask(&mut self, session: u64, token: u64, operation: &Operation) -> (Result<Answer, Failure>, Vec<Told>) {
+    pub fn ask(&mut self, session: u64, token: u64, operation: &Operation) -> (Result<Response, Failure>, Vec<Told>) {
         if !self.is_open(session) {
             return (Err(Failure::Expired), Vec::new());
         }
-        let read =
-            |nodes: &BTreeMap<String, Stored>, path: &str| Ok(Answer::Node(nodes.get(path).map(|at| at.node.clone())));
+        let read = |nodes: &BTreeMap<String, Stored>, path: &str| {
+            Ok(Response::Node(nodes.get(path).map(|at| at.node.clone())))
+        };
         let response = match operation {
             Operation::Read { path } => read(&self.nodes, path),
             Operation::Watch { path } => {
@@ -107,14 +108,14 @@ impl Ensemble {
             Operation::List { path } => {
                 let below = format!("{path}/");
                 let names = self.nodes.keys().filter_map(|known| known.strip_prefix(&below));
-                Ok(Answer::Names(names.filter(|name| !name.contains('/')).map(str::to_owned).collect()))
+                Ok(Response::Names(names.filter(|name| !name.contains('/')).map(str::to_owned).collect()))
             }
             Operation::Write(changes) => return self.write(session, changes),
         };
         (response, Vec::new())
     }
 
-    fn write(&mut self, session: u64, changes: &[Change]) -> (Result<Answer, Failure>, Vec<Told>) {
+    fn write(&mut self, session: u64, changes: &[Change]) -> (Result<Response, Failure>, Vec<Told>) {
         // No multi-operation here touches a znode twice, so each change can be checked against the current state.
         let fits = |change: &Change| match change {
             Change::Check { path, version } => self.nodes.get(path).is_some_and(|at| at.node.version == *version),
@@ -148,7 +149,7 @@ impl Ensemble {
                 }
             }
         }
-        (Ok(Answer::Written), fired)
+        (Ok(Response::Written), fired)
     }
 
     fn check_writer(&mut self, session: u64, path: &str, data: &[u8]) {

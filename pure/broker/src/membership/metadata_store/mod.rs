@@ -168,7 +168,7 @@ impl MetadataStore {
     }
 
     fn settle_in_zookeeper(&mut self, mut zookeeper_log: Box<ZooKeeperLog>) {
-        zookeeper_log.tell_leader_again();
+        zookeeper_log.report_leader_again();
         (self.backend, self.is_closed, self.has_old_log) = (Backend::ZooKeeper(zookeeper_log), false, true);
     }
 
@@ -222,7 +222,7 @@ impl MetadataStore {
 
     /// Whether the metadata can return to the ZooKeeper that it came from.
     pub fn may_roll_back(&self) -> bool {
-        self.former.as_ref().is_some_and(|former| former.may_come_back())
+        self.former.as_ref().is_some_and(|former| former.can_migrate_back())
     }
 
     /// Rejects further appends, because the last record starts a migration.
@@ -233,7 +233,7 @@ impl MetadataStore {
     /// Removes the quorum's log once the ZooKeeper has all of it.
     pub fn remove_old_log(&mut self) -> Result<(), String> {
         if let Backend::ZooKeeper(zookeeper_log) = &self.backend
-            && zookeeper_log.is_whole()
+            && zookeeper_log.is_complete()
             && std::mem::take(&mut self.has_old_log)
         {
             return quorum::remove(&self.resources.disk);

@@ -8,7 +8,7 @@ use crate::zookeeper::session;
 use broker::config::Settings;
 use broker::types::{Rng, Text, Uuid};
 use broker::zookeeper::{TOPIC_CONFIGS, Tree, refuse_tiered, tiered_topics};
-use broker::zookeeper_log::{EPOCH, FOLDERS, LOG, MARK, SNAPSHOTS, is_overtaken, read_at_rest};
+use broker::zookeeper_log::{EPOCH, LOG, MARK, REQUIRED_ZNODES, SNAPSHOTS, is_overtaken, read_at_rest};
 use bytes::Bytes;
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
@@ -72,7 +72,7 @@ pub fn prepare(to: &ZooKeeper, settings: &Settings) -> Result<Text, String> {
         let id = Uuid::random(&mut Rng::new(RandomState::new().hash_one(Instant::now())));
         let identity = format!("{{\"version\":\"1\",\"id\":\"{id}\"}}");
         // A node that starts concurrently must find `ROOT` before the cluster id.
-        let first = [(ROOT, "")].into_iter().chain(FOLDERS);
+        let first = [(ROOT, "")].into_iter().chain(REQUIRED_ZNODES);
         // In an existing cluster, leave `MARK` to the next election: it is unknown whether Kafka or Vltava held the
         // last one.
         let first = first.filter(|(path, _)| is_new || *path != MARK);
@@ -120,7 +120,7 @@ async fn write_initial_state(client: &Session, state: &[(String, Bytes)]) -> Res
             client.delete(&format!("{parent}/{name}"), None).await.or_else(|error| missing(error, ()))?;
         }
     }
-    create(client, FOLDERS.map(|(path, data)| (path, data.as_bytes()))).await?;
+    create(client, REQUIRED_ZNODES.map(|(path, data)| (path, data.as_bytes()))).await?;
     if let Some(((last, pointer), parts)) = state.split_last() {
         create(client, parts.iter().map(|(path, data)| (path.as_str(), &data[..]))).await?;
         client.set_data(last, pointer, None).await?;
