@@ -3,7 +3,7 @@
 //! Interprets only the responses that list the nodes. Callers decide whether to retry a failed request.
 
 use crate::admin::Refused;
-use crate::connection::{ANY_VERSION, Answer, Broken, Connection, Range, Waiting};
+use crate::connection::{ANY_VERSION, Broken, CallResult, Connection, Range, Waiting};
 use crate::discovery::{self, Discovery};
 use crate::metadata::{Broker, Metadata, Topic};
 use crate::protocol::{last_with_names, versions_of};
@@ -125,7 +125,7 @@ pub struct Cluster {
     links: BTreeMap<LinkId, (Peer, Connection)>,
     attempts: BTreeMap<Peer, Attempts>,
     held: VecDeque<(Target, Waiting)>,
-    results: Vec<Answer>,
+    results: Vec<CallResult>,
     transmits: VecDeque<Transmit>,
     next_link: u64,
     next_call: u64,
@@ -178,7 +178,7 @@ impl Cluster {
         }
     }
 
-    /// Sends a request. `take_answers` returns its response or failure.
+    /// Sends a request. `take_results` returns its response or failure.
     pub fn call(&mut self, now: Instant, target: Target, request: impl Into<Request>) -> Call {
         self.call_for(now, target, request, self.options.request_timeout_ms)
     }
@@ -218,8 +218,13 @@ impl Cluster {
     }
 
     /// Takes the results of the requests that have completed or failed.
-    pub fn take_answers(&mut self) -> Vec<Answer> {
+    pub fn take_results(&mut self) -> Vec<CallResult> {
         std::mem::take(&mut self.results)
+    }
+
+    #[deprecated(note = "renamed to `take_results`")]
+    pub fn take_answers(&mut self) -> Vec<CallResult> {
+        self.take_results()
     }
 
     pub fn poll_transmit(&mut self) -> Option<Transmit> {

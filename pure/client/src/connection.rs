@@ -59,7 +59,7 @@ struct InFlight {
 }
 
 /// The result of a call.
-pub type Answer = (Call, Result<Response, Failure>);
+pub type CallResult = (Call, Result<Response, Failure>);
 
 #[derive(Debug)]
 pub struct Connection {
@@ -169,7 +169,7 @@ impl Connection {
     }
 
     /// Sends a request, or queues it until version negotiation and authentication are complete.
-    pub fn submit(&mut self, waiting: Waiting, results: &mut Vec<Answer>) {
+    pub fn submit(&mut self, waiting: Waiting, results: &mut Vec<CallResult>) {
         if self.is_ready() && self.authenticate_at.is_some_and(|at| at <= self.used_at) {
             // The requests in flight get their responses first.
             let busy = self.in_flight.iter().map(|pending| pending.deadline).max().unwrap_or(self.used_at);
@@ -184,7 +184,7 @@ impl Connection {
             return results.push((call, Err(Failure::Unsupported)));
         };
         // This is the only request that gets no response.
-        if protocol::is_unanswered(&request) {
+        if protocol::expects_no_response(&request) {
             self.put(None, request, version, deadline);
             self.in_flight.pop_back();
             return results.push((call, Err(Failure::Unanswered)));
@@ -206,7 +206,12 @@ impl Connection {
         self.in_flight.push_back(InFlight { call, correlation, key: request.key(), version, deadline });
     }
 
-    pub fn received(&mut self, now: Instant, bytes: &mut BytesMut, results: &mut Vec<Answer>) -> Result<(), Broken> {
+    pub fn received(
+        &mut self,
+        now: Instant,
+        bytes: &mut BytesMut,
+        results: &mut Vec<CallResult>,
+    ) -> Result<(), Broken> {
         // A TLS alert would be read as the length of a response that never arrives.
         if matches!(self.phase, Phase::Negotiating(_)) && matches!(bytes[..], [0x15 | 0x16, 3, ..]) {
             let why = "the listener requires TLS: set security.protocol to SSL or SASL_SSL".to_owned();
@@ -221,7 +226,7 @@ impl Connection {
         Ok(())
     }
 
-    fn on_frame(&mut self, now: Instant, frame: Bytes, results: &mut Vec<Answer>) -> Result<(), Broken> {
+    fn on_frame(&mut self, now: Instant, frame: Bytes, results: &mut Vec<CallResult>) -> Result<(), Broken> {
         let pending = self.in_flight.pop_front().ok_or_else(invalid_response)?;
         let decoded = protocol::decode(pending.key, pending.version, frame);
         let Some((_, response)) = decoded.filter(|(correlation, _)| *correlation == pending.correlation) else {
@@ -239,7 +244,11 @@ impl Connection {
         Ok(())
     }
 
-    fn negotiated(&mut self, response: &wire::ApiVersionsResponse, results: &mut Vec<Answer>) -> Result<(), Broken> {
+    fn negotiated(
+        &mut self,
+        response: &wire::ApiVersionsResponse,
+        results: &mut Vec<CallResult>,
+    ) -> Result<(), Broken> {
         let Phase::Negotiating(version) = self.phase else { return Err(invalid_response()) };
         if response.error_code == ErrorCode::UNSUPPORTED_VERSION && version > 0 {
             let known = response.api_keys.iter().find(|range| range.api_key == ApiVersionsRequest::KEY);
@@ -267,7 +276,7 @@ impl Connection {
         Ok(())
     }
 
-    fn ready(&mut self, results: &mut Vec<Answer>) {
+    fn ready(&mut self, results: &mut Vec<CallResult>) {
         self.phase = Phase::Ready;
         self.has_been_ready = true;
         for held in std::mem::take(&mut self.waiting) {
@@ -326,7 +335,7 @@ impl Connection {
         &mut self,
         now: Instant,
         response: &wire::SaslAuthenticateResponse,
-        results: &mut Vec<Answer>,
+        results: &mut Vec<CallResult>,
     ) -> Result<(), Broken> {
         let Phase::Authenticating(exchange) = &mut self.phase else { return Err(invalid_response()) };
         if !response.error_code.is_ok() {
@@ -354,7 +363,7 @@ impl Connection {
     }
 
     /// Fails all outstanding calls, because the connection is closed.
-    pub fn close(self, failure: Failure, results: &mut Vec<Answer>) {
+    pub fn close(self, failure: Failure, results: &mut Vec<CallResult>) {
         // After an authentication failure, sent requests have an unknown outcome, and unsent ones must not be retried.
         let (sent, unsent) = match failure {
             Failure::Denied => (Failure::Disconnected, Failure::Denied),

@@ -68,7 +68,7 @@ fn has_topics_without_ids(request: &Request) -> bool {
 }
 
 /// Whether the request gets no response, which is true only of Produce with `acks=0`.
-pub fn is_unanswered(request: &Request) -> bool {
+pub fn expects_no_response(request: &Request) -> bool {
     matches!(request, Request::Produce(produce) if produce.acks == 0)
 }
 

@@ -123,7 +123,7 @@ impl World {
 
     #[track_caller]
     fn expect_results(&mut self, expected: &[(Call, Result<(), Failure>)]) {
-        let results = self.cluster.take_answers();
+        let results = self.cluster.take_results();
         let results: Vec<_> = results.into_iter().map(|(call, result)| (call, result.map(drop))).collect();
         assert_eq!(results, expected);
     }

@@ -1,11 +1,9 @@
-//! Alternative names in the public API. Both names of each item are stable.
+//! Alternative names in the public API. Both names of each item are stable, including the deprecated ones.
 
-use crate::{Client, Consumer, Error, Overview, Roster};
+use crate::{Client, ClusterDescription, Consumer, Error, Overview};
 
 /// An alias of [`Refused`](crate::Refused).
 pub type ApiError = crate::Refused;
-/// An alias of [`Roster`].
-pub type ClusterDescription = Roster;
 /// An alias of [`Overview`].
 pub type ClusterMetadata = Overview;
 /// An alias of [`Registered`](crate::Registered).
@@ -26,18 +24,26 @@ pub type AutoOffsetReset = crate::Reset;
 pub type DeliveryError = crate::Undelivered;
 /// An alias of [`Client`].
 pub type AdminClient = Client;
+/// An alias of [`ClusterDescription`].
+#[deprecated(note = "renamed to `ClusterDescription`")]
+pub type Roster = ClusterDescription;
 /// An alias of [`TopicPartition`](crate::TopicPartition).
+#[deprecated(note = "renamed to `TopicPartition`")]
 pub type Spot = crate::TopicPartition;
 /// An alias of [`DeliveryFuture`](crate::DeliveryFuture).
+#[deprecated(note = "renamed to `DeliveryFuture`")]
 pub type Sending = crate::DeliveryFuture;
 /// An alias of [`PartitionResults`](crate::PartitionResults).
+#[deprecated(note = "renamed to `PartitionResults`")]
 pub type Each<T> = crate::PartitionResults<T>;
 /// An alias of [`RebalanceFuture`](crate::RebalanceFuture).
+#[deprecated(note = "renamed to `RebalanceFuture`")]
 pub type Told<'a> = crate::RebalanceFuture<'a>;
 
 impl Client {
     /// An alias of [`Client::describe_cluster`].
-    pub async fn roster(&self) -> Result<Roster, Error> {
+    #[deprecated(note = "renamed to `describe_cluster`")]
+    pub async fn roster(&self) -> Result<ClusterDescription, Error> {
         self.describe_cluster().await
     }
 
@@ -50,6 +56,7 @@ impl Client {
 impl Consumer {
     /// An alias of [`Consumer::last_error`].
     #[must_use]
+    #[deprecated(note = "renamed to `last_error`")]
     pub fn last_trouble(&self) -> Option<String> {
         self.last_error()
     }

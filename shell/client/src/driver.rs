@@ -33,8 +33,8 @@ pub trait Engine: Send + 'static {
     /// Delivers the completions to their callers, and leaves `completions` empty.
     fn deliver_completions(_completions: &mut Self::Completions) {}
     /// A connection failed or was closed. `problem` has its address and the cause.
-    fn trouble(&mut self, _problem: &str) {}
-    /// As `trouble`, for an authentication failure, which waiting does not fix.
+    fn on_problem(&mut self, _problem: &str) {}
+    /// As `last_problem`, for an authentication failure, which waiting does not fix.
     fn denied(&mut self, _problem: &str) {}
     /// The last handle was dropped, so the engine should finish its pending work.
     fn abandon(&mut self, now: Now);
@@ -74,11 +74,11 @@ struct Inner<E> {
     clock: Clock,
     runtime: Handle,
     /// The last connection failure, for timeout messages.
-    trouble: Mutex<Trouble>,
+    last_problem: Mutex<LastProblem>,
 }
 
 #[derive(Default)]
-struct Trouble {
+struct LastProblem {
     problem: Option<String>,
     /// Authentication failed, and no connection has been attempted since.
     is_denied: bool,
@@ -131,7 +131,7 @@ impl<E: Engine> Owner<E> {
             kick: Notify::new(),
             clock,
             runtime: Handle::current(),
-            trouble: Mutex::default(),
+            last_problem: Mutex::default(),
         });
         let driver = Driver {
             inner: inner.clone(),
@@ -176,8 +176,8 @@ impl<E: Engine> Owner<E> {
         Ok(done)
     }
 
-    pub fn trouble(&self) -> Option<String> {
-        self.0.trouble.lock().unwrap_or_else(PoisonError::into_inner).problem.clone()
+    pub fn last_problem(&self) -> Option<String> {
+        self.0.last_problem.lock().unwrap_or_else(PoisonError::into_inner).problem.clone()
     }
 
     /// Fails if authentication has failed, so that waiting for a broker is pointless.
@@ -186,8 +186,8 @@ impl<E: Engine> Owner<E> {
     ///
     /// [`Error::Authentication`]
     pub fn admitted(&self) -> Result<(), Error> {
-        let trouble = self.0.trouble.lock().unwrap_or_else(PoisonError::into_inner);
-        let denied = trouble.problem.clone().filter(|_| trouble.is_denied);
+        let last_problem = self.0.last_problem.lock().unwrap_or_else(PoisonError::into_inner);
+        let denied = last_problem.problem.clone().filter(|_| last_problem.is_denied);
         denied.map_or(Ok(()), |problem| Err(Error::Authentication(problem)))
     }
 
@@ -284,26 +284,26 @@ impl<E: Engine> Driver<E> {
             SocketEvent::Ended { why, is_denied } => {
                 let problem = format!("{}: {why}", link.address);
                 self.links.remove(&id);
-                self.trouble(engine, problem, is_denied);
+                self.on_problem(engine, problem, is_denied);
                 engine.handle(now, if is_denied { Event::Denied(id) } else { Event::Closed(id) });
             }
         }
     }
 
-    fn trouble(&self, engine: &mut E, problem: String, is_denied: bool) {
+    fn on_problem(&self, engine: &mut E, problem: String, is_denied: bool) {
         if is_denied {
             engine.denied(&problem)
         } else {
-            engine.trouble(&problem)
+            engine.on_problem(&problem)
         }
         let problem = Some(problem);
-        *self.inner.trouble.lock().unwrap_or_else(PoisonError::into_inner) = Trouble { problem, is_denied };
+        *self.inner.last_problem.lock().unwrap_or_else(PoisonError::into_inner) = LastProblem { problem, is_denied };
     }
 
     fn transmit(&mut self, engine: &mut E, transmit: Transmit) {
         match transmit {
             Transmit::Connect { link, host, port } => {
-                self.inner.trouble.lock().unwrap_or_else(PoisonError::into_inner).is_denied = false;
+                self.inner.last_problem.lock().unwrap_or_else(PoisonError::into_inner).is_denied = false;
                 self.links.insert(link, Connection::open(host, port, self.dialer.clone()));
             }
             Transmit::Send { link, bytes } => {
@@ -319,7 +319,7 @@ impl<E: Engine> Driver<E> {
             Transmit::Close { link, why, is_denied } => {
                 if let (Some(closed), Some(why)) = (self.links.remove(&link), why) {
                     let problem = format!("{}: {why}", closed.address);
-                    self.trouble(engine, problem, is_denied);
+                    self.on_problem(engine, problem, is_denied);
                 }
             }
         }

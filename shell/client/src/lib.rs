@@ -58,10 +58,10 @@ pub use bytes::Bytes;
 #[doc(hidden)]
 pub use client::admin::NodeVersions;
 pub use client::admin::{
-    Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, ActiveProducer, Config, ConfigChange,
-    ConfigSource, Eligible, Feature, FeatureChange, Features, Group, GroupMember, ListedGroup, ListedTransaction,
-    LogDir, NewTopic, OffsetAt, Overview, PartitionResults, PatternFilter, Quorum, QuorumReplica, Reassignment,
-    Refused, Registered, ReplicaSize, Resource, Roster, TransactionState, VoterListener,
+    Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, ActiveProducer, ClusterDescription, Config,
+    ConfigChange, ConfigSource, Eligible, Feature, FeatureChange, Features, Group, GroupMember, ListedGroup,
+    ListedTransaction, LogDir, NewTopic, OffsetAt, Overview, PartitionResults, PatternFilter, Quorum, QuorumReplica,
+    Reassignment, Refused, Registered, ReplicaSize, Resource, TransactionState, VoterListener,
 };
 pub use client::admin::{GroupDescription, GroupType, MemberDescription, ShareOffset, Subtopology, Tasks, Topology};
 pub use client::{

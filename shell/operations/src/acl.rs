@@ -47,8 +47,8 @@ pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<
     let rules: AclIndex = (0_u128..).zip(&listed).map(|(number, rule)| known(number, rule)).collect();
     let principal = principal(access.user);
     let host = access.host.unwrap_or("an address that no rule names");
-    let access = AccessRequest { principal: &principal, host, operation, resource, name: access.name };
-    let verdict = authorizer.decide(&rules, &access);
+    let request = AccessRequest { principal: &principal, host, operation, resource, name: access.name };
+    let verdict = authorizer.decide(&rules, &request);
     let rule = |id: Uuid| {
         let number = usize::try_from(u128::from_be_bytes(id.0)).ok();
         number.and_then(|number| listed.get(number))
@@ -79,7 +79,7 @@ pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<
         let differs = |host: &&str| {
             // A CIDR range is tested with the address that it is written with.
             let address = host.split('/').next().unwrap_or_default();
-            authorizer.decide(&rules, &AccessRequest { host: address, ..access }).is_allowed() != verdict.is_allowed()
+            authorizer.decide(&rules, &AccessRequest { host: address, ..request }).is_allowed() != verdict.is_allowed()
         };
         let others: Vec<String> = hosts.into_iter().filter(differs).map(ToOwned::to_owned).collect();
         if !others.is_empty() {

@@ -4,11 +4,14 @@ use crate::error::OperationError;
 use crate::plan;
 use crate::session::{AdminSession, all};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Error, NodeId, Overview, Partition, Reassignment, Registered, Roster, Topic, TopicPartition};
+use vltava_client::{
+    ClusterDescription, Error, NodeId, Overview, Partition, Reassignment, Registered, Topic, TopicPartition,
+};
 
 #[derive(Debug)]
 pub struct ClusterSnapshot {
-    pub roster: Roster,
+    /// The cluster's id and registered brokers.
+    pub roster: ClusterDescription,
     pub overview: Overview,
     /// Ongoing reassignments.
     pub moving: BTreeMap<TopicPartition, Reassignment>,
@@ -31,7 +34,7 @@ impl ClusterSnapshot {
 
     async fn collect(session: &dyn AdminSession, needs_controller: bool) -> Result<ClusterSnapshot, OperationError> {
         let doing = || session.context("describing the cluster");
-        let roster = session.client().roster().await.map_err(doing())?;
+        let roster = session.client().describe_cluster().await.map_err(doing())?;
         let reassignments = async || {
             let request = session.client().reassignments();
             if needs_controller {

@@ -32,12 +32,12 @@ pub struct Health {
 
 impl Health {
     pub async fn of(session: &dyn AdminSession, overview: &Overview) -> Result<Health, OperationError> {
-        let (health, failure) = Health::as_far_as_known(session, overview).await;
+        let (health, failure) = Health::best_effort(session, overview).await;
         failure.map_or(Ok(health), Err)
     }
 
     /// Also returns why `under_min_isr` is incomplete, if it is: it needs the topics' configurations.
-    pub async fn as_far_as_known(session: &dyn AdminSession, overview: &Overview) -> (Health, Option<OperationError>) {
+    pub async fn best_effort(session: &dyn AdminSession, overview: &Overview) -> (Health, Option<OperationError>) {
         let mut health = Health::default();
         let mut behind: BTreeMap<Text, Vec<(PartitionIndex, usize)>> = BTreeMap::new();
         for topic in overview.topics.iter().filter(|topic| topic.error.is_ok()) {
@@ -76,6 +76,11 @@ impl Health {
             health.under_min_isr.extend(under.map(|(index, _)| (topic.clone(), *index)));
         }
         (health, failure)
+    }
+
+    #[deprecated(note = "renamed to `best_effort`")]
+    pub async fn as_far_as_known(session: &dyn AdminSession, overview: &Overview) -> (Health, Option<OperationError>) {
+        Self::best_effort(session, overview).await
     }
 
     pub fn json(&self) -> Value {

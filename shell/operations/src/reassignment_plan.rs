@@ -11,7 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{NodeId, Reassignment, TopicPartition};
 
 /// The assumed rate of a broker without a throttle: a gigabit link.
-pub const USUAL_RATE: Rate = Rate(100_000_000);
+pub const DEFAULT_RATE: Rate = Rate(100_000_000);
+#[deprecated(note = "renamed to `DEFAULT_RATE`")]
+pub const USUAL_RATE: Rate = DEFAULT_RATE;
 
 /// Planned reassignments and elections, with notes for the user.
 pub struct Plan {
@@ -88,7 +90,7 @@ impl Plan {
 
     /// The estimated duration.
     pub fn seconds(&self, throttle: Option<Rate>) -> u64 {
-        busiest_bytes(&self.moves).div_ceil(throttle.unwrap_or(USUAL_RATE).0)
+        busiest_bytes(&self.moves).div_ceil(throttle.unwrap_or(DEFAULT_RATE).0)
     }
 
     pub async fn execute(

@@ -34,7 +34,7 @@ impl Levels {
 
 impl Status {
     pub async fn read(session: &dyn AdminSession) -> Result<Status, OperationError> {
-        let roster = session.request("listing the brokers", session.client().roster()).await?;
+        let roster = session.request("listing the brokers", session.client().describe_cluster()).await?;
         let describe = async |registered: &Registered| match registered.is_fenced {
             true => None,
             false => session.with_short_timeout(session.client().broker_features(registered.broker.node)).await.ok(),

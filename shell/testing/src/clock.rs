@@ -51,6 +51,7 @@ impl Clock {
     }
 
     /// An alias of [`Clock::pause`].
+    #[deprecated(note = "renamed to `pause`")]
     pub fn stand(&self) {
         self.pause();
     }
@@ -65,6 +66,7 @@ impl Clock {
     }
 
     /// An alias of [`Clock::resume`].
+    #[deprecated(note = "renamed to `resume`")]
     pub fn go(&self) {
         self.resume();
     }

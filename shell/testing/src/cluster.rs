@@ -49,6 +49,7 @@ impl TestCluster {
     }
 
     /// An alias of [`TestCluster::wait_until_ready`].
+    #[deprecated(note = "renamed to `wait_until_ready`")]
     pub fn wait_until_whole(&self) {
         self.wait_until_ready();
     }

@@ -65,6 +65,7 @@ impl Options {
     }
 
     /// An alias of [`Options::paused_clock`].
+    #[deprecated(note = "renamed to `paused_clock`")]
     #[must_use]
     pub fn standing_clock(self) -> Options {
         self.paused_clock()

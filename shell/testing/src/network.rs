@@ -49,6 +49,7 @@ impl Network {
     }
 
     /// An alias of [`Network::disconnect_all`].
+    #[deprecated(note = "renamed to `disconnect_all`")]
     pub fn hang_up(&self) {
         self.disconnect_all();
     }

@@ -1,7 +1,7 @@
 //! Compares transaction outcomes with what consumers read: each is visible entirely or not at all, and never before its
 //! commit.
 
-use client::Spot;
+use client::TopicPartition;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -35,7 +35,7 @@ struct Written {
     /// The record that this one copies.
     source: Option<u64>,
     /// Where it was read, which must be a single offset.
-    place: Option<(Spot, Offset)>,
+    place: Option<(TopicPartition, Offset)>,
 }
 
 #[derive(Debug, Default)]
@@ -47,11 +47,11 @@ pub struct Ledger {
     /// The workload has ended; only the copiers begin transactions.
     pub is_over: bool,
     /// By partition: the request time, the last stable offset and the high watermark.
-    pub ends: BTreeMap<Spot, (Instant, Offset, Offset)>,
+    pub ends: BTreeMap<TopicPartition, (Instant, Offset, Offset)>,
     /// The partitions of both topics.
-    pub spots: Vec<Spot>,
+    pub spots: Vec<TopicPartition>,
     /// The records that the final reader has seen, and its positions.
-    pub last: (BTreeSet<u64>, BTreeMap<Spot, Offset>),
+    pub last: (BTreeSet<u64>, BTreeMap<TopicPartition, Offset>),
 }
 
 impl Ledger {
@@ -112,7 +112,7 @@ impl Ledger {
     }
 
     /// Checks a record that a `read_committed` consumer received.
-    pub fn read(&mut self, topic_partition: &Spot, offset: Offset, number: u64) {
+    pub fn read(&mut self, topic_partition: &TopicPartition, offset: Offset, number: u64) {
         let written = self.records.get_mut(&number).unwrap_or_else(|| panic!("nobody has sent record {number}"));
         let it = &self.transactions[written.transaction];
         let (transaction, fate) = (written.transaction, it.fate);
@@ -146,8 +146,8 @@ impl Ledger {
     }
 
     /// Partitions that no response requested after `since` shows to be without open transactions.
-    pub fn unstable(&self, since: Instant) -> Vec<Spot> {
-        let is_stable = |topic_partition: &&Spot| {
+    pub fn unstable(&self, since: Instant) -> Vec<TopicPartition> {
+        let is_stable = |topic_partition: &&TopicPartition| {
             self.ends.get(*topic_partition).is_some_and(|(at, stable, end)| *at >= since && stable == end)
         };
         self.spots.iter().filter(|topic_partition| !is_stable(topic_partition)).cloned().collect()
@@ -189,7 +189,7 @@ impl Ledger {
 
     /// Whether the final reader has reached all end offsets, as requested after `since`.
     pub fn is_read(&self, since: Instant) -> bool {
-        let is_read = |topic_partition: &Spot| {
+        let is_read = |topic_partition: &TopicPartition| {
             let (at, _, end) = self.ends.get(topic_partition)?;
             Some(*at >= since && self.last.1.get(topic_partition)? >= end)
         };

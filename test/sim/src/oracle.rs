@@ -3,7 +3,7 @@
 //! Tracks record values, acknowledgements, high watermarks, group assignments and committed offsets. Never inspects a
 //! broker.
 
-use client::{Consumed, ConsumedRecord, Spot};
+use client::{Consumed, ConsumedRecord, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
 use types::{FixedHasher, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, Text, TopicId};
@@ -63,11 +63,11 @@ impl PartitionState {
 
 #[derive(Debug, Default)]
 struct GroupState {
-    owners: BTreeMap<(i32, Spot), usize>,
+    owners: BTreeMap<(i32, TopicPartition), usize>,
     /// By partition: each increase of the acknowledged committed offset, and when it was observed.
-    committed: BTreeMap<Spot, Vec<(Instant, Offset)>>,
+    committed: BTreeMap<TopicPartition, Vec<(Instant, Offset)>>,
     /// Commits without a response, which may still be applied.
-    in_doubt: BTreeMap<Spot, BTreeSet<Offset>>,
+    in_doubt: BTreeMap<TopicPartition, BTreeSet<Offset>>,
 }
 
 /// A record that was passed to a producer.
@@ -90,20 +90,20 @@ pub struct Oracle {
     /// The minimum partition count of each topic.
     pub partitions: BTreeMap<Text, i32>,
     sent: BTreeMap<Id, Sent>,
-    facts: BTreeMap<Spot, PartitionState>,
+    facts: BTreeMap<TopicPartition, PartitionState>,
     groups: BTreeMap<Text, GroupState>,
     /// The faults have ended, and the workloads start nothing new.
     pub is_healing: bool,
     /// The number of records without a delivery result, by producer.
     pub open: BTreeMap<usize, usize>,
     /// The final start and end offsets of each partition.
-    pub ends: BTreeMap<Spot, (Offset, Offset)>,
+    pub ends: BTreeMap<TopicPartition, (Offset, Offset)>,
     /// The final read from the beginning is complete.
     pub is_audited: bool,
     /// The records that the final read returned.
-    pub last: BTreeMap<Spot, Remains>,
+    pub last: BTreeMap<TopicPartition, Remains>,
     /// The positions of each group member.
-    pub group_positions: BTreeMap<(Text, usize), BTreeMap<Spot, Offset>>,
+    pub group_positions: BTreeMap<(Text, usize), BTreeMap<TopicPartition, Offset>>,
     /// What each group reads.
     pub group_topics: BTreeMap<Text, Reading>,
     pub figures: Figures,
@@ -116,9 +116,9 @@ pub struct Oracle {
     pub subjects: Vec<&'static str>,
     pub excused: Option<Excused>,
     /// The latest known leader epoch and leader of each partition.
-    pub led_by: BTreeMap<Spot, (LeaderEpoch, NodeId)>,
+    pub led_by: BTreeMap<TopicPartition, (LeaderEpoch, NodeId)>,
     /// By partition: the send time of the newest acknowledged probe record.
-    pub taken: BTreeMap<Spot, Instant>,
+    pub taken: BTreeMap<TopicPartition, Instant>,
     /// The probes keep sending.
     pub is_probing: bool,
     /// How often a broker was seen to apply an acknowledged ACL, user or quota.
@@ -130,13 +130,13 @@ pub struct Oracle {
 pub struct Excused {
     pub node: NodeId,
     pub root: &'static str,
-    pub served: BTreeSet<Spot>,
+    pub served: BTreeSet<TopicPartition>,
 }
 
 impl Excused {
     /// Whether this replica need not be in sync.
     #[must_use]
-    pub fn covers(&self, replica: i32, topic_partition: &Spot) -> bool {
+    pub fn covers(&self, replica: i32, topic_partition: &TopicPartition) -> bool {
         self.node.0 == replica && !self.served.contains(topic_partition)
     }
 }
@@ -203,7 +203,7 @@ impl Oracle {
     }
 
     /// Records a partition's leader, which must be unique in its epoch.
-    pub fn led(&mut self, topic: TopicId, topic_partition: &Spot, epoch: LeaderEpoch, leader: NodeId) {
+    pub fn led(&mut self, topic: TopicId, topic_partition: &TopicPartition, epoch: LeaderEpoch, leader: NodeId) {
         let known = *self.leaders.entry((topic, topic_partition.1, epoch)).or_insert(leader);
         assert_eq!(known, leader, "{topic}-{} has two leaders in epoch {epoch}", topic_partition.1);
         let latest = self.led_by.entry(topic_partition.clone()).or_insert((epoch, leader));
@@ -240,7 +240,7 @@ impl Oracle {
     }
 
     /// Checks that a replica ends up with the committed records of a partition.
-    pub fn holds(&mut self, replica: NodeId, topic_partition: &Spot, records: &BTreeMap<Offset, Id>) {
+    pub fn holds(&mut self, replica: NodeId, topic_partition: &TopicPartition, records: &BTreeMap<Offset, Id>) {
         let nature = self.nature(&topic_partition.0);
         let (topic, partition) = (&topic_partition.0, topic_partition.1);
         let Some((start, end)) = self.ends.get(topic_partition).copied().filter(|_| !nature.fleeting) else { return };
@@ -272,7 +272,7 @@ impl Oracle {
     }
 
     /// Records the value at an offset, which must never change.
-    fn saw(&mut self, topic_partition: &Spot, offset: Offset, id: Id) {
+    fn saw(&mut self, topic_partition: &TopicPartition, offset: Offset, id: Id) {
         let sent = self.sent.get(&id);
         let sent = sent.unwrap_or_else(|| {
             panic!("{}-{} has a record at {offset} that nobody sent", topic_partition.0, topic_partition.1)
@@ -306,7 +306,7 @@ impl Oracle {
     }
 
     /// Records a producer's acknowledgement.
-    pub fn acknowledged(&mut self, topic_partition: &Spot, offset: Option<Offset>, id: Id, by_all: bool) {
+    pub fn acknowledged(&mut self, topic_partition: &TopicPartition, offset: Option<Offset>, id: Id, by_all: bool) {
         self.figures.acknowledged += 1;
         let Some(offset) = offset else { return };
         if self.nature(&topic_partition.0).fleeting || !by_all && !self.promise.leader_acks_last {
@@ -347,7 +347,7 @@ impl Oracle {
     fn saw_high_watermark(
         &mut self,
         now: Instant,
-        topic_partition: &Spot,
+        topic_partition: &TopicPartition,
         seen: Offset,
         requested_at: Instant,
         is_known: bool,
@@ -366,7 +366,7 @@ impl Oracle {
     }
 
     /// Checks an end offset that was requested after all producers had finished.
-    pub fn ended(&mut self, now: Instant, topic_partition: &Spot, end: Offset, requested_at: Instant) {
+    pub fn ended(&mut self, now: Instant, topic_partition: &TopicPartition, end: Offset, requested_at: Instant) {
         if self.nature(&topic_partition.0).fleeting {
             return;
         }
@@ -382,7 +382,7 @@ impl Oracle {
     }
 
     /// Records a member's assignment. A partition has one owner in each generation.
-    pub fn assigned(&mut self, group: &Text, member: usize, generation: i32, all: &[Spot]) {
+    pub fn assigned(&mut self, group: &Text, member: usize, generation: i32, all: &[TopicPartition]) {
         self.figures.assigned += 1;
         let facts = self.groups.entry(group.clone()).or_default();
         for topic_partition in all {
@@ -393,7 +393,7 @@ impl Oracle {
     }
 
     /// Records the outcome of an offset commit.
-    pub fn committed(&mut self, now: Instant, group: &Text, offsets: &BTreeMap<Spot, Offset>, fate: Fate) {
+    pub fn committed(&mut self, now: Instant, group: &Text, offsets: &BTreeMap<TopicPartition, Offset>, fate: Fate) {
         let facts = self.groups.entry(group.clone()).or_default();
         for (topic_partition, offset) in offsets {
             match fate {
@@ -412,7 +412,13 @@ impl Oracle {
     }
 
     /// Checks the committed offset that a member fetched.
-    pub fn found(&mut self, group: &Text, topic_partition: &Spot, committed: Option<Offset>, requested_at: Instant) {
+    pub fn found(
+        &mut self,
+        group: &Text,
+        topic_partition: &TopicPartition,
+        committed: Option<Offset>,
+        requested_at: Instant,
+    ) {
         // If old records are deleted, a member may be reset to an earlier offset and commit it.
         if self.nature(&topic_partition.0).fleeting || self.nature(&topic_partition.0).trimmed {
             return;
@@ -430,13 +436,13 @@ impl Oracle {
     }
 
     /// Records the log start offset that DeleteRecords returned.
-    pub fn deleted(&mut self, topic_partition: Spot, low: Offset) {
+    pub fn deleted(&mut self, topic_partition: TopicPartition, low: Offset) {
         let facts = self.facts.entry(topic_partition).or_default();
         facts.deleted = facts.deleted.max(low);
     }
 
     /// Adds a record of the final read.
-    pub fn remains(&mut self, topic_partition: &Spot, record: &ConsumedRecord) {
+    pub fn remains(&mut self, topic_partition: &TopicPartition, record: &ConsumedRecord) {
         let key = record.key.as_ref().map(|key| key.to_vec());
         self.last.entry(topic_partition.clone()).or_default().insert(record.offset, (id_of(record), key));
     }
@@ -476,7 +482,7 @@ impl Oracle {
     }
 
     /// For each key, the last acknowledged record or a later one must remain, unless a tombstone has removed them.
-    fn check_keys(&self, topic_partition: &Spot, facts: &PartitionState, last: &Remains, start: Offset) {
+    fn check_keys(&self, topic_partition: &TopicPartition, facts: &PartitionState, last: &Remains, start: Offset) {
         let mut newest: BTreeMap<&Option<Vec<u8>>, Offset> = BTreeMap::new();
         for (offset, id) in facts.acknowledged.range(start..) {
             newest.insert(&facts.keys[id], *offset);
@@ -504,15 +510,15 @@ impl Oracle {
 
     /// The partitions that no member of a group has read to the end yet.
     #[must_use]
-    pub fn unread(&self) -> Vec<(Text, Spot)> {
+    pub fn unread(&self) -> Vec<(Text, TopicPartition)> {
         let mut unread = Vec::new();
         for (group, reading) in &self.group_topics {
             let owners = self.groups.get(group).map(|facts| &facts.owners);
             let last = owners.and_then(|owners| owners.keys().map(|(generation, _)| *generation).max()).unwrap_or(-1);
-            let is_assigned = |topic_partition: &Spot| {
+            let is_assigned = |topic_partition: &TopicPartition| {
                 owners.is_some_and(|owners| owners.contains_key(&(last, topic_partition.clone())))
             };
-            let is_read = |topic_partition: &Spot| !reading.has_statics || is_assigned(topic_partition);
+            let is_read = |topic_partition: &TopicPartition| !reading.has_statics || is_assigned(topic_partition);
             for (topic_partition, (_, end)) in self.ends.iter().filter(|(topic_partition, _)| is_read(topic_partition))
             {
                 let members = self.group_positions.iter().filter(|((of, _), _)| of == group);

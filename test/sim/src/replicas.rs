@@ -1,7 +1,7 @@
 //! Checks the replicas' logs on disk at the end of a run.
 
 use crate::oracle::{Id, Nature};
-use client::Spot;
+use client::TopicPartition;
 use log::MemoryDisk;
 use record::{Batches, Record, records};
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ pub struct Stored {
 }
 
 /// A broker's records by partition, for the topics that have a [`Nature`].
-pub type Holdings = BTreeMap<Spot, BTreeMap<Offset, Stored>>;
+pub type Holdings = BTreeMap<TopicPartition, BTreeMap<Offset, Stored>>;
 
 pub fn holdings(disks: &[MemoryDisk], nature: impl Fn(&Text) -> Option<Nature>) -> Holdings {
     let mut holdings = Holdings::new();

@@ -18,7 +18,7 @@ pub struct DescribeCluster;
 
 /// A cluster's id and registered brokers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Roster {
+pub struct ClusterDescription {
     /// The cluster id.
     pub cluster_id: Text,
     /// The broker for controller requests. With KRaft, this can be any broker, which forwards them.
@@ -37,13 +37,13 @@ pub struct Registered {
 }
 
 impl AdminRequest for DescribeCluster {
-    type Answer = Roster;
+    type Answer = ClusterDescription;
 
     fn request(&self) -> Request {
         DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Roster, Refused> {
+    fn read(&self, response: Response) -> Result<ClusterDescription, Refused> {
         let Response::DescribeCluster(response) = response else { return Err(Refused::foreign()) };
         Refused::check(response.error_code, response.error_message.as_ref())?;
         let registered = |known: &wire::describe_cluster_response::DescribeClusterBroker| Registered {
@@ -57,7 +57,7 @@ impl AdminRequest for DescribeCluster {
         };
         let mut brokers: Vec<Registered> = response.brokers.iter().map(registered).collect();
         brokers.sort_by_key(|registered| registered.broker.node);
-        Ok(Roster {
+        Ok(ClusterDescription {
             cluster_id: response.cluster_id.detached(),
             controller: Some(NodeId(response.controller_id)).filter(|node| node.0 >= 0),
             brokers,

@@ -23,8 +23,8 @@ pub use acls::{
 };
 pub use api_versions::{ApiSupport, DescribeApiVersions, DescribeNode, NodeVersions};
 pub use brokers::{
-    DescribeCluster, DescribeFeatures, DescribeLogDirs, Feature, FeatureChange, Features, LogDir, Registered,
-    ReplicaSize, Roster, UnregisterBroker, UpdateFeatures,
+    ClusterDescription, DescribeCluster, DescribeFeatures, DescribeLogDirs, Feature, FeatureChange, Features, LogDir,
+    Registered, ReplicaSize, UnregisterBroker, UpdateFeatures,
 };
 pub use configs::{
     AlterConfigs, Config, ConfigChange, ConfigSource, DescribeConfigs, DescribeTopicConfigs, ListConfigResources,
@@ -112,13 +112,23 @@ impl Admin {
 
     /// Sends a request; `poll` returns the result under the returned id. As in Kafka's admin client, a request without
     /// a response is retried for up to `timeout_ms`, so a retry may find its change already applied.
-    pub fn ask(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> u64 {
+    pub fn send(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> u64 {
         self.begin(now, target, request.into(), timeout_ms, false)
     }
 
-    /// Like `ask`, without retries, for a request whose target may have changed by then.
-    pub fn ask_once(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> u64 {
+    #[deprecated(note = "renamed to `send`")]
+    pub fn ask(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> u64 {
+        self.send(now, target, request, timeout_ms)
+    }
+
+    /// Like `send`, without retries, for a request whose target may have changed by then.
+    pub fn send_once(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> u64 {
         self.begin(now, target, request.into(), timeout_ms, true)
+    }
+
+    #[deprecated(note = "renamed to `send_once`")]
+    pub fn ask_once(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> u64 {
+        self.send_once(now, target, request, timeout_ms)
     }
 
     fn begin(&mut self, now: Instant, target: Target, request: Request, timeout_ms: u64, is_once: bool) -> u64 {
@@ -150,7 +160,7 @@ impl Admin {
 
     pub fn handle(&mut self, now: Instant, event: Event) {
         self.cluster.handle(now, event);
-        for (call, result) in self.cluster.take_answers() {
+        for (call, result) in self.cluster.take_results() {
             let Some(mut open) = self.open.remove(&call) else { continue };
             let is_lost = matches!(result, Err(Failure::NotSent | Failure::Disconnected | Failure::TimedOut));
             let may_retry = now < open.deadline && open.attempt < self.cluster.options.retries_max;
@@ -172,3 +182,6 @@ impl Admin {
         self.cluster.next_wake().into_iter().chain(self.retries.iter().map(|(at, _)| *at)).min()
     }
 }
+
+#[deprecated(note = "renamed to `ClusterDescription`")]
+pub type Roster = ClusterDescription;

@@ -33,6 +33,7 @@ pub enum OffsetAt {
 /// Looks up offsets. Sent to the leader of these partitions.
 #[derive(Clone, Debug)]
 pub struct ListOffsets {
+    /// The topic partitions.
     pub spots: Vec<TopicPartition>,
     pub at: OffsetAt,
     /// The end of the log is the last stable offset.
@@ -220,6 +221,7 @@ impl AdminRequest for AlterOffsets {
 #[derive(Clone, Debug)]
 pub struct DeleteOffsets {
     pub group: Text,
+    /// The topic partitions.
     pub spots: Vec<TopicPartition>,
 }
 

@@ -96,7 +96,7 @@ impl AdminRequest for ListReassignments {
 #[derive(Clone, Debug)]
 pub struct ElectLeaders {
     pub unclean: bool,
-    /// `None` selects all partitions.
+    /// The topic partitions. `None` selects all.
     pub spots: Option<Vec<TopicPartition>>,
     /// The timeout on the broker.
     pub timeout_ms: i32,

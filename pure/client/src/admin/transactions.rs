@@ -162,6 +162,7 @@ impl AdminRequest for FenceProducer {
 /// Aborts a hanging transaction, which no coordinator will complete. Sent to the leader of these partitions.
 #[derive(Clone, Debug)]
 pub struct AbortTransaction {
+    /// The topic partitions.
     pub spots: Vec<TopicPartition>,
     pub producer_id: i64,
     pub producer_epoch: i16,

@@ -402,7 +402,7 @@ impl Consumer {
     pub fn handle(&mut self, now: Now, event: Event<'_>) {
         self.cluster.handle(now.at, event);
         let mut context = Context { now, cluster: &mut self.cluster, events: &mut self.events };
-        for (call, result) in context.cluster.take_answers() {
+        for (call, result) in context.cluster.take_results() {
             if self.fetcher.on_response(&mut context, call, &result) {
                 continue;
             }

@@ -125,7 +125,7 @@ impl<T: Default> Producer<T> {
             }
             Err(error) => {
                 metrics.records_failed += count;
-                self.transaction.iter_mut().for_each(|transaction| transaction.spoil(error));
+                self.transaction.iter_mut().for_each(|transaction| transaction.fail_transaction(error));
             }
         }
         let Some((number, first)) = batch.part_of else {

@@ -13,7 +13,7 @@ use wire::Response;
 
 impl<T: Default> Producer<T> {
     pub(super) fn handle_responses(&mut self, now: Now) {
-        for (call, result) in self.cluster.take_answers() {
+        for (call, result) in self.cluster.take_results() {
             let before = self.identity;
             let context = Context { now: now.at, cluster: &mut self.cluster, identity: &mut self.identity };
             if self.transaction.as_mut().is_some_and(|transaction| transaction.on_response(context, call, &result)) {

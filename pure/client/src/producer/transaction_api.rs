@@ -67,8 +67,13 @@ impl<T: Default> Producer<T> {
     }
 
     /// Prevents the transaction from committing, because one of its records could not be enqueued.
+    pub fn fail_transaction(&mut self, error: &SendError) {
+        self.transaction.iter_mut().for_each(|transaction| transaction.fail_transaction(error));
+    }
+
+    #[deprecated(note = "renamed to `fail_transaction`")]
     pub fn spoil(&mut self, error: &SendError) {
-        self.transaction.iter_mut().for_each(|transaction| transaction.spoil(error));
+        self.fail_transaction(error)
     }
 
     pub(super) fn drive_transaction(&mut self, now: Now) {

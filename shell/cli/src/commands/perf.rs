@@ -245,7 +245,7 @@ impl Consume {
         while !ends.is_empty() && self.num_records.is_none_or(|wanted| records < wanted) {
             let polled = consumer.poll(REPORT_INTERVAL).await.map_err(doing())?;
             if polled.partitions().is_empty() {
-                let why = consumer.last_trouble().map_or(String::new(), |why| format!(": {why}"));
+                let why = consumer.last_error().map_or(String::new(), |why| format!(": {why}"));
                 return Err(CliError::failed(format!("timed out waiting for data after {records} records{why}")));
             }
             first.get_or_insert_with(|| started.elapsed());

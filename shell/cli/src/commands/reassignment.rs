@@ -9,7 +9,7 @@ use crate::session::Session;
 use crate::table::{Table, size};
 use crate::throttle::{self, Rate, rate};
 use clap::Args;
-use operations::reassignment_plan::{Plan, USUAL_RATE};
+use operations::reassignment_plan::{DEFAULT_RATE, Plan};
 use serde_json::{Value, json};
 
 /// The most moves that are printed before they start. A dry run prints all.
@@ -102,7 +102,7 @@ fn to_text(plan: &Plan, how: &ReassignOptions, shown: usize) -> String {
     }
     let pace = match how.throttle {
         Some(rate) => format!("at the throttle of {rate} for each broker"),
-        None => format!("assuming {USUAL_RATE} for each broker; use --throttle to limit the rate"),
+        None => format!("assuming {DEFAULT_RATE} for each broker; use --throttle to limit the rate"),
     };
     let (partitions, bytes, time) = (plan.moves.len(), size(plan.bytes()), duration(plan.seconds(how.throttle)));
     text.push_str(&format!("{}: {partitions} partitions, {bytes} to copy, about {time} {pace}\n", plan.title));

@@ -49,7 +49,7 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
         session.request(format!("unregistering broker {id}"), session.client.unregister_broker(id)).await?;
         return say(format!("Broker {id} is no longer registered."));
     }
-    let roster = session.request("describing the cluster", session.client.roster()).await?;
+    let roster = session.request("describing the cluster", session.client.describe_cluster()).await?;
     if given.has("cluster-id") {
         return say(format!("Cluster ID: {}", roster.cluster_id));
     }

@@ -106,7 +106,7 @@ async fn existing(session: &Session, many: &str) -> Result<Vec<String>, Error> {
         return Ok(session.client.overview().await?.topics.iter().map(|topic| topic.name.to_string()).collect());
     }
     if many.starts_with("broker") {
-        let brokers = session.client.roster().await?.brokers.into_iter().filter(|known| !known.is_fenced);
+        let brokers = session.client.describe_cluster().await?.brokers.into_iter().filter(|known| !known.is_fenced);
         return Ok(brokers.map(|known| known.broker.node.to_string()).chain([String::new()]).collect());
     }
     let mut names = BTreeSet::new();

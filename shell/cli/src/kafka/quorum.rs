@@ -102,7 +102,7 @@ async fn describe(given: &Arguments, session: &Session) -> Result<(), CliError> 
     let slowest = quorum.voters.iter().max_by_key(|voter| lag(&quorum, voter));
     let max_lag = slowest.map_or(0, |voter| lag(&quorum, voter));
     let lag_ms = || Some((now?.0 - slowest?.last_caught_up?.0).max(0));
-    let roster = session.request("describing the cluster", session.client.roster()).await?;
+    let roster = session.request("describing the cluster", session.client.describe_cluster()).await?;
     let members = |replicas: &[QuorumReplica]| joined(replicas.iter().map(|replica| member(&quorum, replica)), ", ");
     let lines = [
         ("ClusterId:", roster.cluster_id.to_string()),

@@ -69,7 +69,7 @@ async fn members(
     quorum: Option<&vltava_client::Quorum>,
 ) -> Result<BTreeMap<NodeId, Member>, CliError> {
     let mut members: BTreeMap<NodeId, Member> = BTreeMap::new();
-    for registered in session.request("listing brokers", session.client.roster()).await?.brokers {
+    for registered in session.request("listing brokers", session.client.describe_cluster()).await?.brokers {
         let member = members.entry(registered.broker.node).or_default();
         member.broker = Some(if registered.is_fenced { BrokerState::Fenced } else { BrokerState::Unfenced });
         member.broker_address = (!registered.is_fenced).then_some((registered.broker.host, registered.broker.port));
@@ -104,7 +104,7 @@ async fn registered_controllers(access: &Access, voters: Vec<Address>) -> Result
     let mut config = access.controllers.clone();
     config.options.bootstrap = voters;
     let client = Client::to_controllers(config).await?;
-    let listed = client.roster().await?.brokers.into_iter().filter(|_| client.uses_controllers());
+    let listed = client.describe_cluster().await?.brokers.into_iter().filter(|_| client.uses_controllers());
     Ok(listed.map(|known| (known.broker.node, (known.broker.host, known.broker.port))).collect())
 }
 

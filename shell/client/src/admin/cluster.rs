@@ -13,7 +13,7 @@ const PAGE_PARTITIONS: i32 = 2000;
 
 impl Client {
     /// Returns the cluster id and the registered brokers, including fenced ones if the cluster reports them (KIP-1073).
-    pub async fn describe_cluster(&self) -> Result<Roster, Error> {
+    pub async fn describe_cluster(&self) -> Result<ClusterDescription, Error> {
         if self.uses_controllers() {
             return self.call(Target::Any, DescribeCluster.of_controllers()).await;
         }
@@ -24,7 +24,7 @@ impl Client {
         let overview = self.overview().await?;
         let brokers = overview.brokers.into_iter().map(|broker| Registered { broker, is_fenced: false }).collect();
         let cluster_id = overview.cluster_id.unwrap_or_default();
-        Ok(Roster { cluster_id, controller: overview.controller, brokers })
+        Ok(ClusterDescription { cluster_id, controller: overview.controller, brokers })
     }
 
     /// Describes the voters and observers of the metadata quorum.

@@ -80,7 +80,7 @@ impl Client {
             Ok(result) => result.map_err(|_| Error::Closed)??,
             Err(_) => {
                 let silent = client.options.bootstrap.iter().map(|(host, port)| format!("{host}:{port}: no response"));
-                let problems = client.shared.trouble().map_or_else(|| silent.collect(), |problem| vec![problem]);
+                let problems = client.shared.last_problem().map_or_else(|| silent.collect(), |problem| vec![problem]);
                 return Err(Error::Unreachable { problems });
             }
         }
@@ -191,7 +191,7 @@ impl Engine for AdminState {
         }
     }
 
-    fn trouble(&mut self, problem: &str) {
+    fn on_problem(&mut self, problem: &str) {
         let Some(bootstrap) = &mut self.bootstrap else { return };
         let failed = bootstrap.left.extract_if(.., |address| problem.starts_with(&format!("{address}: ")));
         self.problems.extend(failed.map(|_| problem.to_owned()));

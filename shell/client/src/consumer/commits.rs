@@ -73,13 +73,13 @@ impl Consumer {
     }
 
     fn commit_error(&self, error: CommitError) -> Error {
-        commit_error(error, self.group.as_ref(), self.shared.trouble())
+        commit_error(error, self.group.as_ref(), self.shared.last_problem())
     }
 }
 
-fn commit_error(error: CommitError, group: Option<&Text>, trouble: Option<String>) -> Error {
+fn commit_error(error: CommitError, group: Option<&Text>, last_problem: Option<String>) -> Error {
     match error {
-        CommitError::Failed(failure) => Error::of_failure(failure, trouble),
+        CommitError::Failed(failure) => Error::of_failure(failure, last_problem),
         CommitError::NoMember if group.is_none() => {
             Error::refused(ErrorCode::INVALID_GROUP_ID, "cannot commit offsets without a group: set group.id")
         }

@@ -265,7 +265,7 @@ impl Consumer {
     /// Describes the most recent connection failure or missing topic, which may explain empty polls.
     #[must_use]
     pub fn last_error(&self) -> Option<String> {
-        self.shared.trouble().or_else(|| self.shared.with(|state, _| state.missing.clone()).ok()?)
+        self.shared.last_problem().or_else(|| self.shared.with(|state, _| state.missing.clone()).ok()?)
     }
 }
 

@@ -149,12 +149,17 @@ impl<O: Kind> Config<O> {
     /// Authenticates with a password, or with a token for OAUTHBEARER. Unlike options, these values are taken literally:
     /// they are not trimmed, and config providers do not resolve them, so they may come from an untrusted user.
     #[doc(hidden)]
-    pub fn signed_in(mut self, mechanism: &str, username: &str, secret: &str) -> Result<Config<O>, Error> {
+    pub fn with_credentials(mut self, mechanism: &str, username: &str, secret: &str) -> Result<Config<O>, Error> {
         let login = SaslMechanism::named(mechanism)
             .and_then(|mechanism| Login::of_user(mechanism, username.to_owned(), secret.to_owned()));
         let unknown = || Error::BadOption(format!("the SASL mechanism `{mechanism}` takes no password or token"));
         self.dialer.login = Some(Arc::new(login.ok_or_else(unknown)?));
         Ok(self)
+    }
+
+    #[deprecated(note = "renamed to `with_credentials`")]
+    pub fn signed_in(self, mechanism: &str, username: &str, secret: &str) -> Result<Config<O>, Error> {
+        self.with_credentials(mechanism, username, secret)
     }
 
     /// Validates the configuration, and returns the options and the dialer to start a client with.

@@ -74,7 +74,7 @@ const fn row(name: &'static str, clients: u8, default: &'static str, kind: Kind,
     Definition { name, clients, default, help, kind }
 }
 
-use Kind::{Boolean, Buffer, Bytes, Hidden, Ms, Number, Other, Text as Words};
+use Kind::{Boolean, Buffer, Bytes, Hidden, Ms, Number, Other, Text as Str};
 
 #[rustfmt::skip]
 pub const TABLE: &[Definition] = &[
@@ -116,13 +116,13 @@ pub const TABLE: &[Definition] = &[
     row("security.protocol", ALL, "PLAINTEXT", Other(|s, v| put(&mut s.security.protocol, choice(v, &[("PLAINTEXT", (false, false)),
         ("SSL", (true, false)), ("SASL_PLAINTEXT", (false, true)), ("SASL_SSL", (true, true))]))),
         "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"),
-    row("ssl.truststore.location", ALL, "", Words(|s| &mut s.security.tls.truststore.location),
+    row("ssl.truststore.location", ALL, "", Str(|s| &mut s.security.tls.truststore.location),
         "File with the CA certificates that verify brokers; defaults to the system's CAs"),
     row("ssl.truststore.type", ALL, "JKS", Other(|s, v| put(&mut s.security.tls.truststore.kind, kind(v))), "JKS, PKCS12 or PEM"),
     row("ssl.truststore.password", ALL, "", Hidden(|s| &mut s.security.tls.truststore.password), "Password of a JKS or PKCS12 trust store"),
     row("ssl.truststore.certificates", ALL, "", Hidden(|s| &mut s.security.tls.truststore.certificates),
         "CA certificates as inline PEM"),
-    row("ssl.keystore.location", ALL, "", Words(|s| &mut s.security.tls.keystore.location),
+    row("ssl.keystore.location", ALL, "", Str(|s| &mut s.security.tls.keystore.location),
         "File with the client's private key and certificate chain, for mTLS"),
     row("ssl.keystore.type", ALL, "JKS", Other(|s, v| put(&mut s.security.tls.keystore.kind, kind(v))), "JKS, PKCS12 or PEM"),
     row("ssl.keystore.password", ALL, "", Hidden(|s| &mut s.security.tls.keystore.password), "Password of a JKS or PKCS12 key store"),
@@ -139,11 +139,11 @@ pub const TABLE: &[Definition] = &[
         "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI (Kerberos)"),
     row("sasl.jaas.config", ALL, "", Hidden(|s| &mut s.security.sasl.jaas),
         "JAAS login entry: org.apache.kafka.common.security.scram.ScramLoginModule required username=\"..\" password=\"..\";"),
-    row("sasl.jaas.file", ALL, "", Words(|s| &mut s.security.sasl.jaas_file),
+    row("sasl.jaas.file", ALL, "", Str(|s| &mut s.security.sasl.jaas_file),
         "A JAAS file whose KafkaClient section is used if neither sasl.jaas.config nor sasl.username is set"),
-    row("sasl.username", ALL, "", Words(|s| &mut s.security.sasl.username), "User name for PLAIN or SCRAM, instead of sasl.jaas.config"),
+    row("sasl.username", ALL, "", Str(|s| &mut s.security.sasl.username), "User name for PLAIN or SCRAM, instead of sasl.jaas.config"),
     row("sasl.password", ALL, "", Hidden(|s| &mut s.security.sasl.password), "Password for sasl.username"),
-    row("sasl.kerberos.service.name", ALL, "", Words(|s| &mut s.security.sasl.kerberos_service),
+    row("sasl.kerberos.service.name", ALL, "", Str(|s| &mut s.security.sasl.kerberos_service),
         "The first component of the brokers' Kerberos principals, usually kafka"),
     row("sasl.kerberos.ticket.renew.window.factor", ALL, "0.8",
         Other(|s, v| put(&mut s.security.sasl.kerberos_renewal.window_factor, Renewal::fraction(v))),
@@ -155,13 +155,13 @@ pub const TABLE: &[Definition] = &[
     row("sasl.kerberos.kinit.cmd", ALL, "/usr/bin/kinit", Other(|_, v| only(v, &["/usr/bin/kinit", "kinit"],
         "tickets are renewed through the Kerberos library, and no command is run: remove this option")),
         "A ticket cache is renewed as by kinit -R"),
-    row("sasl.oauthbearer.token.endpoint.url", ALL, "", Words(|s| &mut s.security.sasl.token_url),
+    row("sasl.oauthbearer.token.endpoint.url", ALL, "", Str(|s| &mut s.security.sasl.token_url),
         "URL of the OAuth token endpoint, or file:///PATH of a token"),
-    row("sasl.oauthbearer.client.credentials.client.id", ALL, "", Words(|s| &mut s.security.sasl.client_id),
+    row("sasl.oauthbearer.client.credentials.client.id", ALL, "", Str(|s| &mut s.security.sasl.client_id),
         "OAuth client id"),
     row("sasl.oauthbearer.client.credentials.client.secret", ALL, "", Hidden(|s| &mut s.security.sasl.client_secret),
         "OAuth client secret"),
-    row("sasl.oauthbearer.scope", ALL, "", Words(|s| &mut s.security.sasl.scope), "OAuth scope to request"),
+    row("sasl.oauthbearer.scope", ALL, "", Str(|s| &mut s.security.sasl.scope), "OAuth scope to request"),
     row("sasl.login.retry.backoff.ms", ALL, "100", Ms(|s| &mut s.security.sasl.login_backoff.first_ms),
         "Initial backoff after a failed token request; doubles with each retry"),
     row("sasl.login.retry.backoff.max.ms", ALL, "10000", Ms(|s| &mut s.security.sasl.login_backoff.most_ms),

@@ -66,7 +66,7 @@ impl Producer {
             progress: progress.clone(),
             metadata_epoch: 0,
             offsets: BTreeMap::new(),
-            trouble: None,
+            last_problem: None,
         };
         Producer { shared: Owner::start(sender, clock, dialer), progress, block }
     }
@@ -91,7 +91,7 @@ impl Producer {
                 let taken = self.when_possible(|| self.offer(&record), &record.topic, record.partition).await;
                 if taken.is_err() {
                     let timed_out = SendError::TimedOut { was_sent: false };
-                    self.shared.with(|sender, _| sender.engine.spoil(&timed_out))?;
+                    self.shared.with(|sender, _| sender.engine.fail_transaction(&timed_out))?;
                 }
                 taken
             }
@@ -207,7 +207,7 @@ impl Producer {
             }
             Err(reason) => {
                 if let EnqueueError::Refused(error) = &reason {
-                    sender.engine.spoil(error);
+                    sender.engine.fail_transaction(error);
                 }
                 (Err(reason), Some(now.at))
             }
@@ -232,7 +232,7 @@ impl Producer {
     }
 
     fn timed_out(&self, what: &str) -> Error {
-        let cause = self.shared.trouble().map_or_else(String::new, |trouble| format!("; {trouble}"));
+        let cause = self.shared.last_problem().map_or_else(String::new, |last_problem| format!("; {last_problem}"));
         Error::TimedOut { problem: Some(format!("{what} after max.block.ms ({} ms){cause}", self.block.as_millis())) }
     }
 

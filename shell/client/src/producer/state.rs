@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{Notify, oneshot};
 
-pub(super) fn failed(error: SendError, trouble: Option<&str>) -> Error {
+pub(super) fn failed(error: SendError, last_problem: Option<&str>) -> Error {
     match error {
         SendError::Refused { code, message } => Error::Refused(Refused { code, message }),
-        SendError::TimedOut { .. } => Error::TimedOut { problem: trouble.map(ToOwned::to_owned) },
+        SendError::TimedOut { .. } => Error::TimedOut { problem: last_problem.map(ToOwned::to_owned) },
         SendError::Aborted => Error::Closed,
         SendError::Transaction(error) => Error::Transaction(error),
     }
@@ -26,7 +26,7 @@ pub(super) struct ProducerState {
     /// The callers that wait for their offsets to be added to a transaction.
     pub(super) offsets: BTreeMap<u64, oneshot::Sender<Result<(), TransactionError>>>,
     pub(super) is_transactional: bool,
-    pub(super) trouble: Option<String>,
+    pub(super) last_problem: Option<String>,
 }
 
 impl Engine for ProducerState {
@@ -37,7 +37,7 @@ impl Engine for ProducerState {
     fn settle(&mut self, _now: Now, completions: &mut Self::Completions) {
         let before = (completions.len(), self.metadata_epoch);
         while let Some(Delivery { ticket, results, .. }) = self.engine.poll_delivery() {
-            let convert = |result: Result<_, _>| result.map_err(|error| failed(error, self.trouble.as_deref()));
+            let convert = |result: Result<_, _>| result.map_err(|error| failed(error, self.last_problem.as_deref()));
             completions.push((ticket, results.into_iter().map(|(first, result)| (first, convert(result))).collect()));
         }
         while let Some((number, result)) = self.engine.poll_offsets() {
@@ -56,12 +56,12 @@ impl Engine for ProducerState {
         }
     }
 
-    fn trouble(&mut self, problem: &str) {
-        self.trouble = Some(problem.to_owned());
+    fn on_problem(&mut self, problem: &str) {
+        self.last_problem = Some(problem.to_owned());
     }
 
     fn denied(&mut self, problem: &str) {
-        self.trouble = Some(problem.to_owned());
+        self.last_problem = Some(problem.to_owned());
         self.progress.notify_waiters();
     }
 

@@ -30,12 +30,22 @@ impl<'a> Certificate<'a> {
     }
 
     /// The expiry time, in seconds since the Unix epoch.
-    pub fn ends(&self) -> i64 {
+    pub fn not_after(&self) -> i64 {
         self.parsed.validity().not_after.timestamp()
     }
 
-    pub fn signs_itself(&self) -> bool {
+    #[deprecated(note = "renamed to `not_after`")]
+    pub fn ends(&self) -> i64 {
+        self.not_after()
+    }
+
+    pub fn is_self_signed(&self) -> bool {
         self.parsed.issuer().as_raw() == self.parsed.subject().as_raw()
+    }
+
+    #[deprecated(note = "renamed to `is_self_signed`")]
+    pub fn signs_itself(&self) -> bool {
+        self.is_self_signed()
     }
 
     pub fn check_time(&self, now: UnixTime) -> Result<(), CertificateError> {

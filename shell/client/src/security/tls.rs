@@ -78,7 +78,8 @@ impl Options {
     }
 
     fn config_with(&self, trust: Arc<Trust>) -> Checked<ClientConfig> {
-        let builder = ClientConfig::builder_with_provider(self.provider()).with_protocol_versions(&self.spoken());
+        let builder =
+            ClientConfig::builder_with_provider(self.provider()).with_protocol_versions(&self.protocol_versions());
         let builder =
             builder.map_err(|error| format!("ssl.cipher.suites has no suite for ssl.enabled.protocols: {error}"))?;
         let verifier = Arc::new(Verifier { trust, names_are_checked: self.names_are_checked });

@@ -53,7 +53,7 @@ impl ShareConsumer {
         })?;
         tokio::select! {
             results = results => results.map_err(|_| Error::Closed),
-            () = self.shared.sleep(self.api_timeout) => Err(Error::TimedOut { problem: self.shared.trouble() }),
+            () = self.shared.sleep(self.api_timeout) => Err(Error::TimedOut { problem: self.shared.last_problem() }),
         }
     }
 

@@ -156,7 +156,7 @@ impl ShareConsumer {
     /// Describes the most recent connection failure or missing topic, which may explain empty polls.
     #[must_use]
     pub fn last_error(&self) -> Option<String> {
-        self.shared.trouble().or_else(|| self.shared.with(|state, _| state.missing.clone()).ok()?)
+        self.shared.last_problem().or_else(|| self.shared.with(|state, _| state.missing.clone()).ok()?)
     }
 }
 
@@ -188,7 +188,7 @@ impl ShareConsumer {
         };
         tokio::select! {
             result = finished => result,
-            () = self.shared.sleep(timeout) => Err(Error::TimedOut { problem: self.shared.trouble() }),
+            () = self.shared.sleep(timeout) => Err(Error::TimedOut { problem: self.shared.last_problem() }),
         }
     }
 }

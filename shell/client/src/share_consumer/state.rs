@@ -153,12 +153,12 @@ impl Engine for ShareState {
         }
     }
 
-    fn trouble(&mut self, problem: &str) {
+    fn on_problem(&mut self, problem: &str) {
         self.problem = Some(problem.to_owned());
     }
 
     fn denied(&mut self, problem: &str) {
-        self.trouble(problem);
+        self.on_problem(problem);
         self.wakeup.notify_one();
     }
 

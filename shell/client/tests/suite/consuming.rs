@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use vltava_client::{
     Assignor, Client, Consumer, ConsumerConfig, ConsumerOptions, Error, ErrorCode, GroupOptions, GroupProtocol, Offset,
-    PartitionIndex, ProducerRecord, RebalanceListener, RecordStream, Reset, Spot, Timestamp, Told,
+    PartitionIndex, ProducerRecord, RebalanceFuture, RebalanceListener, RecordStream, Reset, Timestamp, TopicPartition,
 };
 
 /// Produces the numbers from 0, alternating between both partitions. Each number also determines the timestamp.
@@ -98,7 +98,7 @@ fn poll_returns_several_partitions_up_to_max_poll_records() {
             assert!(consumer.poll(Duration::from_millis(100)).await?.is_empty());
         }
         assert_eq!(consumer.position(&spots[0])?, Some(Offset(10)));
-        let nowhere: Spot = ("nowhere".into(), PartitionIndex(0));
+        let nowhere: TopicPartition = ("nowhere".into(), PartitionIndex(0));
         assert_eq!(consumer.pause([nowhere.clone()]), Err(Error::NotAssigned { spot: nowhere }));
         Ok(())
     });
@@ -214,7 +214,7 @@ fn records_buffered_in_a_stream_are_neither_committed_nor_lost() {
 struct RecordingListener(Arc<Mutex<Vec<String>>>);
 
 impl RecordingListener {
-    fn note(&self, what: &str, spots: &[Spot]) {
+    fn note(&self, what: &str, spots: &[TopicPartition]) {
         let spots: Vec<String> = spots.iter().map(|(_, partition)| partition.to_string()).collect();
         self.0.lock().expect("nobody panics").push(format!("{what} {}", spots.join(" ")));
     }
@@ -229,17 +229,17 @@ impl RecordingListener {
 }
 
 impl RebalanceListener for RecordingListener {
-    fn assigned<'a>(&'a mut self, _consumer: &'a Consumer, spots: &'a [Spot]) -> Told<'a> {
+    fn assigned<'a>(&'a mut self, _consumer: &'a Consumer, spots: &'a [TopicPartition]) -> RebalanceFuture<'a> {
         self.note("assigned", spots);
         Box::pin(std::future::ready(()))
     }
 
-    fn revoked<'a>(&'a mut self, consumer: &'a Consumer, spots: &'a [Spot]) -> Told<'a> {
+    fn revoked<'a>(&'a mut self, consumer: &'a Consumer, spots: &'a [TopicPartition]) -> RebalanceFuture<'a> {
         self.note("revoked", spots);
         Box::pin(async { consumer.commit_sync().await.expect("it is its own still") })
     }
 
-    fn lost<'a>(&'a mut self, _consumer: &'a Consumer, spots: &'a [Spot]) -> Told<'a> {
+    fn lost<'a>(&'a mut self, _consumer: &'a Consumer, spots: &'a [TopicPartition]) -> RebalanceFuture<'a> {
         self.note("lost", spots);
         Box::pin(std::future::ready(()))
     }

@@ -177,7 +177,7 @@ fn consumer_waits_for_a_topic_to_be_created() {
         let consumer = client.consumer(ConsumerOptions { reset: Reset::Earliest, ..ConsumerOptions::default() });
         consumer.assign([((later.as_str().into(), PartitionIndex(0)), None)]).await?;
         assert!(consumer.poll(Duration::from_millis(500)).await?.is_empty());
-        let trouble = consumer.last_trouble().expect("there is a reason");
+        let trouble = consumer.last_error().expect("there is a reason");
         assert!(trouble.contains(&format!("topic `{later}` does not exist yet")), "{trouble}");
         let new = NewTopic {
             name: later.as_str().into(),

@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use vltava_client::{
-    Client, ConsumedRecord, Consumer, Error, NewTopic, Offset, PartitionIndex, ProducerOptions, ProducerRecord, Spot,
-    Text,
+    Client, ConsumedRecord, Consumer, Error, NewTopic, Offset, PartitionIndex, ProducerOptions, ProducerRecord, Text,
+    TopicPartition,
 };
 
 pub const PATIENCE: Duration = Duration::from_secs(30);
@@ -28,7 +28,7 @@ pub fn readers() -> Text {
     format!("{}-readers", topic()).into()
 }
 
-pub fn spot(partition: i32) -> Spot {
+pub fn spot(partition: i32) -> TopicPartition {
     (topic(), PartitionIndex(partition))
 }
 

@@ -6,7 +6,7 @@ use operations::health::{Health, SILENCE_MS_MAX, is_nearly_full};
 use operations::text::{count, name, size, some};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Error, LogDir, NodeId, Overview, Quorum, QuorumReplica, Spot};
+use vltava_client::{Error, LogDir, NodeId, Overview, Quorum, QuorumReplica, TopicPartition};
 
 /// The local broker's health issues that the findings from the protocol already cover for the whole cluster.
 const COVERED: [&str; 7] = [
@@ -143,7 +143,7 @@ impl Findings {
         let lagging =
             evidence.nodes.iter().filter(|(_, node)| node.out_of_sync > 0 || node.is_fenced && node.replicas > 0);
         let lagging = some(Vec::from_iter(lagging.map(|(id, _)| format!("broker {id}"))).into_iter());
-        let checks: [(&Vec<Spot>, _, _, _); 3] = [
+        let checks: [(&Vec<TopicPartition>, _, _, _); 3] = [
             (
                 leaderless,
                 Severity::Problem,

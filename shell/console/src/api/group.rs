@@ -12,7 +12,7 @@ use operations::group_offsets::GroupOffsets;
 use operations::session::SHORT_TIMEOUT;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{ErrorCode, GroupDescription, GroupType, MemberDescription, OffsetAt, Spot, Tasks};
+use vltava_client::{ErrorCode, GroupDescription, GroupType, MemberDescription, OffsetAt, Tasks, TopicPartition};
 
 /// The lag in seconds costs a fetch, so it is read for this many partitions, those with the most lag.
 const TIMED_PARTITIONS_MAX: usize = 64;
@@ -22,7 +22,7 @@ pub async fn describe(call: &Call) -> Outcome {
     let group = find(call).await?;
     let offsets = GroupOffsets::new(&group.id, group.group_type);
     let positions = offsets.read(call).await?;
-    let mut owners: BTreeMap<&Spot, Vec<&str>> = positions.keys().map(|spot| (spot, Vec::new())).collect();
+    let mut owners: BTreeMap<&TopicPartition, Vec<&str>> = positions.keys().map(|spot| (spot, Vec::new())).collect();
     for member in &group.members {
         member.assignment.iter().for_each(|spot| owners.entry(spot).or_default().push(&member.client_id));
     }
@@ -30,15 +30,15 @@ pub async fn describe(call: &Call) -> Outcome {
     let topics =
         call.client().overview_of(names.iter().cloned().collect()).await.doing("describing the group's topics")?.topics;
     let ends = lookup::offsets(call, &topics, OffsetAt::Latest).await;
-    let lag = |spot: &Spot| groups::lag(offsets.is_share, positions.get(spot)?, ends.get(spot).copied());
-    let mut lagging: Vec<&Spot> = positions.keys().filter(|spot| lag(spot) > Some(0)).collect();
+    let lag = |spot: &TopicPartition| groups::lag(offsets.is_share, positions.get(spot)?, ends.get(spot).copied());
+    let mut lagging: Vec<&TopicPartition> = positions.keys().filter(|spot| lag(spot) > Some(0)).collect();
     lagging.sort_by_key(|spot| std::cmp::Reverse(lag(spot)));
     let unread = lagging
         .iter()
         .take(TIMED_PARTITIONS_MAX)
         .filter_map(|spot| Some(((*spot).clone(), positions[*spot].offset?.0..*ends.get(*spot)?)));
     let ages = ages(call, &group.id, unread.collect()).await;
-    let seconds = |spot: &Spot| if lag(spot) == Some(0) { Some(0) } else { ages.get(spot).copied() };
+    let seconds = |spot: &TopicPartition| if lag(spot) == Some(0) { Some(0) } else { ages.get(spot).copied() };
     let partitions = Vec::from_iter(&owners);
     let rows = call.params.page(&partitions)?.iter().map(|(spot, clients)| {
         let offset = positions.get(*spot).and_then(|position| position.offset).map(|offset| offset.0);
@@ -80,7 +80,7 @@ pub async fn delete(call: &Call) -> Outcome {
 }
 
 /// The age in seconds of the first record in each range. It needs `Read` on the topic and a free slot, and is left out otherwise.
-async fn ages(call: &Call, group: &str, ranges: Ranges) -> BTreeMap<Spot, i64> {
+async fn ages(call: &Call, group: &str, ranges: Ranges) -> BTreeMap<TopicPartition, i64> {
     let (mut ages, denial) = (BTreeMap::new(), Denial::GroupRecords(group.to_owned()));
     if ranges.is_empty() || call.connection.denials.contains(&denial) {
         return ages;

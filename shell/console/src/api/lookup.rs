@@ -7,7 +7,7 @@ use crate::sessions::Denial;
 use operations::error::is_denial;
 use operations::session::all;
 use std::collections::BTreeMap;
-use vltava_client::{Broker, Error, ErrorCode, LogDir, NodeId, OffsetAt, Overview, Spot, Topic};
+use vltava_client::{Broker, Error, ErrorCode, LogDir, NodeId, OffsetAt, Overview, Topic, TopicPartition};
 
 /// The brokers, and the topics that the user may describe.
 pub async fn metadata(call: &Call) -> Result<Overview, ApiError> {
@@ -38,7 +38,7 @@ pub async fn topic(call: &Call, name: &str) -> Result<Topic, ApiError> {
     }
 }
 
-pub fn partitions(topic: &Topic) -> impl Iterator<Item = Spot> {
+pub fn partitions(topic: &Topic) -> impl Iterator<Item = TopicPartition> {
     topic.partitions.iter().map(|partition| (topic.name.clone(), partition.index))
 }
 
@@ -47,7 +47,7 @@ pub async fn offsets<'a>(
     call: &Call,
     topics: impl IntoIterator<Item = &'a Topic>,
     at: OffsetAt,
-) -> BTreeMap<Spot, i64> {
+) -> BTreeMap<TopicPartition, i64> {
     optional_offsets(call, topics, at).await.into_iter().filter_map(|(spot, offset)| Some((spot, offset?))).collect()
 }
 
@@ -56,8 +56,8 @@ pub async fn optional_offsets<'a>(
     call: &Call,
     topics: impl IntoIterator<Item = &'a Topic>,
     at: OffsetAt,
-) -> BTreeMap<Spot, Option<i64>> {
-    let mut by_leader: BTreeMap<NodeId, Vec<Spot>> = BTreeMap::new();
+) -> BTreeMap<TopicPartition, Option<i64>> {
+    let mut by_leader: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
     for topic in topics {
         for partition in &topic.partitions {
             if let Some(leader) = partition.leader {
@@ -86,7 +86,11 @@ pub async fn on_cluster<T>(call: &Call, request: impl Future<Output = Result<T, 
 }
 
 /// The log directories of the brokers that report them, with these partitions or all.
-pub async fn log_dirs(call: &Call, brokers: &[Broker], partitions: Option<Vec<Spot>>) -> BTreeMap<NodeId, Vec<LogDir>> {
+pub async fn log_dirs(
+    call: &Call,
+    brokers: &[Broker],
+    partitions: Option<Vec<TopicPartition>>,
+) -> BTreeMap<NodeId, Vec<LogDir>> {
     let results =
         all(brokers.iter().map(|broker| on_cluster(call, call.client().log_dirs(broker.node, partitions.clone()))))
             .await;
@@ -99,7 +103,11 @@ pub async fn log_dirs(call: &Call, brokers: &[Broker], partitions: Option<Vec<Sp
 }
 
 /// The size of each partition's largest replica.
-pub async fn sizes(call: &Call, brokers: &[Broker], partitions: Option<Vec<Spot>>) -> BTreeMap<Spot, u64> {
+pub async fn sizes(
+    call: &Call,
+    brokers: &[Broker],
+    partitions: Option<Vec<TopicPartition>>,
+) -> BTreeMap<TopicPartition, u64> {
     let mut sizes = BTreeMap::new();
     for replica in log_dirs(call, brokers, partitions).await.into_values().flatten().flat_map(|dir| dir.replicas) {
         let size = sizes.entry(replica.spot).or_insert(0);

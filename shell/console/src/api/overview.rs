@@ -11,7 +11,7 @@ use operations::session::all;
 use operations::upgrade::{Status, is_vltava};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use vltava_client::{Broker, LogDir, NodeId, Overview, Quorum, QuorumReplica, Roster, Topic};
+use vltava_client::{Broker, ClusterDescription, LogDir, NodeId, Overview, Quorum, QuorumReplica, Topic};
 
 /// The picture of replicas shows this many topics, and of each this many partitions.
 const PLACED_TOPICS_MAX: usize = 8;
@@ -31,7 +31,7 @@ pub struct Node<'a> {
 
 pub async fn describe(call: &Call) -> Outcome {
     let client = call.client();
-    let roster = client.roster().await.doing("describing the cluster")?;
+    let roster = client.describe_cluster().await.doing("describing the cluster")?;
     let live: Vec<Broker> =
         roster.brokers.iter().filter(|known| !known.is_fenced).map(|known| known.broker.clone()).collect();
     let (metadata, quorum, dirs, software) = tokio::join!(
@@ -42,7 +42,7 @@ pub async fn describe(call: &Call) -> Outcome {
     );
     let metadata = metadata?;
     let nodes = nodes(&roster, &metadata, &software);
-    let (health, _) = Health::as_far_as_known(call, &metadata).await;
+    let (health, _) = Health::best_effort(call, &metadata).await;
     let evidence = Evidence { metadata: &metadata, nodes: &nodes, health: &health, quorum: &quorum, dirs: &dirs };
     let running = |name| software.values().filter(|software| **software == name).count();
     let (vltava, kafka) = (running("Vltava"), running("Kafka"));
@@ -83,7 +83,7 @@ async fn software(call: &Call, brokers: &[Broker]) -> BTreeMap<NodeId, &'static 
 }
 
 fn nodes<'a>(
-    roster: &'a Roster,
+    roster: &'a ClusterDescription,
     metadata: &Overview,
     software: &BTreeMap<NodeId, &'static str>,
 ) -> BTreeMap<NodeId, Node<'a>> {

@@ -20,7 +20,7 @@ use operations::session::Frontend;
 use serde_json::json;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
-use vltava_client::{ConsumedRecord, PartitionIndex, ProducerOptions, ProducerRecord, Spot, TopicId};
+use vltava_client::{ConsumedRecord, PartitionIndex, ProducerOptions, ProducerRecord, TopicId, TopicPartition};
 
 const JSON_LINES: &str = "application/x-ndjson";
 const STREAM_TIME: Duration = Duration::from_secs(25);
@@ -199,7 +199,7 @@ pub async fn download(call: &Call) -> Outcome {
     Ok(Reply::Other(reply::attachment(reply::with_type("application/octet-stream", bytes))))
 }
 
-async fn find(call: &Call) -> Result<(Spot, ConsumedRecord), ApiError> {
+async fn find(call: &Call) -> Result<(TopicPartition, ConsumedRecord), ApiError> {
     let partition = PartitionIndex(call.params.integer("partition", 0..=i32::MAX.into())?);
     let offset: i64 = call.params.integer("offset", 0..=i64::MAX - 1)?;
     let ranges = selection::ranges(call, "offset").await?.into_iter().filter(|(_, range)| range.contains(&offset));

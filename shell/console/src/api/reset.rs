@@ -8,7 +8,7 @@ use operations::group_offsets::GroupOffsets;
 use operations::offset_reset::{self, Plan, Target};
 use operations::text::count;
 use serde_json::{Value, json};
-use vltava_client::{GroupDescription, Offset, PartitionIndex, Spot, Text, Timestamp};
+use vltava_client::{GroupDescription, Offset, PartitionIndex, Text, Timestamp, TopicPartition};
 
 pub async fn preview(call: &Call) -> Outcome {
     let params = &call.params;
@@ -59,7 +59,7 @@ pub async fn execute(call: &Call) -> Outcome {
     Ok(reply(&group, &plan))
 }
 
-fn offset(row: &Value) -> Option<(Spot, Offset)> {
+fn offset(row: &Value) -> Option<(TopicPartition, Offset)> {
     let topic = row["topic"].as_str().filter(|topic| topic.len() <= 249)?;
     let to = row["to"].as_i64().or_else(|| row["to"].as_str()?.parse().ok()).filter(|to| *to >= 0)?;
     Some(((topic.into(), PartitionIndex(row["partition"].as_i64()?.try_into().ok()?)), Offset(to)))

@@ -8,7 +8,7 @@ use crate::sessions::Denial;
 use operations::error::is_denial;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Error, OffsetAt, Spot, Text, Topic};
+use vltava_client::{Error, OffsetAt, Text, Topic, TopicPartition};
 
 const ENABLE: &str = "remote.storage.enable";
 const LISTED_MAX: usize = 10;
@@ -37,7 +37,7 @@ pub async fn list(call: &Call) -> Outcome {
 }
 
 /// `None` unless it is known for every partition.
-pub fn upload_lag(topic: &Topic, states: &BTreeMap<Spot, Tiered>) -> Option<i64> {
+pub fn upload_lag(topic: &Topic, states: &BTreeMap<TopicPartition, Tiered>) -> Option<i64> {
     lookup::partitions(topic).try_fold(0_i64, |sum, spot| Some(sum.saturating_add(states.get(&spot)?.upload_lag)))
 }
 
@@ -65,14 +65,14 @@ pub async fn among<'a>(call: &Call, mut topics: Vec<&'a Topic>) -> Result<Vec<&'
 }
 
 /// The state of each partition whose leader responds.
-pub async fn states(call: &Call, topics: &[&Topic]) -> BTreeMap<Spot, Tiered> {
+pub async fn states(call: &Call, topics: &[&Topic]) -> BTreeMap<TopicPartition, Tiered> {
     let list = |at| lookup::offsets(call, topics.iter().copied(), at);
     let (local_starts, ends, tiered) = tokio::join!(
         list(OffsetAt::EarliestLocal),
         list(OffsetAt::Latest),
         lookup::optional_offsets(call, topics.iter().copied(), OffsetAt::LatestTiered)
     );
-    let state = |(spot, last_tiered): (Spot, Option<i64>)| {
+    let state = |(spot, last_tiered): (TopicPartition, Option<i64>)| {
         let local_start = local_starts.get(&spot).copied();
         let uploaded = last_tiered.map_or(0, |offset| offset.saturating_add(1)).max(local_start.unwrap_or(0));
         let upload_lag = ends.get(&spot)?.saturating_sub(uploaded).max(0);

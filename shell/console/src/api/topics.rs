@@ -7,16 +7,16 @@ use crate::error::Doing;
 use crate::reply::{Outcome, Reply};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use vltava_client::{Broker, ConfigSource, OffsetAt, Partition, Resource, Spot, Topic};
+use vltava_client::{Broker, ConfigSource, OffsetAt, Partition, Resource, Topic, TopicPartition};
 
 /// Vltava describes these only when they are set or a request names them. Kafka ignores the names.
 const UNLISTED_CONFIGS: [&str; 1] = ["vltava.remote.backup.enable"];
 
 /// What the leaders report about partitions.
 struct Logs {
-    starts: BTreeMap<Spot, i64>,
-    ends: BTreeMap<Spot, i64>,
-    sizes: BTreeMap<Spot, u64>,
+    starts: BTreeMap<TopicPartition, i64>,
+    ends: BTreeMap<TopicPartition, i64>,
+    sizes: BTreeMap<TopicPartition, u64>,
 }
 
 pub async fn list(call: &Call) -> Outcome {

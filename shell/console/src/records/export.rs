@@ -3,11 +3,11 @@
 use operations::record_json;
 use serde_json::Value;
 use vltava_client::text::escape_controls;
-use vltava_client::{ConsumedRecord, Spot};
+use vltava_client::{ConsumedRecord, TopicPartition};
 
 pub const CSV_HEADER: &str = "partition,offset,timestamp,key,value,headers,key_base64,value_base64\r\n";
 
-pub fn csv_line(spot: &Spot, record: &ConsumedRecord, out: &mut Vec<u8>) {
+pub fn csv_line(spot: &TopicPartition, record: &ConsumedRecord, out: &mut Vec<u8>) {
     let json = record_json::json(spot, record);
     let text = |name: &str| json.get(name).and_then(Value::as_str).map(cell).unwrap_or_default();
     let cells =

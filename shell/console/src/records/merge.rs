@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::{Duration, Instant};
-use vltava_client::{ConsumedRecord, Spot};
+use vltava_client::{ConsumedRecord, TopicPartition};
 
 /// The previews that wait to be merged, over all partitions. Each has at most 4 KiB.
 const CANDIDATES_MAX: usize = 4096;
@@ -24,7 +24,7 @@ const ROUND_BYTES: u64 = 256 << 20;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 pub struct Merge {
-    partitions: BTreeMap<Spot, Partition>,
+    partitions: BTreeMap<TopicPartition, Partition>,
     is_backward: bool,
     filter: Filter,
     /// The records that the page still takes.
@@ -96,7 +96,7 @@ impl Merge {
     }
 
     /// The partition of the page's next record, if that is known.
-    fn next_partition(&self) -> Option<Spot> {
+    fn next_partition(&self) -> Option<TopicPartition> {
         if self.room == 0 {
             return None;
         }
@@ -116,8 +116,8 @@ impl Merge {
         let windows: Ranges =
             drained.map(|(spot, partition)| (spot.clone(), partition.next_window(self.is_backward))).collect();
         let keep = self.room.min(CANDIDATES_MAX / self.partitions.len()).max(1);
-        let mut found: BTreeMap<Spot, VecDeque<Candidate>> = BTreeMap::new();
-        let mut reached: BTreeMap<Spot, i64> = BTreeMap::new();
+        let mut found: BTreeMap<TopicPartition, VecDeque<Candidate>> = BTreeMap::new();
+        let mut reached: BTreeMap<TopicPartition, i64> = BTreeMap::new();
         let mut reported_at = Instant::now();
         reader.assign(windows.clone()).await?;
         while let Some(polled) = reader.next().await? {
@@ -186,13 +186,13 @@ impl Partition {
 }
 
 impl Candidate {
-    fn new(spot: &Spot, record: &ConsumedRecord) -> Candidate {
+    fn new(spot: &TopicPartition, record: &ConsumedRecord) -> Candidate {
         Candidate { offset: record.offset.0, timestamp: record.timestamp.0, line: line(spot, record) }
     }
 }
 
 /// A record's event in a stream.
-pub fn line(spot: &Spot, record: &ConsumedRecord) -> String {
+pub fn line(spot: &TopicPartition, record: &ConsumedRecord) -> String {
     let mut event = view::record(spot.1, record, &view::PREVIEW);
     event["type"] = "record".into();
     format!("{event}\n")

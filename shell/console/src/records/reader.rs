@@ -4,7 +4,7 @@ use super::selection::Ranges;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use std::time::{Duration, Instant};
-use vltava_client::{Consumed, ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, Reset, Spot};
+use vltava_client::{Consumed, ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, Reset, TopicPartition};
 
 /// Shared among the partitions. A broker still returns one whole batch, however large.
 const FETCH_BYTES_MAX: usize = 16 << 20;
@@ -99,7 +99,7 @@ impl Reader {
         Ok(polled)
     }
 
-    fn advance(&mut self, spot: Spot, position: Offset) -> Result<(), ApiError> {
+    fn advance(&mut self, spot: TopicPartition, position: Offset) -> Result<(), ApiError> {
         let Some(range) = self.ranges.get_mut(&spot) else { return Ok(()) };
         if position.0 > range.start {
             (range.start, self.progress_at) = (position.0, Instant::now());
@@ -107,7 +107,7 @@ impl Reader {
         if range.is_empty() { self.finish(spot) } else { Ok(()) }
     }
 
-    fn finish(&mut self, spot: Spot) -> Result<(), ApiError> {
+    fn finish(&mut self, spot: TopicPartition) -> Result<(), ApiError> {
         if self.ranges.remove(&spot).is_some() {
             self.assigned -= 1;
             self.consumer.pause([spot]).doing("reading records")?;
@@ -119,7 +119,7 @@ impl Reader {
     pub async fn first_records(
         &mut self,
         ranges: Ranges,
-        mut found: impl FnMut(Spot, ConsumedRecord),
+        mut found: impl FnMut(TopicPartition, ConsumedRecord),
     ) -> Result<(), ApiError> {
         self.assign(ranges).await?;
         let mut seen = std::collections::BTreeSet::new();

@@ -7,9 +7,9 @@ use crate::error::{ApiError, Doing};
 use operations::text::{name, some};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use vltava_client::{OffsetAt, PartitionIndex, Spot, Timestamp, TopicId};
+use vltava_client::{OffsetAt, PartitionIndex, Timestamp, TopicId, TopicPartition};
 
-pub type Ranges = BTreeMap<Spot, Range<i64>>;
+pub type Ranges = BTreeMap<TopicPartition, Range<i64>>;
 
 pub struct Selection {
     pub topic_id: TopicId,
@@ -53,7 +53,7 @@ pub async fn select(call: &Call, from: &str) -> Result<Selection, ApiError> {
         lookup::offsets(call, [&topic], OffsetAt::Earliest),
         lookup::offsets(call, [&topic], OffsetAt::Latest)
     );
-    let (available, offline): (Vec<Spot>, Vec<Spot>) =
+    let (available, offline): (Vec<TopicPartition>, Vec<TopicPartition>) =
         lookup::partitions(&topic).partition(|spot| starts.contains_key(spot) && ends.contains_key(spot));
     if !offline.is_empty() {
         let warning = format!(
@@ -71,7 +71,7 @@ pub async fn select(call: &Call, from: &str) -> Result<Selection, ApiError> {
         }
         None => BTreeMap::new(),
     };
-    let range = |spot: Spot| {
+    let range = |spot: TopicPartition| {
         let (start, end) = (starts[&spot], ends[&spot].max(starts[&spot]));
         let resumed = cursor.as_ref().and_then(|cursor| cursor.get(&spot.1.0)).copied();
         let first = match from {

@@ -99,7 +99,7 @@ async fn authenticate(console: &Console, user: Option<&str>, params: &Params) ->
                     )));
                 }
             };
-            (config.signed_in(mechanism, user.unwrap_or_default(), password).doing("signing in")?, identity)
+            (config.with_credentials(mechanism, user.unwrap_or_default(), password).doing("signing in")?, identity)
         }
     };
     let session = Session::new(config, identity, Some(console.options.session_lifetime));

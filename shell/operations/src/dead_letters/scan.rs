@@ -12,6 +12,7 @@ use vltava_client::{ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, Re
 
 /// A dead letter and the record that it stands for.
 pub struct Entry {
+    /// The topic and partition of the dead letter.
     pub spot: TopicPartition,
     pub letter: ConsumedRecord,
     /// `None` if the error headers are invalid.

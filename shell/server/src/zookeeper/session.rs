@@ -34,7 +34,7 @@ pub async fn open(to: &ZooKeeper, wait_max: Duration) -> Result<Client, String> 
 
 /// Enables TLS after a test handshake: the client library would retry until its timeout without reporting the cause.
 async fn secure(connector: Connector, tls: &Tls, servers: &str) -> Result<Connector, String> {
-    let authorities = tls.truststore.authorities(TRUSTSTORE)?;
+    let authorities = tls.truststore.ca_certificates(TRUSTSTORE)?;
     let identity = match tls.keystore.is_empty() {
         true => None,
         false => Some(tls.keystore.identity(KEYSTORE, &tls.keystore.password)?),

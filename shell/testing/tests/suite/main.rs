@@ -99,7 +99,7 @@ fn faults_of_disk_and_network_reach_the_client() {
     run(async {
         let client = Client::connect(&broker.bootstrap_servers()).await?;
         create(&client, "rivers", 1).await?;
-        broker.network().hang_up();
+        broker.network().disconnect_all();
         assert_eq!(send(&client, "rivers", "Vltava").await?, 0);
         broker.network().cut();
         let sent = tokio::time::timeout(Duration::from_millis(300), send(&client, "rivers", "Elbe")).await;
@@ -148,7 +148,7 @@ fn a_cluster_survives_a_kill() {
         cluster.brokers[0].kill();
         assert_eq!(send(&client, "rivers", "Elbe").await?, 1);
         cluster.brokers[0].restart();
-        cluster.wait_until_whole();
+        cluster.wait_until_ready();
         cluster.brokers[1].kill();
         assert_eq!(send(&client, "rivers", "Oder").await?, 2);
         Ok(())

@@ -7,7 +7,9 @@ use super::{Outcome, ensure, live};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
-use vltava_client::{AclFilter, Client, ConfigSource, ConsumedRecord, ConsumerOptions, NodeId, Resource, Spot};
+use vltava_client::{
+    AclFilter, Client, ConfigSource, ConsumedRecord, ConsumerOptions, NodeId, Resource, TopicPartition,
+};
 
 /// One line for each fact that the load does not change.
 pub type Snapshot = BTreeSet<String>;
@@ -80,7 +82,7 @@ pub async fn check_followers(client: &Client, nodes: &[u16]) -> Outcome {
     for topic in TOPICS {
         let mut sizes = BTreeMap::new();
         for partition in client.topic(topic).await?.partitions {
-            let topic_partition: Spot = (topic.into(), partition.index);
+            let topic_partition: TopicPartition = (topic.into(), partition.index);
             for node in nodes.iter().map(|id| NodeId((*id).into())).filter(|node| partition.replicas.contains(node)) {
                 let replica =
                     client.broker_sizes(node).await?.into_iter().find(|replica| replica.spot == topic_partition);
@@ -99,7 +101,8 @@ pub async fn check_followers(client: &Client, nodes: &[u16]) -> Outcome {
 /// The committed records of a topic, by partition.
 pub async fn read(client: &Client, topic: &str) -> Outcome<BTreeMap<i32, Vec<ConsumedRecord>>> {
     let partitions = client.topic(topic).await?.partitions;
-    let topic_partitions: Vec<Spot> = partitions.iter().map(|partition| (topic.into(), partition.index)).collect();
+    let topic_partitions: Vec<TopicPartition> =
+        partitions.iter().map(|partition| (topic.into(), partition.index)).collect();
     let consumer = client.consumer(ConsumerOptions { read_committed: true, ..ConsumerOptions::default() });
     let ends = consumer.end_offsets(topic_partitions.clone()).await?;
     let mut positions = consumer.beginning_offsets(topic_partitions).await?;

@@ -87,7 +87,7 @@ impl Administrator {
     }
 
     fn ask(&mut self, now: Now, request: impl Into<Request>, pending: Operation) {
-        let number = self.host.engine.ask(now.at, Target::Controller, request, TIMEOUT_MS);
+        let number = self.host.engine.send(now.at, Target::Controller, request, TIMEOUT_MS);
         self.pending.insert(number, pending);
     }
 

@@ -3,7 +3,7 @@
 use super::SharedOracle;
 use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::host::{Engine, Host};
-use client::{Admin, Consumer, ConsumerEvent, ConsumerOptions, Options, Reset, Spot, Target};
+use client::{Admin, Consumer, ConsumerEvent, ConsumerOptions, Options, Reset, Target, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, Now, Offset, PartitionIndex, Text};
 use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -28,10 +28,10 @@ pub struct Auditor {
     oracle: SharedOracle,
     topics: Vec<Text>,
     /// Requests in flight by id: the partition, `EARLIEST` or `LATEST`, and the send time.
-    in_flight: BTreeMap<u64, (Spot, i64, Instant)>,
-    starts: BTreeMap<Spot, Offset>,
-    ends: BTreeMap<Spot, Offset>,
-    positions: BTreeMap<Spot, Offset>,
+    in_flight: BTreeMap<u64, (TopicPartition, i64, Instant)>,
+    starts: BTreeMap<TopicPartition, Offset>,
+    ends: BTreeMap<TopicPartition, Offset>,
+    positions: BTreeMap<TopicPartition, Offset>,
     next_try: Instant,
     stage: Stage,
 }
@@ -55,7 +55,7 @@ impl Auditor {
     }
 
     /// All partitions, once the expected ones are known. Excludes those created after reading began.
-    fn topic_partitions(&mut self, now: Now) -> Option<BTreeSet<Spot>> {
+    fn topic_partitions(&mut self, now: Now) -> Option<BTreeSet<TopicPartition>> {
         if self.stage == Stage::ListingAgain {
             return Some(self.ends.keys().cloned().collect());
         }
@@ -86,7 +86,7 @@ impl Auditor {
                 let leader = topic.and_then(|topic| topic.partition(spot.1)?.leader);
                 let Some(leader) = leader else { continue };
                 let request = list_offsets(spot, which);
-                let number = self.admin.engine.ask(now.at, Target::Node(leader), request, 2000);
+                let number = self.admin.engine.send(now.at, Target::Node(leader), request, 2000);
                 self.in_flight.insert(number, (spot.clone(), which, now.at));
             }
         }
@@ -98,7 +98,7 @@ impl Auditor {
     }
 
     /// Advances the stage once all offsets are known.
-    fn advance(&mut self, now: Now, topic_partitions: BTreeSet<Spot>) {
+    fn advance(&mut self, now: Now, topic_partitions: BTreeSet<TopicPartition>) {
         let mut oracle = self.oracle.borrow_mut();
         if self.stage == Stage::Listing {
             self.stage = Stage::Reading;
@@ -150,7 +150,7 @@ impl Auditor {
             }
         }
         let engine = &self.reader.engine;
-        let is_read = |(spot, end): (&Spot, &Offset)| engine.position(spot).is_some_and(|at| at >= *end);
+        let is_read = |(spot, end): (&TopicPartition, &Offset)| engine.position(spot).is_some_and(|at| at >= *end);
         if self.stage == Stage::Reading && self.ends.iter().all(is_read) {
             self.stage = Stage::ListingAgain;
             self.starts.clear();
@@ -162,7 +162,7 @@ impl Auditor {
     }
 }
 
-fn list_offsets(spot: &Spot, which: i64) -> ListOffsetsRequest {
+fn list_offsets(spot: &TopicPartition, which: i64) -> ListOffsetsRequest {
     let partition = ListOffsetsPartition {
         partition_index: spot.1.0,
         current_leader_epoch: -1,

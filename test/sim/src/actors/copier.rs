@@ -5,7 +5,7 @@ use super::transactor::{ProducerRecipe, Progress, Transactor};
 use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::host::{Engine, Host};
 use crate::ledger::SharedLedger;
-use client::{Consumed, Consumer, ConsumerEvent, Ending, GroupMetadata, OffsetAndMetadata, Spot};
+use client::{Consumed, Consumer, ConsumerEvent, Ending, GroupMetadata, OffsetAndMetadata, TopicPartition};
 use std::collections::BTreeMap;
 use types::{Instant, Now, Offset, Rng, Text};
 
@@ -18,9 +18,9 @@ pub struct Copier {
     from: Text,
     to: Text,
     /// The consumer's positions before the open transaction, restored if it aborts.
-    before: BTreeMap<Spot, Offset>,
+    before: BTreeMap<TopicPartition, Offset>,
     /// The offsets that the open transaction will commit, and the group metadata at the time they were read.
-    read: Option<(BTreeMap<Spot, OffsetAndMetadata>, GroupMetadata)>,
+    read: Option<(BTreeMap<TopicPartition, OffsetAndMetadata>, GroupMetadata)>,
     next_act: Instant,
     has_subscribed: bool,
 }

@@ -6,7 +6,7 @@
 
 use super::SharedOracle;
 use crate::host::Host;
-use client::admin::{DescribeQuorum, Question, Quorum};
+use client::admin::{AdminRequest, DescribeQuorum, Quorum};
 use client::{Admin, Options, Target};
 use std::collections::BTreeMap;
 use types::{Instant, LeaderEpoch, NodeId, Now, PartitionIndex, Rng};
@@ -69,7 +69,7 @@ impl Inspector {
         if self.loses_disks && self.leaderless_since.is_some_and(|since| now.at >= since.plus_ms(LEADERLESS_MS)) {
             self.leaderless_since = None;
             let any = ElectLeadersRequest { election_type: UNCLEAN, topic_partitions: None, ..Default::default() };
-            self.host.engine.ask(now.at, Target::Controller, any, TIMEOUT_MS);
+            self.host.engine.send(now.at, Target::Controller, any, TIMEOUT_MS);
         }
         for node in self.nodes.clone() {
             if self.in_flight.values().any(|(target, _)| *target == node) {
@@ -79,7 +79,7 @@ impl Inspector {
             let groups = ListGroupsRequest::default();
             let requests: [Request; 3] = [all.into(), DescribeQuorum.request(), groups.into()];
             for request in requests {
-                let number = self.host.engine.ask(now.at, Target::Node(node), request, TIMEOUT_MS);
+                let number = self.host.engine.send(now.at, Target::Node(node), request, TIMEOUT_MS);
                 self.in_flight.insert(number, (node, now.at));
             }
         }

@@ -4,7 +4,7 @@ use super::SharedOracle;
 use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::host::{Engine, Host};
 use crate::oracle::Fate;
-use client::{CommitError, Consumer, ConsumerEvent, ConsumerOptions, Failure, Spot};
+use client::{CommitError, Consumer, ConsumerEvent, ConsumerOptions, Failure, TopicPartition};
 use std::collections::BTreeMap;
 use types::{ErrorCode, Instant, Now, Offset, Rng, Text};
 
@@ -21,7 +21,7 @@ pub struct GroupMember {
     group: Text,
     topics: Vec<Text>,
     /// The position after the last poll of each partition.
-    positions: BTreeMap<Spot, Offset>,
+    positions: BTreeMap<TopicPartition, Offset>,
     next_act: Instant,
     reads_from: Instant,
     has_subscribed: bool,

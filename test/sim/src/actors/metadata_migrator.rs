@@ -43,7 +43,7 @@ impl Migrant {
         };
         let resource = AlterConfigsResource { resource_type: BROKER, configs: vec![config], ..Default::default() };
         let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-        self.host.engine.ask(now.at, Target::Controller, request, TIMEOUT_MS);
+        self.host.engine.send(now.at, Target::Controller, request, TIMEOUT_MS);
     }
 
     fn answers(&mut self) {

@@ -45,7 +45,7 @@ impl Mover {
         for node in self.nodes.clone() {
             if self.in_flight.values().all(|(target, _)| *target != node) {
                 let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
-                let number = self.host.engine.ask(now.at, Target::Node(node), request, TIMEOUT_MS);
+                let number = self.host.engine.send(now.at, Target::Node(node), request, TIMEOUT_MS);
                 self.in_flight.insert(number, (node, now.at));
             }
         }
@@ -64,7 +64,7 @@ impl Mover {
         topic.partitions = (0..6).filter(|_| self.rng.one_in(3)).collect();
         let wanted = AlterReplicaLogDir { path: Text::from_static(path), topics: vec![topic], ..Default::default() };
         let request = AlterReplicaLogDirsRequest { dirs: vec![wanted], ..Default::default() };
-        self.host.engine.ask(now.at, Target::Node(node), request, TIMEOUT_MS);
+        self.host.engine.send(now.at, Target::Node(node), request, TIMEOUT_MS);
     }
 
     fn answers(&mut self) {

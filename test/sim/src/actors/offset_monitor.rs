@@ -3,7 +3,7 @@
 
 use crate::host::Host;
 use crate::ledger::SharedLedger;
-use client::{Admin, Options, Spot, Target};
+use client::{Admin, Options, Target, TopicPartition};
 use std::collections::BTreeMap;
 use types::{Instant, Now, Offset, Rng, Text};
 use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -20,8 +20,8 @@ pub struct Gauge {
     ledger: SharedLedger,
     rng: Rng,
     /// Requests in flight by id: the partition, whether the last stable offset is requested, and the send time.
-    in_flight: BTreeMap<u64, (Spot, bool, Instant)>,
-    known: BTreeMap<(Spot, bool), (Instant, Offset)>,
+    in_flight: BTreeMap<u64, (TopicPartition, bool, Instant)>,
+    known: BTreeMap<(TopicPartition, bool), (Instant, Offset)>,
     next_act: Instant,
     changes_version: bool,
 }
@@ -51,7 +51,7 @@ impl Gauge {
                     continue;
                 }
                 let request = list_offsets(topic_partition, is_stable);
-                let number = self.host.engine.ask(now.at, Target::Node(leader), request, TIMEOUT_MS);
+                let number = self.host.engine.send(now.at, Target::Node(leader), request, TIMEOUT_MS);
                 self.in_flight.insert(number, (topic_partition.clone(), is_stable, now.at));
             }
         }
@@ -68,7 +68,7 @@ impl Gauge {
                 feature_updates: vec![feature],
                 ..UpdateFeaturesRequest::default()
             };
-            self.host.engine.ask(now.at, Target::Controller, request, TIMEOUT_MS);
+            self.host.engine.send(now.at, Target::Controller, request, TIMEOUT_MS);
         }
     }
 
@@ -87,7 +87,7 @@ impl Gauge {
     }
 }
 
-fn list_offsets(topic_partition: &Spot, is_stable: bool) -> ListOffsetsRequest {
+fn list_offsets(topic_partition: &TopicPartition, is_stable: bool) -> ListOffsetsRequest {
     let partition = ListOffsetsPartition {
         partition_index: topic_partition.1.0,
         current_leader_epoch: -1,

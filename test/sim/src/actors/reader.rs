@@ -5,7 +5,7 @@ use super::member::Recipe;
 use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::host::{Engine, Host};
 use crate::ledger::SharedLedger;
-use client::{Consumer, ConsumerEvent, Spot};
+use client::{Consumer, ConsumerEvent, TopicPartition};
 use std::collections::BTreeMap;
 use types::{Instant, Now, Offset, Rng};
 
@@ -14,7 +14,7 @@ pub struct Reader {
     recipe: Recipe,
     ledger: SharedLedger,
     rng: Rng,
-    next: BTreeMap<Spot, Offset>,
+    next: BTreeMap<TopicPartition, Offset>,
     next_act: Instant,
     is_assigned: bool,
     /// The final reader: reads once after the workload has ended, and reports the records to the ledger.

@@ -119,7 +119,7 @@ impl Warden {
     }
 
     fn ask(&mut self, now: Now, to: Target, request: Request, pending: Operation) {
-        let number = self.host.engine.ask(now.at, to, request, TIMEOUT_MS);
+        let number = self.host.engine.send(now.at, to, request, TIMEOUT_MS);
         self.pending.insert(number, pending);
         self.sent_at = now.at;
     }

@@ -109,7 +109,7 @@ impl TieredClient {
     }
 
     fn ask(&mut self, target: Target, request: impl Into<Request>, pending: Pending) {
-        self.pending.insert(self.host.engine.ask_once(self.now.at, target, request, TIMEOUT_MS), pending);
+        self.pending.insert(self.host.engine.send_once(self.now.at, target, request, TIMEOUT_MS), pending);
     }
 
     /// The partitions that have a leader.

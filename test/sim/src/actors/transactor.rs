@@ -93,7 +93,7 @@ impl Transactor {
             match self.host.engine.send(now, &record) {
                 Ok(taken) => taken.ticket.push(number),
                 Err(NotTaken::Full | NotTaken::Unknown(_)) => return self.waiting.push_front((record, number)),
-                Err(NotTaken::Refused(error)) => self.host.engine.spoil(&error),
+                Err(NotTaken::Refused(error)) => self.host.engine.fail_transaction(&error),
             }
         }
     }

@@ -8,7 +8,7 @@ use crate::broker::ROOTS;
 use crate::node::Crash;
 use crate::oracle::Excused;
 use crate::scenario::Sim;
-use client::{Options, Spot};
+use client::{Options, TopicPartition};
 use log::{ErrorKind, Fault, MemoryDisk, Operation};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, PartitionIndex, Rng, Text};
@@ -188,14 +188,15 @@ impl Cluster {
         let mut oracle = self.scenario.oracle.borrow_mut();
         let disks = &world.processes[victim].program.disks;
         let partitions_on = |at: usize| disks[at].files().into_iter().filter_map(|(path, _)| topic_partition(&path));
-        let mut served: BTreeSet<Spot> = (0..disks.len()).filter(|at| *at != number).flat_map(partitions_on).collect();
+        let mut served: BTreeSet<TopicPartition> =
+            (0..disks.len()).filter(|at| *at != number).flat_map(partitions_on).collect();
         partitions_on(number).for_each(|lost| _ = served.remove(&lost));
         oracle.excused = Some(Excused { node: node(victim), root: ROOTS[number], served });
     }
 }
 
 /// The partition that a file belongs to.
-fn topic_partition(path: &str) -> Option<Spot> {
+fn topic_partition(path: &str) -> Option<TopicPartition> {
     let (topic, index) = path.split_once('/')?.0.rsplit_once('-')?;
     Some((Text::from(topic), PartitionIndex(index.parse().ok()?)))
 }

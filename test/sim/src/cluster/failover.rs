@@ -5,7 +5,7 @@ use crate::actors::{Sender, options};
 use crate::node::Crash;
 use crate::scenario::{Kind, Sim};
 use crate::world::Pace;
-use client::{Acks, Options, ProducerOptions, Spot};
+use client::{Acks, Options, ProducerOptions, TopicPartition};
 use log::{ErrorKind, Fault, Operation};
 use std::collections::BTreeMap;
 use types::{NodeId, Text};
@@ -62,13 +62,14 @@ impl Cluster {
     }
 
     /// Waits until the partitions accept records again, and fails after `FAIL_OVER_MS`.
-    fn wait_until_writable(&mut self, world: &mut Sim, led: &BTreeMap<Spot, NodeId>, what: &str) {
+    fn wait_until_writable(&mut self, world: &mut Sim, led: &BTreeMap<TopicPartition, NodeId>, what: &str) {
         let since = world.now().at;
         let late = loop {
             world.run(world.now().at.plus_ms(20));
             let oracle = self.scenario.oracle.borrow();
-            let is_open =
-                |topic_partition: &&Spot| oracle.taken.get(*topic_partition).is_none_or(|sent_at| *sent_at <= since);
+            let is_open = |topic_partition: &&TopicPartition| {
+                oracle.taken.get(*topic_partition).is_none_or(|sent_at| *sent_at <= since)
+            };
             let open: Vec<String> =
                 led.keys().filter(is_open).map(|(topic, index)| format!("{topic}-{index}")).collect();
             if open.is_empty() || world.now().at >= since.plus_ms(FAIL_OVER_MS) {
@@ -83,12 +84,12 @@ impl Cluster {
     }
 
     /// The partitions of permanent topics that one random broker leads, with that broker.
-    fn partitions_of_one_leader(&mut self) -> BTreeMap<Spot, NodeId> {
+    fn partitions_of_one_leader(&mut self) -> BTreeMap<TopicPartition, NodeId> {
         let oracle = self.scenario.oracle.borrow();
-        let stays = |topic_partition: &Spot| {
+        let stays = |topic_partition: &TopicPartition| {
             oracle.partitions.get(&topic_partition.0).is_some_and(|count| topic_partition.1.0 < *count)
         };
-        let all: BTreeMap<Spot, NodeId> = oracle
+        let all: BTreeMap<TopicPartition, NodeId> = oracle
             .led_by
             .iter()
             .filter(|(topic_partition, _)| stays(topic_partition))

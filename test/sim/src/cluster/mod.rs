@@ -23,7 +23,7 @@ use crate::replicas::{Stored, holdings};
 use crate::scenario::{Kind, Outcome, Scenario, Sim};
 use crate::world::World;
 use broker::Settings;
-use client::{Acks, Options, ProducerOptions, Spot};
+use client::{Acks, Options, ProducerOptions, TopicPartition};
 use directories::Directories;
 use log::MemoryDisk;
 use std::collections::BTreeMap;
@@ -602,7 +602,7 @@ impl Cluster {
             oracle.natures.insert(Text::from_static(internal), Nature { compacted: true, ..Nature::default() });
         }
         oracle.natures.extend(others.iter().map(|topic| (Text::from_static(topic), Nature::default())));
-        let mut known: BTreeMap<Spot, BTreeMap<Offset, (NodeId, Stored)>> = BTreeMap::new();
+        let mut known: BTreeMap<TopicPartition, BTreeMap<Offset, (NodeId, Stored)>> = BTreeMap::new();
         for process in 0..self.count() {
             let nature = |topic: &Text| oracle.natures.get(topic).copied().filter(|nature| !nature.fleeting);
             for (topic_partition, stored) in holdings(&world.processes[process].program.disks, nature) {

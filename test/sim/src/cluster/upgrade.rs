@@ -223,7 +223,7 @@ impl Actor for Operator {
         if now.at >= self.next_act {
             self.next_act = now.at.plus_ms(200);
             let request = self.next_request();
-            self.host.engine.ask(now.at, Target::Any, request, 1000);
+            self.host.engine.send(now.at, Target::Any, request, 1000);
         }
         self.host.output(out);
     }

@@ -6,7 +6,7 @@
 use super::logs::{POLL_MS, SourceLogs, SourceRecord, StoredState, Visibility};
 use super::{History, label};
 use crate::oracle::Oracle;
-use client::Spot;
+use client::TopicPartition;
 use std::collections::BTreeMap;
 use types::{Instant, LeaderEpoch, NodeId, Text};
 
@@ -65,7 +65,7 @@ pub struct PartitionHistory {
 #[derive(Debug)]
 pub struct ShareHistory {
     pub plan: SharePlan,
-    pub partitions: BTreeMap<Spot, PartitionHistory>,
+    pub partitions: BTreeMap<TopicPartition, PartitionHistory>,
     /// For each session, when the last request that it accepted was sent.
     sessions: Vec<Instant>,
 }
@@ -80,11 +80,11 @@ impl ShareHistory {
         ShareHistory { plan, partitions: BTreeMap::new(), sessions: Vec::new() }
     }
 
-    pub fn partition(&mut self, topic_partition: &Spot) -> &mut PartitionHistory {
+    pub fn partition(&mut self, topic_partition: &TopicPartition) -> &mut PartitionHistory {
         self.partitions.entry(topic_partition.clone()).or_default()
     }
 
-    pub fn delivery(&mut self, topic_partition: &Spot, offset: i64, index: usize) -> &mut Delivery {
+    pub fn delivery(&mut self, topic_partition: &TopicPartition, offset: i64, index: usize) -> &mut Delivery {
         &mut self.partition(topic_partition).deliveries.get_mut(&offset).expect("the offset was delivered")[index]
     }
 
@@ -179,13 +179,13 @@ impl History {
         problems
     }
 
-    fn deleted(&self, topic_partition: &Spot) -> i64 {
+    fn deleted(&self, topic_partition: &TopicPartition) -> i64 {
         self.deleted_before.get(topic_partition).copied().unwrap_or(0)
     }
 }
 
 impl<'a> Subject<'a> {
-    fn new(id: &Text, group: &'a ShareHistory, topic_partition: &Spot, offset: i64) -> Subject<'a> {
+    fn new(id: &Text, group: &'a ShareHistory, topic_partition: &TopicPartition, offset: i64) -> Subject<'a> {
         let partition = &group.partitions[topic_partition];
         let deliveries = partition.deliveries.get(&offset).map_or(&[][..], Vec::as_slice);
         Subject {

@@ -4,7 +4,7 @@ use super::{History, SharedHistory, TOPICS, label};
 use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::oracle::Figures;
 use bytes::Bytes;
-use client::Spot;
+use client::TopicPartition;
 use coordinator::generated::{ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue};
 use log::{Disk, DiskFile, MemoryDisk, Open};
 use record::{Batches, ControlType, Header, Record, records};
@@ -34,7 +34,7 @@ pub(super) struct StoredState {
 /// A snapshot or an update.
 struct StateRecord {
     group: Text,
-    spot: Spot,
+    spot: TopicPartition,
     leader_epoch: i32,
     start_offset: i64,
     /// First offset, last offset and state.
@@ -44,7 +44,7 @@ struct StateRecord {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct DeadLetter {
     pub group: Text,
-    pub spot: Spot,
+    pub spot: TopicPartition,
     pub offset: i64,
     pub value: Option<Vec<u8>>,
 }
@@ -144,11 +144,11 @@ pub(super) struct SourceRecord {
 #[derive(Debug, Default)]
 pub struct SourceLogs {
     /// The data records that every replica has. Replicas compact and delete independently.
-    pub(super) records: BTreeMap<Spot, BTreeMap<i64, SourceRecord>>,
+    pub(super) records: BTreeMap<TopicPartition, BTreeMap<i64, SourceRecord>>,
     /// The dead letters that every replica has.
     pub(super) dead_letters: Vec<DeadLetter>,
     /// The share state that one replica has left after pruning.
-    pub(super) stored: BTreeMap<(Text, Spot), StoredState>,
+    pub(super) stored: BTreeMap<(Text, TopicPartition), StoredState>,
 }
 
 impl SourceLogs {

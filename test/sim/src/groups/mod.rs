@@ -11,7 +11,7 @@ pub use deliveries::{AckType, Delivery, ShareHistory, SharePlan};
 pub use logs::{DEAD_LETTERS, LogMonitor, SourceLogs, count_records};
 pub use ownership::{Ownership, Tenure};
 
-use client::Spot;
+use client::TopicPartition;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -21,7 +21,7 @@ use types::{PartitionIndex, Text, TopicId};
 pub type SharedHistory = Rc<RefCell<History>>;
 
 /// Partitions by topic name, or tasks by subtopology id.
-pub type Assignment = BTreeSet<Spot>;
+pub type Assignment = BTreeSet<TopicPartition>;
 
 /// The topics that exist before the first member joins. Only the second has transactions.
 pub const TOPICS: [&str; 2] = ["t0", "t1"];
@@ -51,12 +51,12 @@ pub struct History {
     pub ownership: Ownership,
     pub shares: BTreeMap<Text, ShareHistory>,
     /// The highest offset of any DeleteRecords request. Records before it may disappear, and reappear after a failover.
-    pub deleted_before: BTreeMap<Spot, i64>,
+    pub deleted_before: BTreeMap<TopicPartition, i64>,
 }
 
 impl History {
     /// All partitions of a topic, or all tasks of a subtopology.
-    pub fn partitions(&self, name: &Text) -> impl Iterator<Item = Spot> + use<> {
+    pub fn partitions(&self, name: &Text) -> impl Iterator<Item = TopicPartition> + use<> {
         let count = |topic: &str| self.topics.get(topic).map_or(0, |(_, count)| *count);
         let count = match name.as_str() {
             SOURCE_SUBTOPOLOGY => count(TOPICS[0]),
@@ -81,6 +81,6 @@ impl History {
 }
 
 /// A partition or task as messages name it.
-pub fn label(topic_partition: &Spot) -> String {
+pub fn label(topic_partition: &TopicPartition) -> String {
     format!("{}-{}", topic_partition.0, topic_partition.1)
 }

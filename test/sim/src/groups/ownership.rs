@@ -5,7 +5,7 @@
 //! written. An overlap is therefore a violation once both members have committed since it began, without rejoining.
 
 use super::{Assignment, GroupType, History, label};
-use client::Spot;
+use client::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, Text};
 
@@ -106,14 +106,15 @@ impl Ownership {
         if view.owned == *owned {
             return;
         }
-        let added: Vec<Spot> = owned.difference(&view.owned).cloned().collect();
+        let added: Vec<TopicPartition> = owned.difference(&view.owned).cloned().collect();
         (view.owned, view.changed_at) = (owned.clone(), now);
         self.assigned += added.len() as u64;
         let view = &self.views[&slot];
         let is_rival = |other: &&View| other.group == view.group && other.tenure != view.tenure;
         for other in self.views.values().filter(is_rival).filter(|_| view.group_type != GroupType::Share) {
-            let is_disputed =
-                |topic_partition: &&Spot| view.surely_claims(topic_partition) && other.surely_claims(topic_partition);
+            let is_disputed = |topic_partition: &&TopicPartition| {
+                view.surely_claims(topic_partition) && other.surely_claims(topic_partition)
+            };
             let Some(topic_partition) = added.iter().find(is_disputed) else { continue };
             let description = format!(
                 "{} of {} has two owners at {} us: {} in epoch {} and {} in epoch {}",
@@ -149,7 +150,7 @@ impl Ownership {
 
 impl View {
     /// The protocol cannot tell a late request from a new one, so one that omits a partition may have revoked it.
-    fn surely_claims(&self, topic_partition: &Spot) -> bool {
+    fn surely_claims(&self, topic_partition: &TopicPartition) -> bool {
         let revokes = |(epoch, owned): &(i32, Assignment)| {
             (*epoch == 0 || *epoch >= self.previous_epoch) && !owned.contains(topic_partition)
         };
@@ -161,7 +162,7 @@ impl History {
     /// Why the groups have not been stable since `since`, with every subscribed partition assigned.
     pub fn unconverged(&self, since: Instant) -> Vec<String> {
         let mut problems = Vec::new();
-        let mut owners: BTreeMap<(&Text, Spot), Vec<&View>> = BTreeMap::new();
+        let mut owners: BTreeMap<(&Text, TopicPartition), Vec<&View>> = BTreeMap::new();
         for view in self.ownership.views.values() {
             let View { group, id, epoch, .. } = view;
             if view.changed_at >= since || view.heartbeat_at < since {

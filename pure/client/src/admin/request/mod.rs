@@ -11,6 +11,7 @@ use wire::{Request, Response};
 
 /// One request to one broker, and the meaning of its response.
 pub trait AdminRequest {
+    /// The parsed response.
     type Answer;
     fn request(&self) -> Request;
     /// Reads the response to `request`.
@@ -117,7 +118,7 @@ impl Refused {
         )
     }
 
-    /// An alias of [`Refused::is_retriable`].
+    #[deprecated(note = "renamed to `is_retriable`")]
     #[must_use]
     pub fn may_pass(&self) -> bool {
         self.is_retriable()

@@ -243,7 +243,7 @@ impl ShareConsumer {
     pub fn handle(&mut self, now: Now, event: Event<'_>) {
         self.now = now.at;
         self.cluster.handle(now.at, event);
-        for (call, result) in self.cluster.take_answers() {
+        for (call, result) in self.cluster.take_results() {
             if let Some(error) = self.membership.on_response(now.at, &mut self.cluster, call, &result) {
                 self.events.push_back(error);
             }

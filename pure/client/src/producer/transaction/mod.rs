@@ -255,7 +255,7 @@ impl Transaction {
     }
 
     /// Fails the transaction, because one of its records has failed.
-    pub fn spoil(&mut self, error: &SendError) {
+    pub fn fail_transaction(&mut self, error: &SendError) {
         self.is_in_doubt |= matches!(error, SendError::TimedOut { was_sent: true } | SendError::Aborted);
         if !matches!(self.phase, Phase::Open | Phase::Ending(Ending::Commit)) {
             return;

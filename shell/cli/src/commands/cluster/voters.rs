@@ -4,7 +4,7 @@ use crate::error::CliError;
 use crate::session::{DryRun, Session};
 use clap::Args;
 use serde_json::json;
-use vltava_client::{Error, ErrorCode, NodeId, Quorum, QuorumReplica, Roster, Text, Uuid, VoterListener};
+use vltava_client::{ClusterDescription, Error, ErrorCode, NodeId, Quorum, QuorumReplica, Text, Uuid, VoterListener};
 
 /// Promote an observer to a voter in the metadata quorum.
 #[derive(Debug, Args)]
@@ -99,7 +99,7 @@ impl AddVoter {
             };
             return Ok(VoterListener { name, host: Text::from(host.as_str()), port });
         }
-        let roster = session.request("listing brokers", session.client.roster()).await?;
+        let roster = session.request("listing brokers", session.client.describe_cluster()).await?;
         let known = roster.brokers.iter().find(|registered| registered.broker.node.0 == self.node);
         let Some(known) = known.filter(|registered| !registered.broker.host.is_empty()) else {
             let node = self.node;
@@ -121,7 +121,7 @@ impl AddVoter {
 
 /// Whether the voters use their client addresses for the quorum. A cluster with a separate controller listener also
 /// accepts a client address for a new voter, and then cannot reach it.
-fn share_addresses(quorum: &Quorum, roster: &Roster) -> bool {
+fn share_addresses(quorum: &Quorum, roster: &ClusterDescription) -> bool {
     let is_client_address = |node: &NodeId, listener: &VoterListener| {
         let broker = roster.brokers.iter().map(|registered| &registered.broker).find(|broker| broker.node == *node);
         broker.is_none_or(|broker| (&*listener.host, listener.port) == (broker.host.as_str(), broker.port))

@@ -106,7 +106,7 @@ fn take_access(options: &mut Vec<(String, String)>) -> Result<Access, CliError> 
     let has = |prefix: &str| options.iter().any(|(name, _)| name.starts_with(prefix) && name != MECHANISM);
     match (protocol.strip_prefix("SASL_"), mechanism) {
         (Some(transport), Some(mechanism)) if !has("sasl.") && mechanism != "GSSAPI" => {
-            let checked = vltava_client::AdminConfig::default().signed_in(&mechanism, "", "");
+            let checked = vltava_client::AdminConfig::default().with_credentials(&mechanism, "", "");
             checked.map_err(|error| CliError::usage(format!("{MECHANISM}: {error}")))?;
             options.retain(|(name, _)| name != MECHANISM && name != PROTOCOL);
             options.push((PROTOCOL.to_owned(), transport.to_owned()));

@@ -95,7 +95,7 @@ impl Report {
     async fn check_cluster(&mut self, session: &Session, time_limit: Duration) -> Result<(), CliError> {
         let doing = || session.context("describing the cluster");
         let overview = session.client.overview().await.map_err(doing())?;
-        let roster = session.client.roster().await.map_err(doing())?;
+        let roster = session.client.describe_cluster().await.map_err(doing())?;
         for broker in &overview.brokers {
             let probe = probe(&session.connection, (&broker.host, broker.port), Some(broker.node), time_limit).await;
             let first = self.bootstrap_probes.iter().find(|candidate| candidate.failure().is_none());

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use vltava_client::{
     AclFilter, Bytes, Client, ConfigSource, ConsumerOptions, Error, GroupType, NodeId, Offset, OffsetAt, Resource,
-    Spot, Text,
+    Text, TopicPartition,
 };
 
 pub type State = BTreeSet<String>;
@@ -13,7 +13,7 @@ pub type State = BTreeSet<String>;
 pub struct Observer {
     pub client: Client,
     /// How far each partition has been read into `records`.
-    read: BTreeMap<Spot, Offset>,
+    read: BTreeMap<TopicPartition, Offset>,
     records: State,
 }
 
@@ -57,7 +57,9 @@ impl Observer {
         let features = self.client.features().await?.features;
         state.extend(features.iter().map(|(name, feature)| format!("feature {name}={}", feature.level)));
         state.extend(self.client.quorum().await?.voters.iter().map(|voter| format!("voter {}", voter.node)));
-        state.extend(self.client.roster().await?.brokers.iter().map(|known| format!("broker {}", known.broker.node)));
+        state.extend(
+            self.client.describe_cluster().await?.brokers.iter().map(|known| format!("broker {}", known.broker.node)),
+        );
         Ok(state)
     }
 
@@ -86,7 +88,7 @@ impl Observer {
         Ok(())
     }
 
-    async fn logs(&mut self, topic_partitions: Vec<Spot>, state: &mut State) -> Result<(), Error> {
+    async fn logs(&mut self, topic_partitions: Vec<TopicPartition>, state: &mut State) -> Result<(), Error> {
         for ((topic, index), start) in self.client.list_offsets(topic_partitions.clone(), OffsetAt::Earliest).await? {
             state.extend(start.filter(|start| start.0 > 0).map(|start| format!("log start {topic}-{index} {start}")));
         }
@@ -107,7 +109,11 @@ impl Observer {
         Ok(())
     }
 
-    async fn read_records(&mut self, topic_partition: Spot, offsets: std::ops::Range<Offset>) -> Result<(), Error> {
+    async fn read_records(
+        &mut self,
+        topic_partition: TopicPartition,
+        offsets: std::ops::Range<Offset>,
+    ) -> Result<(), Error> {
         let consumer = self.client.consumer(ConsumerOptions::default());
         consumer.assign([(topic_partition.clone(), Some(offsets.start))]).await?;
         let text = |field: &Option<Bytes>| {

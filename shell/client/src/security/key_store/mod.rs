@@ -53,7 +53,7 @@ impl Options {
     pub fn key_selector(&self) -> Checked<Arc<KeySelector>> {
         let (identities, warnings) = self.keystore.identities("ssl.keystore", &self.key_password)?;
         let mut suites = self.provider().cipher_suites.clone();
-        suites.retain(|suite| self.spoken().contains(&suite.version()));
+        suites.retain(|suite| self.protocol_versions().contains(&suite.version()));
         Ok(Arc::new(KeySelector::new(identities, suites, warnings)))
     }
 }
@@ -104,7 +104,7 @@ impl Store {
     }
 
     /// The trusted certificates; if no store is configured, those of `javax.net.ssl.trustStore` or the operating system.
-    pub fn authorities(&self, name: &str) -> Checked<Vec<CertificateDer<'static>>> {
+    pub fn ca_certificates(&self, name: &str) -> Checked<Vec<CertificateDer<'static>>> {
         if SystemProperties::for_tls(CHECK_REVOCATION).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
             return Err(format!(
                 "-D{CHECK_REVOCATION}=true cannot be enforced, because CRLs and OCSP are not supported. Deny the \
@@ -117,7 +117,7 @@ impl Store {
             let password = SystemProperties::for_tls(&format!("{JVM_TRUST_STORE}Password")).unwrap_or_default();
             let store = Store { location: path.to_owned(), password: Secret(password.to_owned()), ..Store::default() };
             return store
-                .authorities(name)
+                .ca_certificates(name)
                 .map_err(|why| format!("{why} (from -D{JVM_TRUST_STORE} and -D{JVM_TRUST_STORE}Password)"));
         }
         let (found, problem) = match self.is_empty() {
@@ -128,6 +128,11 @@ impl Store {
             false => (self.read(name, None)?.trusted, format!("{name} contains no certificate")),
         };
         if found.is_empty() { Err(problem) } else { Ok(found) }
+    }
+
+    #[deprecated(note = "renamed to `ca_certificates`")]
+    pub fn authorities(&self, name: &str) -> Checked<Vec<CertificateDer<'static>>> {
+        self.ca_certificates(name)
     }
 
     /// The first usable key.

@@ -36,7 +36,7 @@ pub type Signed<'a> = (&'a [u8], &'a CertificateDer<'a>, &'a DigitallySignedStru
 impl Trust {
     /// Reads `ssl.truststore.*`, or the CAs of the operating system if that is not set.
     pub fn read(store: &Store) -> Checked<Trust> {
-        let (trusted, mut anchors, mut subjects) = (store.authorities("ssl.truststore")?, Vec::new(), Vec::new());
+        let (trusted, mut anchors, mut subjects) = (store.ca_certificates("ssl.truststore")?, Vec::new(), Vec::new());
         for der in &trusted {
             let anchor = match webpki::anchor_from_trusted_cert(der) {
                 Ok(anchor) => anchor,
@@ -130,9 +130,14 @@ impl Options {
     }
 
     /// The enabled protocol versions.
-    pub fn spoken(&self) -> Vec<&'static SupportedProtocolVersion> {
+    pub fn protocol_versions(&self) -> Vec<&'static SupportedProtocolVersion> {
         let versions = [(&TLS12, self.versions[0]), (&TLS13, self.versions[1])];
         versions.into_iter().filter_map(|(version, is_on)| is_on.then_some(version)).collect()
+    }
+
+    #[deprecated(note = "renamed to `protocol_versions`")]
+    pub fn spoken(&self) -> Vec<&'static SupportedProtocolVersion> {
+        self.protocol_versions()
     }
 }
 

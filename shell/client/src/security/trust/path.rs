@@ -44,7 +44,7 @@ impl Trust {
         check_usage(&certificate, role)?;
         let mut issuers: Vec<Certificate<'_>> = sent.iter().filter_map(Certificate::read).collect();
         // Peers often send their root. If that is v1, webpki would report its version and not that it is unknown.
-        issuers.retain(|issuer| !(issuer.is_first_version() && issuer.signs_itself()));
+        issuers.retain(|issuer| !(issuer.is_first_version() && issuer.is_self_signed()));
         let name = constrained_name(&certificate, &issuers, role);
         let leaf = Leaf::new(&certificate, name).ok_or(CertificateError::BadEncoding)?;
         let intermediates: Vec<_> = issuers.iter().map(|issuer| issuer.der.clone()).collect();
@@ -69,7 +69,7 @@ impl Trust {
         let mut issuers = trusted.iter().chain(chain).filter(|issuer| {
             chain
                 .iter()
-                .any(|one| !one.signs_itself() && one.parsed.issuer().as_raw() == issuer.parsed.subject().as_raw())
+                .any(|one| !one.is_self_signed() && one.parsed.issuer().as_raw() == issuer.parsed.subject().as_raw())
         });
         if let Some(why) = issuers.clone().find_map(|issuer| algorithms::check_key(issuer).err()) {
             return refusal(format!("the key of its CA cannot be used: {why}"));
@@ -109,7 +109,8 @@ impl Trust {
 /// Without alternative names the common name serves as the host name, and must not escape name constraints. Java applies only
 /// those of intermediates, so a v3 client certificate is not held to those of its root.
 fn constrained_name<'a>(leaf: &'a Certificate<'_>, issuers: &[Certificate<'_>], role: Role) -> Option<&'a str> {
-    let constrains = |one: &Certificate<'_>| !one.signs_itself() && !matches!(one.parsed.name_constraints(), Ok(None));
+    let constrains =
+        |one: &Certificate<'_>| !one.is_self_signed() && !matches!(one.parsed.name_constraints(), Ok(None));
     let applies = role == Role::Server || leaf.is_first_version() || issuers.iter().any(constrains);
     leaf.fallback_name().filter(|name| applies && DnsName::try_from(name.strip_prefix("*.").unwrap_or(name)).is_ok())
 }

@@ -23,7 +23,7 @@ pub fn are_satisfied(intermediates: &[Certificate<'_>], leaf: &Certificate<'_>) 
         }
         let valid = own.valid_policies(&expected);
         expected = own.map(&valid, inhibit_mapping > 0);
-        let step = u32::from(!ca.signs_itself());
+        let step = u32::from(!ca.is_self_signed());
         let advance = |count: u32, limit: Option<u32>| count.saturating_sub(step).min(limit.unwrap_or(u32::MAX));
         require_explicit = advance(require_explicit, own.require_explicit);
         inhibit_mapping = advance(inhibit_mapping, own.inhibit_mapping);

@@ -180,7 +180,8 @@ impl Server {
 
 impl LoadedStores {
     fn read(options: &Options, client_auth: ClientAuth) -> Result<LoadedStores, String> {
-        let builder = ServerConfig::builder_with_provider(provider(options)).with_protocol_versions(&options.spoken());
+        let builder =
+            ServerConfig::builder_with_provider(provider(options)).with_protocol_versions(&options.protocol_versions());
         let builder =
             builder.map_err(|error| format!("ssl.cipher.suites has no suite for ssl.enabled.protocols: {error}"))?;
         let builder = match client_auth {
@@ -194,7 +195,7 @@ impl LoadedStores {
             }
         };
         let keys = options.key_selector()?;
-        let ends = keys.chains().flatten().filter_map(|der| Some(Certificate::read(der)?.ends())).min();
+        let ends = keys.chains().flatten().filter_map(|der| Some(Certificate::read(der)?.not_after())).min();
         let (leaves, mut warnings) = (keys.chains().filter_map(<[_]>::first).cloned().collect(), keys.warnings.clone());
         if client_auth == ClientAuth::Disabled && !options.truststore.is_empty() {
             warnings.extend(

@@ -5,7 +5,7 @@ use super::member::{Member, Outgoing, RETRY_BACKOFF_MS};
 use super::{by_name, flatten};
 use crate::groups::{Assignment, TOPICS};
 use bytes::Bytes;
-use client::Spot;
+use client::TopicPartition;
 use types::codec::{Reader, Writer};
 use types::{ErrorCode, Instant, Text};
 use wire::join_group_request::JoinGroupRequestProtocol;
@@ -28,7 +28,7 @@ pub(super) struct Classic {
     sync: Option<SyncGroupRequest>,
     is_synced: bool,
     /// The subscription and the partitions that were current at the last join. A change of either starts a rebalance.
-    joined_with: (Vec<Text>, Vec<Spot>),
+    joined_with: (Vec<Text>, Vec<TopicPartition>),
 }
 
 impl Member {

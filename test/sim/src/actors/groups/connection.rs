@@ -27,7 +27,7 @@ impl Connection {
 
     /// Returns the completed calls, except coordinator lookups.
     pub fn poll(&mut self, now: Instant) -> Vec<(Call, Result<Response, Failure>)> {
-        let mut results = self.host.engine.take_answers();
+        let mut results = self.host.engine.take_results();
         if let Some(at) = results.iter().position(|(call, _)| Some(*call) == self.lookup) {
             (self.lookup, self.next_lookup) = (None, now.plus_ms(LOOKUP_BACKOFF_MS));
             if let Ok(Response::FindCoordinator(response)) = results.remove(at).1 {

@@ -62,7 +62,7 @@ impl GroupOperator {
         self.next_act = now.plus_ms(if is_set_up { 50 + self.rng.below(500) } else { 20 });
         if let Some(request) = self.setup.front().filter(|_| !self.is_waiting) {
             self.is_waiting = true;
-            self.host.engine.ask(now, Target::Controller, request.clone(), TIMEOUT_MS);
+            self.host.engine.send(now, Target::Controller, request.clone(), TIMEOUT_MS);
         }
         if !is_set_up {
             return;
@@ -81,7 +81,7 @@ impl GroupOperator {
             _ => self.toggle_dead_letters(),
         };
         if let Some((target, request)) = change {
-            self.host.engine.ask_once(now, target, request, TIMEOUT_MS);
+            self.host.engine.send_once(now, target, request, TIMEOUT_MS);
         }
     }
 

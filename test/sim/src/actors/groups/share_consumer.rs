@@ -2,7 +2,7 @@
 
 use super::pick;
 use crate::groups::{AckType, Assignment, Delivery, History};
-use client::{Call, Cluster, Failure, Spot, Target};
+use client::{Call, Cluster, Failure, Target, TopicPartition};
 use record::{Batches, records};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Rng, Text, TopicId};
@@ -53,7 +53,7 @@ struct Pending {
     sent_at: Instant,
     epoch: i32,
     acquires: bool,
-    acks: BTreeMap<Spot, Vec<Ack>>,
+    acks: BTreeMap<TopicPartition, Vec<Ack>>,
 }
 
 #[derive(Default)]
@@ -61,8 +61,8 @@ struct Session {
     /// In the history.
     id: usize,
     epoch: i32,
-    partitions: BTreeSet<Spot>,
-    held: BTreeMap<(Spot, i64), Held>,
+    partitions: BTreeSet<TopicPartition>,
+    held: BTreeMap<(TopicPartition, i64), Held>,
     pending: Option<Pending>,
     next_request: Instant,
 }
@@ -114,7 +114,7 @@ impl ShareConsumer {
     }
 
     pub fn advance(&mut self, now: Instant, assigned: &Assignment, (cluster, history): Context) {
-        let mut wanted: BTreeMap<NodeId, BTreeSet<Spot>> = BTreeMap::new();
+        let mut wanted: BTreeMap<NodeId, BTreeSet<TopicPartition>> = BTreeMap::new();
         for topic_partition in assigned {
             cluster.want(now, &topic_partition.0);
             match cluster.topic(&topic_partition.0).and_then(|topic| topic.partition(topic_partition.1)?.leader) {
@@ -135,7 +135,13 @@ impl ShareConsumer {
         }
     }
 
-    fn send(&mut self, now: Instant, target: (NodeId, &mut Session), wanted: Option<BTreeSet<Spot>>, context: Context) {
+    fn send(
+        &mut self,
+        now: Instant,
+        target: (NodeId, &mut Session),
+        wanted: Option<BTreeSet<TopicPartition>>,
+        context: Context,
+    ) {
         let ((node, session), (cluster, history)) = (target, context);
         if session.epoch == 0 {
             session.id = history.share(&self.group).open_session();
@@ -167,8 +173,8 @@ impl ShareConsumer {
         session: &mut Session,
         is_closing: bool,
         history: &mut History,
-    ) -> BTreeMap<Spot, Vec<Ack>> {
-        let mut acks: BTreeMap<Spot, Vec<Ack>> = BTreeMap::new();
+    ) -> BTreeMap<TopicPartition, Vec<Ack>> {
+        let mut acks: BTreeMap<TopicPartition, Vec<Ack>> = BTreeMap::new();
         let is_healing = history.is_healing;
         let share = history.share(&self.group);
         session.held.retain(|(topic_partition, offset), held| {
@@ -208,8 +214,8 @@ impl ShareConsumer {
     fn fetch(
         &self,
         session: &mut Session,
-        mut wanted: BTreeSet<Spot>,
-        acks: &BTreeMap<Spot, Vec<Ack>>,
+        mut wanted: BTreeSet<TopicPartition>,
+        acks: &BTreeMap<TopicPartition, Vec<Ack>>,
         history: &History,
     ) -> ShareFetchRequest {
         use share_fetch_request::{AcknowledgementBatch, FetchPartition, FetchTopic, ForgottenTopic};
@@ -218,7 +224,7 @@ impl ShareConsumer {
         let listed = wanted.iter().filter(|topic_partition| {
             !session.partitions.contains(*topic_partition) || acks.contains_key(*topic_partition)
         });
-        let partition = |topic_partition: &Spot| FetchPartition {
+        let partition = |topic_partition: &TopicPartition| FetchPartition {
             partition_index: topic_partition.1.0,
             acknowledgement_batches: ack_batches(
                 acks.get(topic_partition),
@@ -247,9 +253,14 @@ impl ShareConsumer {
         }
     }
 
-    fn acknowledge(&self, epoch: i32, acks: &BTreeMap<Spot, Vec<Ack>>, history: &History) -> ShareAcknowledgeRequest {
+    fn acknowledge(
+        &self,
+        epoch: i32,
+        acks: &BTreeMap<TopicPartition, Vec<Ack>>,
+        history: &History,
+    ) -> ShareAcknowledgeRequest {
         use share_acknowledge_request::{AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch};
-        let partition = |topic_partition: &Spot| AcknowledgePartition {
+        let partition = |topic_partition: &TopicPartition| AcknowledgePartition {
             partition_index: topic_partition.1.0,
             acknowledgement_batches: ack_batches(
                 acks.get(topic_partition),
@@ -374,7 +385,14 @@ impl ShareConsumer {
         code.is_ok()
     }
 
-    fn confirm(&self, now: Instant, topic_partition: &Spot, code: ErrorCode, pending: &Pending, history: &mut History) {
+    fn confirm(
+        &self,
+        now: Instant,
+        topic_partition: &TopicPartition,
+        code: ErrorCode,
+        pending: &Pending,
+        history: &mut History,
+    ) {
         let share = history.share(&self.group);
         let renewed_until = share.lock_end(pending.sent_at);
         for ack in pending.acks.get(topic_partition).into_iter().flatten().filter(|_| code.is_ok()) {
@@ -392,7 +410,7 @@ impl ShareConsumer {
         now: Instant,
         (node, session): (NodeId, &mut Session),
         pending: &Pending,
-        (topic_partition, data): (&Spot, &PartitionData),
+        (topic_partition, data): (&TopicPartition, &PartitionData),
         history: &mut History,
     ) {
         let mut values = values(&data.records);
@@ -453,9 +471,9 @@ fn ack_batches<B>(acks: Option<&Vec<Ack>>, batch: impl Fn(i64, i64, Vec<i8>) -> 
 }
 
 fn by_topic<'a, P>(
-    topic_partitions: impl Iterator<Item = &'a Spot>,
+    topic_partitions: impl Iterator<Item = &'a TopicPartition>,
     history: &History,
-    partition: impl Fn(&Spot) -> P,
+    partition: impl Fn(&TopicPartition) -> P,
 ) -> std::collections::btree_map::IntoIter<TopicId, Vec<P>> {
     let mut topics: BTreeMap<TopicId, Vec<P>> = BTreeMap::new();
     topic_partitions.for_each(|topic_partition| {

@@ -81,7 +81,7 @@ fn check_altered_certificates(files: &Path) {
     let store = |file| Store { location: files.join(file).display().to_string(), ..Store::default() };
     let (trust, now) = (Trust::read(&store("ca.crt")).expect("it is a CA"), rustls::pki_types::UnixTime::now());
     for file in ["v1-sub.crt", "ca-sub.crt"] {
-        let chain = store(file).authorities("chain").expect("it is PEM");
+        let chain = store(file).ca_certificates("chain").expect("it is PEM");
         assert_eq!(trust.verify_client((&chain[0], &chain[1..]), now), Ok(()));
         assert_eq!(Certificate::read(&chain[0]).map(|leaf| leaf.is_first_version()), Some(file.starts_with("v1")));
         for (position, bit) in (0..chain[0].len()).flat_map(|position| [(position, 1), (position, 0x80)]) {
